@@ -200,6 +200,11 @@ export const apiError = defineErrors({
     message: ({ key, limit }: { key: string; limit: number }) =>
       `the filter ${key} has more than ${limit} values; send several requests`,
   },
+  'volume-required': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `remove ${name}: volume is in use - the cluster keeps its data for a service; to delete it, run: ruche volume rm ${name}`,
+  },
   'invalid-filter': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
   'invalid-filter-value': {
     kind: 'internal',

@@ -1,7 +1,7 @@
 import type { EndpointListener } from './access/endpoint-listener.ts';
 import { dashboardRoutes } from './dashboard/files.ts';
 import { terminalRoute } from './dashboard/terminal.ts';
-import { withPruneProtection } from './docker/engine/volumes.ts';
+import { withDataProtection } from './docker/engine/volumes.ts';
 import { portForwardRoute } from './docker/remote/routes.ts';
 import { swarmRoutes } from './docker/swarm/cluster/routes.ts';
 import type { EventJournal } from './docker/swarm/events/journal.ts';
@@ -26,7 +26,7 @@ import { volumeTransferRoute } from './v1/volumes/routes.ts';
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: EndpointListener): readonly Route[] {
   const engine = engineRoutes(ports.engine).map((route) =>
-    withPruneProtection(ports, withClusterImageCheck(ports, route)),
+    withDataProtection(ports, withClusterImageCheck(ports, route)),
   );
   return [
     ...systemRoutes(ports),

@@ -46,6 +46,8 @@ export interface VolumesPort {
   exportVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Prunes this node's volumes except for required data. Returns the response, or `undefined` to leave the request to the engine. */
   prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
+  /** Reports whether this node is in a cluster that requires the data in one of its volumes. */
+  isRequired(name: string, signal: AbortSignal): Promise<boolean>;
   /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */
   openRepository(access: RepositoryAccess, signal: AbortSignal): Promise<boolean>;
   /** Returns the snapshots of all clusters that use the repository, oldest first. */

@@ -3,6 +3,7 @@ import type { CheckVolume } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
+import { VOLUME_NAME } from '../model/index.ts';
 import {
   BackupRunner,
   exportVolume,
@@ -86,6 +87,8 @@ export async function openNodeVolumes(
       stageImport: (...request) => transport.stageImport(...request),
       exportVolume: (...request) => exportVolume(options, manager().view(), ...request),
       prune: (filters, signal) => host.prune(filters, signal),
+      isRequired: async (name, signal) =>
+        Boolean(selfId()) && VOLUME_NAME.test(name) && (await host.marks.isRequired(name, signal)),
       serveTransfer: (connection) => serveOperation(connection, runLocally),
       listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),
       openRepository: (access, signal) => restic.openOrCreate(access, signal),

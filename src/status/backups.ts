@@ -5,6 +5,7 @@ import {
   backupStateOf,
   backupSubjects,
   findRepository,
+  findVolumeRecord,
   stackOf,
   untrackedDataWarnings,
   volumeRecordProblems,
@@ -14,13 +15,17 @@ import {
   clockOffsetMs,
   describeVolumes,
   isRestoreFinished,
+  type NodeId,
   nameOf,
   nameOfRestore,
   type Permissions,
+  type SavedSnapshot,
   timestamp,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { moveWarnings } from './moves.ts';
+
+type LastBackup = Pick<BackupStatus['Snapshots'][number], 'Time' | 'Kind'>;
 
 /** Describes the backups of the services that have a schedule or an earlier backup, and those of the cluster state. */
 export function backupStatuses(view: View, now: Instant, permissions?: Permissions): BackupStatus[] {
@@ -46,13 +51,28 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
     ...(dueAt !== undefined && { NextAt: timeOf(dueAt) }),
     ...(pendingRequest && { PendingRequest: pendingRequest.ID, ProgressBytes: record?.ProgressBytes ?? 0 }),
     ...(record?.Attempt?.RequestID !== undefined && { ServedRequest: record.Attempt.RequestID }),
-    Snapshots: (record?.Snapshots ?? []).map(({ At, Volumes, ...snapshot }) => ({
+    Snapshots: (record?.Snapshots ?? []).map(({ At, Volumes, VolumeIDs: _ids, ...snapshot }) => ({
       ...snapshot,
       Hostname: view.get('node', snapshot.NodeID)?.Description?.Hostname ?? '',
       Volumes: [...Volumes],
       Time: timeOf(At),
     })),
   };
+}
+
+/** Returns the newest snapshot of a volume in the current repository. It follows the data through renames and moves, but not a reset. */
+export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBackup | undefined {
+  const location = findRepository(view)?.Spec.Location;
+  const volume = findVolumeRecord(view, nodeId, name);
+  const isOfVolume = ({ NodeID, Volumes, VolumeIDs }: SavedSnapshot) =>
+    VolumeIDs?.includes(volume?.ID ?? '') ??
+    (NodeID === nodeId && Volumes.includes(name) && volume?.Replaces === undefined);
+  const searchServices = () =>
+    [...view.list('backupRecord')]
+      .flatMap(({ Spec }) => (Spec.Location === location ? Spec.Snapshots.filter(isOfVolume) : []))
+      .sort((a, b) => b.At - a.At)[0];
+  const newest = volume?.LastBackup?.Location === location ? volume?.LastBackup : searchServices();
+  return newest && { Time: timestamp(Math.round(newest.At + clockOffsetMs(view))), Kind: newest.Kind };
 }
 
 function healthOf(

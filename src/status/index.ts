@@ -5,7 +5,7 @@
  */
 
 export { describeObstacle } from './autoscale.ts';
-export { backupStatuses, describeBackups } from './backups.ts';
+export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
 export { assessCluster, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';

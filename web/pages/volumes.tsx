@@ -194,8 +194,8 @@ export function Volumes() {
               Data: ({ record }) => describeData(record),
               Driver: ({ Driver }) => Driver,
               Created: ({ CreatedAt }) => CreatedAt && <Ago time={CreatedAt} />,
-              'Last backup': ({ Name, node }) => {
-                const time = lastBackupOf(backups, node.ID, Name);
+              'Last backup': ({ Name, node, record }) => {
+                const time = record ? record.LastBackup?.Time : lastBackupOf(backups, node.ID, Name);
                 return time === undefined ? '–' : <Ago time={time} />;
               },
               Actions: (volume) =>

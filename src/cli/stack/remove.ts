@@ -61,7 +61,7 @@ async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<numb
     // The cast follows the Engine API format.
     const { Volumes } = listed.ok ? (listed.body as { Volumes: readonly { Name: string }[] | null }) : { Volumes: [] };
     for (const { Name } of Volumes ?? []) {
-      const problem = await deleteVolume(daemon, `/volumes/${encodeURIComponent(Name)}?node=${node.ID}`);
+      const problem = await deleteVolume(daemon, `/volumes/${encodeURIComponent(Name)}?node=${node.ID}&discard=true`);
       if (problem !== undefined) {
         problems.push(printable(`${Name} on ${hostname}: ${problem}`));
         continue;

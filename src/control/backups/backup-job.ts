@@ -2,7 +2,7 @@ import type { Instant } from '../../base/index.ts';
 import { BACKUP_REPOSITORY_ID, backupRecordId, type SavedSnapshot } from '../../model/index.ts';
 import type { Commit, Transaction, View } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
-import { putIfUnchanged } from '../runtime/writes.ts';
+import { allOf, putIfUnchanged } from '../runtime/writes.ts';
 import { storedError } from './errors.ts';
 import { backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
@@ -14,6 +14,8 @@ const BACKUP_TIMEOUT_MS = 12 * HOUR_MS;
 /** These limits keep a record small. They do not limit what is saved. */
 const MAX_RECORDED_SNAPSHOTS = 200;
 const MAX_RECORDED_VOLUMES = 16;
+/** Each is one change in a transaction. */
+const MAX_UPDATED_VOLUMES = 100;
 
 /** What one attempt has saved, and what it could not save. */
 export interface BackupResult {
@@ -112,7 +114,21 @@ function recordAttempt(
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
   const Snapshots = [...saved, ...kept].slice(0, MAX_RECORDED_SNAPSHOTS);
   const optional = { ...(Request && { Request }), ...(SucceededAt !== undefined && { SucceededAt }) };
-  return recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now);
+  const update = recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now);
+  return allOf([update, ...lastBackupUpdates(view, Location, saved)]);
+}
+
+/** The volumes note their backups too, because the record of a service ends when the service is renamed or removed. */
+function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSnapshot[]): Transaction[] {
+  const byVolume = new Map(
+    saved.flatMap((snapshot) => (snapshot.VolumeIDs ?? []).map((id) => [id, snapshot] as const)),
+  );
+  return [...byVolume].slice(0, MAX_UPDATED_VOLUMES).flatMap(([id, { Kind, At }]) => {
+    const volume = view.get('volumeRecord', id);
+    return volume === undefined
+      ? []
+      : putIfUnchanged('volumeRecord', { ...volume, LastBackup: { Location, Kind, At } });
+  });
 }
 
 /** Applies the retention and checks the repository: when it is set, and then once a day. */

@@ -10,6 +10,7 @@ import {
   type NodeId,
   type ServiceSpec,
 } from '../../model/index.ts';
+import { lastBackupOf } from '../../status/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import {
@@ -112,6 +113,28 @@ describe('the schedule', () => {
     finish();
     expect(dueAt()).toBeGreaterThan(now());
     expect(backups.input(world.view, ID)).toMatchObject({ copiesFiles: false });
+  });
+
+  test('shows the last backup of a volume after its service was renamed, but not for another repository', () => {
+    const { world, ID, now, record, home, setRepository } = startHourly();
+    const VolumeIDs = Array.from(world.view.list('volumeRecord'), (volume) => volume.ID);
+    const snapshot = {
+      ID: 'a',
+      Kind: 'dump',
+      NodeID: home.ID,
+      Volumes: ['data'],
+      VolumeIDs,
+      SizeBytes: 1,
+      At: now(),
+    } as const;
+    record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots: [snapshot], errors: [] } });
+    world.removeService(ID);
+    record(backups, ID, { kind: 'succeeded', result: undefined });
+    world.createService(database({}, 1, 'data', 'postgres'));
+    world.run(30);
+    expect(lastBackupOf(world.view, home.ID, 'data')).toMatchObject({ Kind: 'dump' });
+    setRepository('/other');
+    expect(lastBackupOf(world.view, home.ID, 'data')).toBeUndefined();
   });
 
   test('does not count a backup in another repository, and deletes the record of a removed service', () => {

@@ -115,7 +115,7 @@ function recordCheck(writes: RecordWrites, record: VolumeRecord, { problem, gene
     if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
   } else if (isDispensable && problem === 'replaced') {
     // The new ID keeps the backups of the new volume apart from those of the old one.
-    const { ID, Problem: _problem, ...kept } = record;
+    const { ID, Problem: _problem, LastBackup: _backup, ...kept } = record;
     writes.create({ ...kept, State: 'unmarked', Replaces: ID });
   } else if (record.State !== 'new') {
     const State = problem === undefined ? 'marked' : record.State;

@@ -62,6 +62,8 @@ export interface SavedSnapshot {
   readonly NodeID: NodeId;
   /** The archived volume, or the volumes of the task that wrote a dump. */
   readonly Volumes: readonly string[];
+  /** The IDs of their records. Version 0.3 has stored none. */
+  readonly VolumeIDs?: readonly string[];
   readonly SizeBytes: number;
   readonly At: Instant;
 }

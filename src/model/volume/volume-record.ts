@@ -1,7 +1,8 @@
 /** The identity of data on a node. See docs/decisions/80-volume-records.md. */
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import { unreachable } from '../../base/index.ts';
+import { type Instant, unreachable } from '../../base/index.ts';
+import type { SnapshotKind } from '../backup/kinds.ts';
 import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
@@ -76,6 +77,8 @@ export interface VolumeRecord extends Meta {
   readonly Replaces?: string;
   /** The nodes with an earlier generation that they have not marked as superseded yet. */
   readonly OldCopies?: readonly NodeId[];
+  /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
+  readonly LastBackup?: { readonly Location: string; readonly Kind: SnapshotKind; readonly At: Instant };
   /** What the node has reported at its last check. */
   readonly Problem?: VolumeProblem | undefined;
   readonly Internal: InternalMeta;

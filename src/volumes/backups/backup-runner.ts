@@ -213,7 +213,16 @@ export class BackupRunner implements BackupIo {
       return restic.store(run.access, { ...run.origin, ...origin }, content, signal);
     });
     const NodeID = origin.NodeID as NodeId; // It is the cluster's ID for the cluster state, which has no volumes.
-    run.snapshots.push({ ID, Kind: origin.Kind, NodeID, Volumes, SizeBytes, At: run.startedAt });
+    const { Kind, VolumeIDs = [] } = origin;
+    run.snapshots.push({
+      ID,
+      Kind,
+      NodeID,
+      Volumes,
+      ...(VolumeIDs.length > 0 && { VolumeIDs }),
+      SizeBytes,
+      At: run.startedAt,
+    });
   }
 }
 

@@ -82,6 +82,12 @@ export class VolumeMarks {
     return (await this.markOf(name, signal))?.IsRequired === true;
   }
 
+  /** Reports whether the cluster would count a volume as lost if it were deleted. */
+  async isRequired(name: string, signal: AbortSignal): Promise<boolean> {
+    const mark = await this.markOf(name, signal);
+    return mark?.IsRequired === true && mark.ID !== UNKNOWN_ID;
+  }
+
   /** Returns the mark of a volume, unless it belongs to an earlier volume of that name. */
   async markOf(name: string, signal: AbortSignal): Promise<VolumeMark | undefined> {
     const mark = await this.#storage.read(name);

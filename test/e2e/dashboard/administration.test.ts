@@ -3,6 +3,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
+import { apiCall } from '../../support/api-call.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -154,7 +155,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     );
     await docker('node1', 'service scale -d db=0');
     await expect.poll(() => docker('node1', 'ps -aq -f volume=lost'), { timeout: WAIT_MS }).toBe('');
-    await docker('node1', 'volume rm lost');
+    await apiCall(swarm.socketOf('node1'), 'DELETE', '/volumes/lost?discard=true');
     await row(/\/srv node1 db Required host path/).waitFor();
     // The leader checks a node's volumes once a minute.
     await admin.getByText(/Volume lost is missing on node1/).waitFor({ timeout: 2 * WAIT_MS });

@@ -27,16 +27,22 @@ export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
   };
 }
 
-/** Makes a prune spare the volumes with required data, on either engine. */
-export function withPruneProtection({ volumes }: ApiPorts, route: Route): Route {
-  if (volumes === undefined || route.path !== '/volumes/prune') return route;
-  return {
-    ...route,
-    handle: async (exchange) => {
-      const report = await volumes.prune(pruneFilters(exchange), exchange.signal);
-      return report === undefined ? await route.handle(exchange) : json(report);
-    },
+/** Keeps a prune and a removal from deleting required data, on either engine. */
+export function withDataProtection({ volumes }: ApiPorts, route: Route): Route {
+  if (volumes === undefined || !route.path.startsWith('/volumes/')) return route;
+  const prune = async (exchange: Exchange) => {
+    const report = await volumes.prune(pruneFilters(exchange), exchange.signal);
+    return report === undefined ? await route.handle(exchange) : json(report);
   };
+  const remove = async (exchange: Exchange) => {
+    const name = exchange.param('name');
+    // As in Docker, `force` does not apply to a volume in use. `ruche stack rm --volumes` sets `discard`, and then drops the records.
+    if (!flag(exchange.query, 'discard') && (await volumes.isRequired(name, exchange.signal)))
+      throw apiError('volume-required', { name });
+    return await route.handle(exchange);
+  };
+  if (route.path === '/volumes/prune') return { ...route, handle: prune };
+  return route.method === 'DELETE' ? { ...route, handle: remove } : route;
 }
 
 async function create(volumes: LocalVolumes, exchange: Exchange): Promise<ApiResponse> {

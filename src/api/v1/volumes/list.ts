@@ -8,13 +8,13 @@ import {
   volumeMountsOn,
 } from '../../../control/index.ts';
 import { nameOf, type Permissions } from '../../../model/index.ts';
-import { backupStatuses } from '../../../status/index.ts';
+import { lastBackupOf } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { unboundedRoute } from '../../http/route.ts';
-import { consistentView, requireManager } from '../../manager/manager-access.ts';
+import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';
@@ -22,8 +22,6 @@ import type { Operation } from '../openapi.ts';
 /** The limit is shared by all requests, because any viewer can send them. */
 const MAX_CONCURRENT_NODES = 16;
 const NODE_TIMEOUT_MS = 30_000;
-
-type ClusterVolume = ClusterVolumes['Volumes'][number];
 
 export function volumeListOperation(ports: ApiPorts): Operation {
   const permits = new Semaphore(MAX_CONCURRENT_NODES);
@@ -46,7 +44,6 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
   const view = await consistentView(ports.swarm, signal);
   const port = requireVolumes(ports);
   const users = servicesByVolume(view, permissions);
-  const backups = lastBackups(view, requireManager(ports.swarm).storeNow(), permissions);
   const result: ClusterVolumes = { Volumes: [], Missing: [] };
   const nodes = [...view.list('node')].filter(hasVolumeHost);
   await Promise.all(
@@ -62,7 +59,7 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
         for (const volume of await permits.run(list, signal)) {
           if (hasHiddenContainers(permissions) && !permissions?.views(volume.Stack)) continue;
           const key = `${node.ID}/${volume.Name}`;
-          const LastBackup = backups.get(key);
+          const LastBackup = lastBackupOf(view, node.ID, volume.Name);
           const Services = [...(users.get(key) ?? [])].sort();
           result.Volumes.push({ ...volume, NodeID: node.ID, Hostname, Services, ...(LastBackup && { LastBackup }) });
         }
@@ -88,12 +85,4 @@ function servicesByVolume(view: View, permissions: Permissions | undefined): Map
     }
   }
   return users;
-}
-
-function lastBackups(view: View, now: number, permissions: Permissions | undefined) {
-  const backups = new Map<string, ClusterVolume['LastBackup']>();
-  const snapshots = backupStatuses(view, now, permissions).flatMap(({ Snapshots }) => Snapshots);
-  for (const { NodeID, Volumes, Time, Kind } of snapshots.sort((a, b) => Date.parse(a.Time) - Date.parse(b.Time)))
-    for (const name of Volumes) backups.set(`${NodeID}/${name}`, { Time, Kind });
-  return backups;
 }

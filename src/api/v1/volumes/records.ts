@@ -31,6 +31,7 @@ import {
   type Permissions,
   type VolumeRecord,
 } from '../../../model/index.ts';
+import { lastBackupOf } from '../../../status/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
 import { readRequest } from '../../access/requests.ts';
@@ -91,6 +92,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
       return service === undefined ? [] : `${service.Spec.Name}.${Slot}`;
     });
     const [Hostname, Problem] = [hostnameOfData(view, record), describeRecordProblem(view, record)];
+    const LastBackup = lastBackupOf(view, NodeID, Name);
     return {
       ID,
       Name,
@@ -102,6 +104,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
       IsRequired,
       Replicas,
       ...(Problem && { Problem }),
+      ...(LastBackup && { LastBackup }),
     };
   });
 }

@@ -29,6 +29,7 @@ const volumes: VolumesPort = {
     yield Buffer.from(JSON.stringify(Labels));
   },
   prune: async () => undefined,
+  isRequired: async (name) => name === 'shop_data',
   listVolumes: async () => [
     { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
     { Name: 'blog_data', Driver: 'local', Stack: 'blog' },
@@ -117,6 +118,16 @@ test("lets an operator give up only the volumes of their stack's unprivileged se
     for (const name of ['shop_keys', 'shop_shared']) expect(await plan(operator, action, name)).toBe(403);
     for (const name of ['blog_data', 'loose']) expect(await plan(operator, action, name)).toBe(404);
   }
+});
+
+test('refuses to delete required data through the Engine API, even by force', async () => {
+  const admin = await api.user('alice', { Role: 'admin' });
+  const remove = (path: string) => api.send(admin, 'DELETE', `/volumes/${path}`);
+  expect(await remove('shop_data?force=1')).toMatchObject({
+    status: 409,
+    raw: expect.stringMatching(/volume is in use.*ruche volume rm shop_data/),
+  });
+  for (const path of ['loose', 'shop_data?discard=true']) expect((await remove(path)).status).not.toBe(409);
 });
 
 test('exports a snapshot only to a user who could read the data from its task', async () => {
