@@ -47,14 +47,19 @@ type Reach = 'nearby' | 'cluster';
 
 type CopiedBytes = Parameters<OnCopyProgress>;
 
-/** Tries to get a copy from one place, and reports whether the image was there. */
-type CopyStep = (signal: AbortSignal, report: (bytes: CopiedBytes) => void) => Promise<boolean>;
+type Origin = 'engine' | 'managers' | 'workers';
+
+/** Where to look for an image, in order. */
+const ORIGINS: Readonly<Record<Reach, readonly Origin[]>> = {
+  nearby: ['engine', 'workers'],
+  cluster: ['engine', 'managers', 'workers'],
+};
 
 /** A manager's copies of the images without a registry. It gets them on request, from wherever they are. */
 export class ImageReplicas {
   readonly #options: ImageReplicasOptions;
   readonly #search: ImageSearch;
-  readonly #flights = new SingleFlight<boolean, CopiedBytes>();
+  readonly #transfers = new SingleFlight<boolean, CopiedBytes>();
   readonly #exporting = new Semaphore(MAX_CONCURRENT_EXPORTS);
   readonly #copying = new Semaphore(MAX_CONCURRENT_COPIES);
   readonly #retainedAt = new Map<string, Instant>();
@@ -63,8 +68,10 @@ export class ImageReplicas {
 
   constructor(options: ImageReplicasOptions) {
     this.#options = options;
-    const addArchive = async (id: string, archive: AsyncIterable<Buffer>, signal: AbortSignal) =>
-      await (await this.store()).addArchive(parseDigest(id, 'the image ID'), () => archive, signal);
+    const addArchive = async (id: string, archive: AsyncIterable<Buffer>, signal: AbortSignal) => {
+      const store = await this.store();
+      return await store.addArchive(parseDigest(id, 'the image ID'), () => archive, signal);
+    };
     this.#search = new ImageSearch({ ...options, addArchive });
   }
 
@@ -83,9 +90,9 @@ export class ImageReplicas {
 
   /** Returns the store only if this node has ever had a copy. */
   async existingStore(): Promise<ReplicaStore | undefined> {
-    const exists =
-      this.#store !== undefined || (await stat(this.#options.directory).catch(undefinedIfNotFound)) !== undefined;
-    return exists ? await this.store() : undefined;
+    if (this.#store !== undefined) return await this.#store;
+    const directory = await stat(this.#options.directory).catch(undefinedIfNotFound);
+    return directory === undefined ? undefined : await this.store();
   }
 
   async has(id: string): Promise<boolean> {
@@ -94,7 +101,8 @@ export class ImageReplicas {
 
   /** Describes an image if this node has a complete copy. */
   async describe(id: string): Promise<ImageDescription | undefined> {
-    const image = await (await this.existingStore())?.find(id);
+    const store = await this.existingStore();
+    const image = await store?.find(id);
     return image && describeImage(image);
   }
 
@@ -119,18 +127,14 @@ export class ImageReplicas {
   async ensure(id: string, reach: Reach, signal: AbortSignal, onProgress?: OnCopyProgress): Promise<void> {
     this.retain(id);
     if (await this.has(id)) return;
-    const steps: Array<[string, CopyStep]> = [
-      ['engine', (inner) => this.#copyFromEngine(id, inner)],
-      ['managers', (inner, report) => this.#copyFromManagers(id, inner, (...bytes) => report(bytes))],
-      ['workers', () => this.#copyFromWorkers(id)],
-    ];
     const waiter = { signal, onProgress: (bytes: CopiedBytes) => onProgress?.(...bytes) };
     let failure: unknown;
-    for (const [place, copy] of steps) {
-      if (place === 'managers' && reach === 'nearby') continue;
+    for (const origin of ORIGINS[reach]) {
       try {
-        const copyAndKeep: CopyStep = (inner, report) => copy(inner, report).finally(() => this.retain(id));
-        if (await this.#flights.run(`${place} ${id}`, waiter, copyAndKeep)) return this.#options.onChange(id);
+        const isCopied = await this.#transfers.run(`${origin} ${id}`, waiter, (transferSignal, report) =>
+          this.#copyFrom(origin, id, transferSignal, (...bytes) => report(bytes)),
+        );
+        if (isCopied) return this.#options.onChange(id);
       } catch (error) {
         signal.throwIfAborted();
         failure ??= error;
@@ -143,11 +147,15 @@ export class ImageReplicas {
   source(id: string): ImageSource {
     const open = () => this.store();
     return {
-      sizes: async (signal) => await (await open()).source(id).sizes(signal),
+      async sizes(signal) {
+        const store = await open();
+        return await store.source(id).sizes(signal);
+      },
       async *read(digest, signal) {
         const store = await open();
-        if (digest !== id && !(await store.layersOf(id))?.includes(digest))
-          throw imageError('image-unknown', { name: id });
+        // The ID of an image is the digest of its configuration.
+        const isOwnBlob = digest === id || (await store.layersOf(id))?.includes(digest);
+        if (!isOwnBlob) throw imageError('image-unknown', { name: id });
         yield* store.source(id).read(digest, signal);
       },
     };
@@ -163,6 +171,18 @@ export class ImageReplicas {
   /** Aborts the searches among workers. The other transfers end with the signals of their callers. */
   close(): Promise<void> {
     return this.#search.close();
+  }
+
+  /** Tries to get a copy from one origin, and reports whether the image was there. */
+  async #copyFrom(origin: Origin, id: string, signal: AbortSignal, onProgress: OnCopyProgress): Promise<boolean> {
+    try {
+      if (origin === 'engine') return await this.#copyFromEngine(id, signal);
+      if (origin === 'managers') return await this.#copyFromManagers(id, signal, onProgress);
+      return await this.#copyFromWorkers(id);
+    } finally {
+      // The transfer may have taken longer than the grace period.
+      this.retain(id);
+    }
   }
 
   async #copyFromEngine(id: string, signal: AbortSignal): Promise<boolean> {

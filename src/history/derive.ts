@@ -1,6 +1,6 @@
 /** Derives history records from commits. Every manager derives the same records, with the same IDs. */
 
-import { formatList, maskPasswords, sanitizeLine } from '../base/index.ts';
+import { formatList, maskPasswords, plural, sanitizeLine } from '../base/index.ts';
 import type { HistoryEntry, HistoryRecord } from '../contract/index.ts';
 import { stackOf, stackOfTask } from '../control/index.ts';
 import {
@@ -35,6 +35,7 @@ const MAX_MESSAGE_CHARACTERS = 1_000;
 const MAX_NAME_CHARACTERS = 300;
 /** Only this much of an error decides whether two failures have the same cause. */
 const MAX_CAUSE_CHARACTERS = 120;
+const IDS_AND_NUMBERS = /\w{25,}|\d+/g;
 
 type Details = Omit<HistoryEntry, 'ID' | 'Time' | 'Count'>;
 type Summary = Pick<Details, 'Action' | 'Severity' | 'Message'>;
@@ -123,33 +124,18 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
   // The attachment of a standalone container has no template, and the client of a one-off task reports its result.
   if (template === undefined || template.RunOf !== undefined) return undefined;
   if (ending === 'exited' && restartPolicy(template.Spec).condition !== 'any') return undefined;
-  const { Message: status, Err, ContainerStatus } = task.Status;
-  const reason = reasonOf(task.Status);
-  const errorReason = errorReasonOf(task.Status);
+  const { Message: status, ContainerStatus } = task.Status;
   const node = view.get('node', task.NodeID ?? '');
   const nodeName = (node && nameOf('node', node)) || task.NodeID;
-  // A Docker Engine reports only an exit code for a container that a reboot has killed, as it does after a crash.
-  const rebootNote = errorReason === 'exit' && reason === 'host-restarted' ? `, because ${status}` : '';
-  const error = {
-    failed: (Err || status) + rebootNote,
-    rejected: Err || status,
-    exited: 'the container exited with code 0',
-    lost: node === undefined ? 'the node was removed' : 'the node went down',
-  }[ending];
-  const healthReport = reason === 'health-check-failed' && status !== error ? `; ${status}` : '';
-  // The engine has no exit code or log of a container that was removed behind the agent's back.
-  const hasContainer = ending !== 'lost' && errorReason !== 'container-missing';
-  const reportedCode = hasContainer ? exitCodeOf(task) : undefined;
-  // A container that could not be started also reports the code 0.
-  const hasRun =
-    reportedCode !== 0 || ending === 'exited' || isExitReason(errorReason) || errorReason === 'host-shutdown';
-  const ExitCode = hasRun ? reportedCode : undefined;
+  const error = describeEnding(task, node, ending);
+  const hasHealthReport = reasonOf(task.Status) === 'health-check-failed' && status !== error;
+  const ExitCode = processExitCode(task, ending);
   const Stack = stackOfTask(view, task, template);
   const details: Details = {
     Kind: 'failure',
     Action: ending,
     Severity: 'error',
-    Message: error + healthReport,
+    Message: hasHealthReport ? `${error}; ${status}` : error,
     ...(Stack && { Stack }),
     Service: template.ServiceName,
     ServiceID: task.ServiceID,
@@ -158,9 +144,30 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
     TaskID: task.ID,
     ...(ExitCode !== undefined && { ExitCode }),
   };
-  const pattern = maskPasswords(error.slice(0, MAX_MESSAGE_CHARACTERS)).replaceAll(/\w{25,}|\d+/g, '#');
+  const pattern = maskPasswords(error.slice(0, MAX_MESSAGE_CHARACTERS)).replaceAll(IDS_AND_NUMBERS, '#');
   const cause = `${ending} ${ExitCode ?? '-'} ${boundedText(pattern, MAX_CAUSE_CHARACTERS)}`;
   return { details, cause, hasLog: ExitCode !== undefined };
+}
+
+function describeEnding({ Status }: Task, node: Node | undefined, ending: Ending): string {
+  if (ending === 'exited') return 'the container exited with code 0';
+  if (ending === 'lost') return node === undefined ? 'the node was removed' : 'the node went down';
+  const error = Status.Err || Status.Message;
+  // A Docker Engine reports only an exit code for a container that a reboot has killed, as it does after a crash.
+  const wasKilledByReboot =
+    ending === 'failed' && errorReasonOf(Status) === 'exit' && reasonOf(Status) === 'host-restarted';
+  return wasKilledByReboot ? `${error}, because ${Status.Message}` : error;
+}
+
+/** Returns the exit code of a task whose process has run and whose container still exists. */
+function processExitCode(task: Task, ending: Ending): number | undefined {
+  const errorReason = errorReasonOf(task.Status);
+  // The engine has no exit code or log of a container that was removed behind the agent's back.
+  if (ending === 'lost' || errorReason === 'container-missing') return undefined;
+  const code = exitCodeOf(task);
+  // A container that could not be started also reports the code 0.
+  const hasRun = code !== 0 || ending === 'exited' || isExitReason(errorReason) || errorReason === 'host-shutdown';
+  return hasRun ? code : undefined;
 }
 
 function imageFields(reference: string, image: ServiceImage | undefined, reportedId?: string) {
@@ -185,11 +192,11 @@ function describeService(before: Service | undefined, after: Service | undefined
   });
   if (before === undefined) return [deployment(info('created', `with the image ${shortImage(service.Spec)}`))];
   if (after === undefined) return [deployment(info('removed', 'the service was removed'))];
-  const entries = [describeUpdate(before, after), describeRollout(before, after)].flatMap((summary) =>
-    summary === undefined ? [] : deployment(summary),
-  );
+  const summaries = [describeUpdate(before, after), describeRollout(before, after)];
+  const entries = summaries.filter((summary) => summary !== undefined).map(deployment);
   const scaling = describeScaling(before, after);
-  return scaling === undefined ? entries : [...entries, { Kind: 'scaling', ...scaling, ...subject }];
+  if (scaling !== undefined) entries.push({ Kind: 'scaling', ...scaling, ...subject });
+  return entries;
 }
 
 const info = (Action: string, Message: string): Summary => ({ Action, Severity: 'info', Message });
@@ -204,9 +211,9 @@ function hasNewRolloutState({ UpdateStatus: old }: Service, { UpdateStatus: curr
 }
 
 function describeUpdate(before: Service, after: Service): Summary | undefined {
-  const changes = [describeImageChange(before, after), describeChangedFields(before.Spec, after.Spec)].flatMap(
-    (change) => change ?? [],
-  );
+  const imageChange = describeImageChange(before, after);
+  const fieldChanges = describeChangedFields(before.Spec, after.Spec);
+  const changes = [imageChange, fieldChanges].filter((change) => change !== undefined);
   if (after.UpdateStatus?.State === 'rollback_started' && hasNewRolloutState(before, after))
     return warning('rollback', [after.UpdateStatus.Message, ...changes].join('; '));
   if (changes.length > 0) return info('updated', changes.join('; '));
@@ -218,7 +225,8 @@ function describeImageChange(before: Service, after: Service): string | undefine
   if (imageReferenceOf(before.Spec) !== imageReferenceOf(after.Spec))
     return `image ${shortImage(before.Spec)} -> ${shortImage(after.Spec)}`;
   const { Image: old } = before.Internal;
-  const [from, to] = [old?.State === 'resolving' ? old.LastPin : pinOf(old), pinOf(after.Internal.Image)];
+  const from = old?.State === 'resolving' ? old.LastPin : pinOf(old);
+  const to = pinOf(after.Internal.Image);
   if (from === undefined || to === undefined || pinDigest(from) === pinDigest(to)) return undefined;
   return shortDigests(`image ${shortImage(after.Spec)} moved from ${pinDigest(from)} to ${pinDigest(to)}`);
 }
@@ -255,13 +263,13 @@ function describeRollout(before: Service, after: Service): Summary | undefined {
 }
 
 function describeScaling(before: Service, after: Service): Summary | undefined {
-  const [from, to] = [before, after].map(
-    ({ Spec }) => Spec.Mode?.Replicated && Number(Spec.Mode.Replicated.Replicas ?? 0),
-  );
+  const replicasOf = ({ Spec }: Service) => Spec.Mode?.Replicated && Number(Spec.Mode.Replicated.Replicas ?? 0);
+  const from = replicasOf(before);
+  const to = replicasOf(after);
   if (from === undefined || to === undefined || from === to) return undefined;
   const decision = after.Internal.Autoscale?.Decisions.at(-1);
   const reason = decision?.From === from && decision.To === to ? `, because ${decision.Reason}` : '';
-  return info('scaled', `from ${from} to ${to} ${to === 1 ? 'replica' : 'replicas'}${reason}`);
+  return info('scaled', `from ${from} to ${plural(to, 'replica')}${reason}`);
 }
 
 function describeStack(before: StoredStack | undefined, after: StoredStack): Details[] {
@@ -272,8 +280,9 @@ function describeStack(before: StoredStack | undefined, after: StoredStack): Det
   return changed.map((revision) => {
     const { Service, TaskID } = revision.Failure ?? {};
     // A task that never became ready is stopped by the rollback, so it has no entry of its own.
-    const log = revision === after.History.at(-1) && !isInProgress(revision.State) && after.Deployment.FailureLog;
-    const Lines = log && log.State === 'read' ? [...log.Lines] : undefined;
+    const hasJustEnded = revision === after.History.at(-1) && !isInProgress(revision.State);
+    const log = hasJustEnded ? after.Deployment.FailureLog : undefined;
+    const Lines = log?.State === 'read' ? [...log.Lines] : undefined;
     return {
       Kind: 'deployment',
       ...describeRevision(revision),
@@ -299,13 +308,14 @@ function describeNode(before: Node | undefined, after: Node | undefined): Detail
   const name = node && nameOf('node', node);
   // A new node has no name until its agent connects.
   if (!name) return [];
-  const entry = (Kind: 'node' | 'condition') => (summary: Summary) => ({ Kind, ...summary, Nodes: [name] });
-  if (after === undefined) return [info('removed', 'the node was removed from the swarm')].map(entry('node'));
-  if (before === undefined || !nameOf('node', before))
-    return [info('joined', `as a ${after.Spec.Role ?? 'worker'}`)].map(entry('node'));
+  const nodeEntry = (summary: Summary): Details => ({ Kind: 'node', ...summary, Nodes: [name] });
+  const conditionEntry = (summary: Summary): Details => ({ Kind: 'condition', ...summary, Nodes: [name] });
+  if (after === undefined) return [nodeEntry(info('removed', 'the node was removed from the swarm'))];
+  const isNew = before === undefined || !nameOf('node', before);
+  if (isNew) return [nodeEntry(info('joined', `as a ${after.Spec.Role ?? 'worker'}`))];
   return [
-    ...[...nodeChanges(before, after)].map(entry('node')),
-    ...[...conditionChanges(before, after)].map(entry('condition')),
+    ...Array.from(nodeChanges(before, after), nodeEntry),
+    ...Array.from(conditionChanges(before, after), conditionEntry),
   ];
 }
 

@@ -151,18 +151,11 @@ async function readSegment(
     const plaintext =
       frame && frame.number === number && ciphertext ? cipher.decrypt(number, link, ciphertext) : undefined;
     if (frame === undefined || ciphertext === undefined || plaintext === undefined) {
-      const result = { batches, link: number === 1 ? header.seed.subarray(0, TAG_BYTES) : link, lastIndex };
-      const end = endOfContent(bytes);
-      if (end <= offset) {
-        if (options.isLast) await truncateAndSync(file, bytes, offset);
-        return { ...result, truncatedBytes: 0 };
-      }
-      const later = findLaterFrame(bytes, offset, header.seed);
-      if (later !== undefined)
-        throw corruptionError(name, offset, `a batch is unreadable, but another batch follows at byte ${later}`);
-      if (!options.isLast) throw corruptionError(name, offset, 'a batch is incomplete, but a later segment exists');
-      await truncateAndSync(file, bytes, offset);
-      return { ...result, truncatedBytes: end - offset };
+      const truncatedBytes = await truncateTail(
+        { file, name, bytes, seed: header.seed, isLast: options.isLast },
+        offset,
+      );
+      return { batches, link: number === 1 ? header.seed.subarray(0, TAG_BYTES) : link, lastIndex, truncatedBytes };
     }
     const batch = decodeBatch(plaintext);
     batches.push(batch);
@@ -170,6 +163,26 @@ async function readSegment(
     link = ciphertext.subarray(ciphertext.length - TAG_BYTES);
     offset += frameBytes(frame.length);
   }
+}
+
+/**
+ * Discards what follows the last valid batch, which ends at `offset`, and returns the size of the incomplete batch there.
+ * A crash can interrupt only the last write to the last segment, so anything else is corruption.
+ */
+async function truncateTail(
+  segment: { file: DiskFile; name: string; bytes: Uint8Array; seed: Uint8Array; isLast: boolean },
+  offset: number,
+): Promise<number> {
+  const { file, name, bytes, seed, isLast } = segment;
+  const incompleteBytes = Math.max(0, endOfContent(bytes) - offset);
+  if (incompleteBytes > 0) {
+    const later = findLaterFrame(bytes, offset, seed);
+    if (later !== undefined)
+      throw corruptionError(name, offset, `a batch is unreadable, but another batch follows at byte ${later}`);
+    if (!isLast) throw corruptionError(name, offset, 'a batch is incomplete, but a later segment exists');
+  }
+  if (isLast) await truncateAndSync(file, bytes, offset);
+  return incompleteBytes;
 }
 
 /**

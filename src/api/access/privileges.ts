@@ -183,11 +183,18 @@ function* referenceRequirements(
   isStored: boolean,
   current: ServiceSpec = {},
 ): Generator<Requirement> {
-  const [view, visible] = [views.view(), views.visible()];
-  // The user can see the networks of a stored spec in its tasks. Any other network must be visible to be found.
-  const attached = new Set(taskNetworks(current).map(({ Target }) => Target));
+  yield* payloadReferenceRequirements(views, spec, isStored);
+  yield* attachmentRequirements(views, spec, isStored, current);
+}
+
+/** Yields a requirement for each secret and config that is not in the stack of the service. */
+function* payloadReferenceRequirements(views: Views, spec: ServiceSpec, isStored: boolean): Generator<Requirement> {
+  const view = views.view();
   const stack = stackOf({ Spec: spec });
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  // A missing object needs a privilege too, unless the spec was accepted earlier.
+  const isForeign = (object: Secret | Config | undefined) =>
+    object === undefined ? !isStored : stackOf(object) !== stack;
   const privilegeFor = (table: PayloadKind, name: string, object: Secret | Config | undefined): Privilege => {
     const names = object?.Spec.Name === name ? grantableNames(object) : [];
     return `${table}:${names.find((each) => views.permissions?.allowsIn(stack, `${table}:${each}`)) ?? name}`;
@@ -196,13 +203,26 @@ function* referenceRequirements(
     // The handler rejects a reference whose name does not belong to its ID.
     for (const { id, name } of (table === 'secret' ? secretReferences : configReferences)(container)) {
       const object = view.get(table, id);
-      if (object === undefined ? !isStored : stackOf(object) !== stack) yield privilegeFor(table, name, object);
+      if (isForeign(object)) yield privilegeFor(table, name, object);
     }
   }
   for (const name of routeSecretNames(spec)) {
     const secret = findRouteSecret(view, name);
-    if (secret === undefined ? !isStored : stackOf(secret) !== stack) yield privilegeFor('secret', name, secret);
+    if (isForeign(secret)) yield privilegeFor('secret', name, secret);
   }
+}
+
+/** Yields a requirement for each network that is not a cluster-wide network in the stack of the service. */
+function* attachmentRequirements(
+  views: Views,
+  spec: ServiceSpec,
+  isStored: boolean,
+  current: ServiceSpec,
+): Generator<Requirement> {
+  const [view, visible] = [views.view(), views.visible()];
+  // The user can see the networks of a stored spec in its tasks. Any other network must be visible to be found.
+  const attached = new Set(taskNetworks(current).map(({ Target }) => Target));
+  const stack = stackOf({ Spec: spec });
   for (const { Target = '' } of taskNetworks(spec)) {
     const network = isPredefinedNetwork(Target)
       ? undefined

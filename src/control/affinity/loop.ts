@@ -54,14 +54,7 @@ export function affinityLoop(): Loop {
   const mark = (changed: Changed) => {
     if (changed.table === 'service') markService(changed.before, changed.after);
     if (watches.size === 0) return;
-    if (changed.table === 'task' || changed.table === 'volumeLocation') {
-      const object = changed.after ?? changed.before;
-      if (object !== undefined) for (const id of watchers.of(object.ServiceID)) services.mark(id);
-    }
-    if (changed.table === 'volumeRecord') {
-      const claims = [...(changed.before?.Claims ?? []), ...(changed.after?.Claims ?? [])];
-      for (const { ServiceID } of claims) for (const id of watchers.of(ServiceID)) services.mark(id);
-    }
+    for (const serviceId of relocatedServices(changed)) for (const id of watchers.of(serviceId)) services.mark(id);
     if (changed.table === 'node' && placementChanged(changed.before, changed.after))
       for (const id of watches.keys()) services.mark(id);
   };
@@ -136,6 +129,14 @@ export function affinityLoop(): Loop {
       return loop.reconcile(view, context);
     },
   };
+}
+
+/** Returns the services whose tasks or data may be elsewhere after a change. */
+function relocatedServices({ table, before, after }: Changed): ServiceId[] {
+  if (table === 'volumeRecord')
+    return [...(before?.Claims ?? []), ...(after?.Claims ?? [])].map(({ ServiceID }) => ServiceID);
+  const object = table === 'task' || table === 'volumeLocation' ? (after ?? before) : undefined;
+  return object === undefined ? [] : [object.ServiceID];
 }
 
 /** Returns whether all tasks of the service are ready, and no related task is stopping. Otherwise a move is in progress. */

@@ -10,14 +10,16 @@ import { chooseSurplus } from './scale-down.ts';
 /** Maximum number of slots to empty per pass. The slots of a recomputed plan may have no task left to stop. */
 const MAX_EMPTIED_PER_PASS = 4 * MAX_CHANGES_PER_PASS;
 
+/** All tasks of a global service share this slot. */
+const GLOBAL_SLOT = 0;
+
 /** The remaining work to bring a service to its replica count. Each pass consumes as much of it as it may change. */
 export interface Plan {
-  /** Slots to empty, processed from the end. These are not tasks, because a slot's tasks may be replaced meanwhile. */
-  readonly empty: number[];
-  /** Tasks to remove, processed from the end. */
-  readonly stop: TaskId[];
-  /** Slots to fill. */
-  readonly fill: FreeSlots;
+  /** Processed from the end. These are not tasks, because a slot's tasks may be replaced meanwhile. */
+  readonly slotsToEmpty: number[];
+  /** Processed from the end. */
+  readonly tasksToRemove: TaskId[];
+  readonly slotsToFill: FreeSlots;
 }
 
 /**
@@ -30,14 +32,22 @@ function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): 
   const obsolete = yield* index.refresh(reader, service);
   const missing = desiredSlots(service) - index.occupied.size;
   const surplus = missing < 0 ? yield* chooseSurplus(reader, service, index.occupied, -missing) : [];
-  return { empty: surplus.concat(obsolete), stop: [], fill: new FreeSlots(index.occupied, Math.max(0, missing)) };
+  return {
+    slotsToEmpty: surplus.concat(obsolete),
+    tasksToRemove: [],
+    slotsToFill: new FreeSlots(index.occupied, Math.max(0, missing)),
+  };
 }
 
-/** Plans the removal of a deleted service's tasks. Global tasks all share slot 0, so they are listed individually. */
+/** Plans the removal of a deleted service's tasks. Global tasks are listed individually, because one pass empties a whole slot. */
 export function planRemoval(view: View, id: ServiceId): Plan {
   const slots = [...view.slotsOfService(id)];
-  const stop = slots.includes(0) ? Array.from(view.tasksOfSlot(id, 0), ({ ID }) => ID).reverse() : [];
-  return { empty: slots.filter((slot) => slot > 0).reverse(), stop, fill: new FreeSlots(new OffsetSet(), 0) };
+  const globalTasks = slots.includes(GLOBAL_SLOT) ? [...view.tasksOfSlot(id, GLOBAL_SLOT)] : [];
+  return {
+    slotsToEmpty: slots.filter((slot) => slot !== GLOBAL_SLOT).reverse(),
+    tasksToRemove: globalTasks.map(({ ID }) => ID).reverse(),
+    slotsToFill: new FreeSlots(new OffsetSet(), 0),
+  };
 }
 
 /** Consumes the next batch of a plan and builds its transactions from the current state. */
@@ -48,23 +58,31 @@ export function executePlan(
   plan: Plan,
   context: LoopContext,
 ): Decision {
-  const transactions: Transaction[] = [];
-  while (plan.stop.length > 0 && transactions.length < MAX_CHANGES_PER_PASS) {
-    const task = view.get('task', plan.stop.pop() ?? '');
-    if (task !== undefined) transactions.push(...stopTask(task, 'remove'));
-  }
-  for (let emptied = 0; emptied < MAX_EMPTIED_PER_PASS && transactions.length < MAX_CHANGES_PER_PASS; emptied++) {
-    const slot = plan.empty.pop();
-    if (slot === undefined) break;
-    for (const task of view.tasksOfSlot(id, slot)) transactions.push(...stopTask(task, 'remove'));
-  }
-  if (plan.stop.length + plan.empty.length > 0) return { transactions, more: true };
-  const slots = plan.fill.take(Math.max(0, MAX_CHANGES_PER_PASS - transactions.length));
+  const transactions = takeRemovals(view, id, plan);
+  const hasMoreRemovals = plan.tasksToRemove.length > 0 || plan.slotsToEmpty.length > 0;
+  if (hasMoreRemovals) return { transactions, more: true };
+  const remainingChanges = Math.max(0, MAX_CHANGES_PER_PASS - transactions.length);
+  const slots = plan.slotsToFill.take(remainingChanges);
   if (service !== undefined) {
     const creations = slots.map((slot) => createTask(service, { slotRef: { kind: 'slot', slot } }, context));
     transactions.push(...batchCreations(service, creations));
   }
-  return { transactions, more: !plan.fill.isEmpty };
+  return { transactions, more: !plan.slotsToFill.isEmpty };
+}
+
+/** Takes the removals of one pass from the plan. Tasks that are already gone need no transaction. */
+function takeRemovals(view: View, id: ServiceId, plan: Plan): Transaction[] {
+  const transactions: Transaction[] = [];
+  while (plan.tasksToRemove.length > 0 && transactions.length < MAX_CHANGES_PER_PASS) {
+    const task = view.get('task', plan.tasksToRemove.pop() ?? '');
+    if (task !== undefined) transactions.push(...stopTask(task, 'remove'));
+  }
+  for (let emptied = 0; emptied < MAX_EMPTIED_PER_PASS && transactions.length < MAX_CHANGES_PER_PASS; emptied++) {
+    const slot = plan.slotsToEmpty.pop();
+    if (slot === undefined) break;
+    for (const task of view.tasksOfSlot(id, slot)) transactions.push(...stopTask(task, 'remove'));
+  }
+  return transactions;
 }
 
 /** The slots that a service is missing, lowest first. They are computed lazily, because there may be very many. */

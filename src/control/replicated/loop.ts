@@ -60,7 +60,7 @@ export function replicateLoop(): Loop {
     const { plan, scanned } = planner.advance(view, budgetShare(context));
     if (plan === undefined) plans.set(ID, planner);
     // After a large scale-down, rebuilding the index is cheaper than updating it.
-    const keepsIndex = isLarge(service) && (plan?.empty.length ?? 0) < LARGE_SERVICE_REPLICAS;
+    const keepsIndex = isLarge(service) && (plan?.slotsToEmpty.length ?? 0) < LARGE_SERVICE_REPLICAS;
     if (plan === undefined || keepsIndex) slotIndexes.set(ID, index);
     return { plan, scanned };
   };
@@ -72,7 +72,7 @@ export function replicateLoop(): Loop {
     if (service !== undefined) return advancePlan(view, service, existing, context);
     slotIndexes.delete(id);
     const plan = planRemoval(view, id);
-    return { plan, scanned: plan.stop.length };
+    return { plan, scanned: plan.tasksToRemove.length };
   };
 
   const decide = (view: View, id: ServiceId, context: LoopContext): Decision => {

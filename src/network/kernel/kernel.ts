@@ -19,6 +19,18 @@ import { parseState, readStateScript } from './read-state.ts';
 /** Runs a command with `input` on stdin and returns its stdout. Rejects with its error output if it fails. */
 export type RunWithInput = (command: readonly string[], input: string) => Promise<string>;
 
+/** What each round of a reconciliation passes to the next. */
+interface Reconciliation {
+  /** The desired plan without the excluded namespaces. */
+  plan: NodePlan;
+  /** The namespaces that must be read from the kernel. */
+  readonly invalidated: Set<string>;
+  /** What the other namespaces are known to contain. Without it, all are read. */
+  applied: NodePlan | undefined;
+  /** The first error of the previous round. */
+  failure: unknown;
+}
+
 /**
  * The number of attempts before a change fails. The state is read again after each attempt, so the next one repairs
  * concurrent changes and commands that failed because another process had already run them.
@@ -85,56 +97,76 @@ export class NetworkKernel {
    */
   async reconcile(desired: NodePlan): Promise<void> {
     if (this.#invalidated === 'all') this.#excluded = new Set();
-    let plan = without(desired, this.#excluded);
-    const invalidated = new Set(this.#invalidated === 'all' ? [] : this.#invalidated);
-    let applied = this.#invalidated === 'all' ? undefined : this.#applied;
+    const progress: Reconciliation = {
+      plan: without(desired, this.#excluded),
+      invalidated: new Set(this.#invalidated === 'all' ? [] : this.#invalidated),
+      applied: this.#invalidated === 'all' ? undefined : this.#applied,
+      failure: undefined,
+    };
     this.#invalidated = new Set();
     this.#applied = undefined;
-    let failure: unknown;
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      const isFromCache = applied !== undefined && invalidated.size === 0;
-      const [observed] = await Promise.allSettled([this.#observe(plan, applied, invalidated)]);
-      if (observed.status === 'rejected') {
-        // Most likely a namespace was removed while it was being read.
-        failure = observed.reason;
-        applied = undefined;
-        continue;
-      }
-      let { state } = observed.value;
-      const { unreadable } = observed.value;
-      if (round >= ROUNDS_BEFORE_EXCLUSION) {
-        const unconverged = unreadable.union(new Set(unconvergedTaskNamespaces(plan, state, this.#options.isSandbox)));
-        if (unconverged.size > 0) this.exclusionCause = failure;
-        this.#excluded = this.#excluded.union(unconverged);
-        [plan, state] = [without(plan, unconverged), without(state, unconverged)];
-      }
-      // A repair verifies the sandboxes that it recreates.
-      if (!isFromCache)
-        for (const name of plan.keys()) if (this.#options.isSandbox(name) && !state.has(name)) invalidated.add(name);
-      const stages = diffPlan(plan, state, this.#options.isSandbox);
-      const { done, failures } = await this.#run(stages, round > 0);
-      const isDone = failures.length === 0;
-      const mustVerify = stages.flat().some((batch) => this.#needsVerification(batch, applied, invalidated));
-      const isLastRound = isDone && !mustVerify && unreadable.isSubsetOf(this.#excluded);
-      // Task namespaces that were created after the read are still empty.
-      const appliedPlan = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
-      for (const batch of stages.flat()) {
-        const { program, namespace = HOST_NAMESPACE } = batch;
-        // Rules can be recognized later only if the next round reads their listing.
-        const isReadNext = !isLastRound && (applied === undefined || invalidated.has(namespace));
-        if (program === 'nft')
-          this.#recordRules(namespace, isReadNext && done.has(batch) ? plan.get(namespace) : undefined);
-      }
-      if (isLastRound) {
-        this.#applied = appliedPlan;
-        for (const namespace of this.#rules.keys()) if (!desired.has(namespace)) this.#rules.delete(namespace);
-        return;
-      }
-      failure = failures[0];
-      if (!isDone) for (const namespace of changedNamespaces(stages, plan, state)) invalidated.add(namespace);
-      applied &&= appliedPlan;
+      const observed = await this.#observeRound(progress, round);
+      const appliedPlan = observed && (await this.#applyRound(progress, observed, round));
+      if (appliedPlan === undefined) continue;
+      this.#applied = appliedPlan;
+      for (const namespace of this.#rules.keys()) if (!desired.has(namespace)) this.#rules.delete(namespace);
+      return;
     }
-    throw networkError('network-setup-failed', { cause: failure });
+    throw networkError('network-setup-failed', { cause: progress.failure });
+  }
+
+  /** Returns the state that a round starts from, or `undefined` if it could not be read. */
+  async #observeRound(progress: Reconciliation, round: number): Promise<ObservedState | undefined> {
+    const [result] = await Promise.allSettled([this.#observe(progress.plan, progress.applied, progress.invalidated)]);
+    if (result.status === 'rejected') {
+      // Most likely a namespace was removed while it was being read.
+      progress.failure = result.reason;
+      progress.applied = undefined;
+      return undefined;
+    }
+    if (round < ROUNDS_BEFORE_EXCLUSION) return result.value;
+    const { state, unreadable } = result.value;
+    const differing = unconvergedTaskNamespaces(progress.plan, state, this.#options.isSandbox);
+    const unconverged = unreadable.union(new Set(differing));
+    if (unconverged.size > 0) this.exclusionCause = progress.failure;
+    this.#excluded = this.#excluded.union(unconverged);
+    progress.plan = without(progress.plan, unconverged);
+    return { state: without(state, unconverged), unreadable };
+  }
+
+  /** Applies the differences. Returns the part of the plan that is now in effect, unless another round is needed. */
+  async #applyRound(
+    progress: Reconciliation,
+    { state, unreadable }: ObservedState,
+    round: number,
+  ): Promise<NodePlan | undefined> {
+    const { plan, applied, invalidated } = progress;
+    const { isSandbox } = this.#options;
+    const isFromCache = applied !== undefined && invalidated.size === 0;
+    // A repair verifies the sandboxes that it recreates.
+    const recreated = isFromCache ? [] : [...plan.keys()].filter((name) => isSandbox(name) && !state.has(name));
+    for (const name of recreated) invalidated.add(name);
+
+    const stages = diffPlan(plan, state, isSandbox);
+    const batches = stages.flat();
+    const { done, failures } = await this.#run(stages, round > 0);
+    const mustVerify = batches.some((batch) => this.#needsVerification(batch, applied, invalidated));
+    const isLastRound = failures.length === 0 && !mustVerify && unreadable.isSubsetOf(this.#excluded);
+    for (const batch of batches.filter(({ program }) => program === 'nft')) {
+      const { namespace = HOST_NAMESPACE } = batch;
+      // Rules can be recognized later only if the next round reads their listing.
+      const isReadNext = !isLastRound && (applied === undefined || invalidated.has(namespace));
+      this.#recordRules(namespace, isReadNext && done.has(batch) ? plan.get(namespace) : undefined);
+    }
+
+    // Task namespaces that were created after the read are still empty.
+    const appliedPlan = new Map([...plan].filter(([name]) => isSandbox(name) || state.has(name)));
+    if (isLastRound) return appliedPlan;
+    progress.failure = failures[0];
+    if (failures.length > 0) for (const namespace of changedNamespaces(stages, plan, state)) invalidated.add(namespace);
+    if (applied !== undefined) progress.applied = appliedPlan;
+    return undefined;
   }
 
   /**

@@ -166,7 +166,7 @@ function withHint(cause: Cause, hint: string): Cause {
 }
 
 function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
-  const { State, Message, Err = '', IsFailing } = task.Status;
+  const { State, Err = '', IsFailing } = task.Status;
   if (State === 'complete')
     return task.JobIteration === undefined
       ? { Reason: 'exited', Message: 'the container exited with code 0' }
@@ -177,18 +177,35 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
   const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
   if (State === 'orphaned' || (isNodeLost && !isTerminal(State)))
     return { Reason: 'node', Message: node ? `node ${nameOf('node', node)} went down` : "the task's node was removed" };
-  const probeCause = isTerminal(State) || IsFailing ? undefined : probeCauseOf(task, now);
   if (isKnownToRun(view, task))
     return IsFailing
       ? { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
-      : probeCause;
+      : probeCauseOf(task, now);
+  return causeOfNotRunning(view, task, now);
+}
+
+/** Explains a task that has failed or has not started yet. The most specific cause comes first. */
+function causeOfNotRunning(view: View, task: Task, now: Instant): Cause {
+  const { State, Message, Err = '' } = task.Status;
   const reason = reasonOf(task.Status);
   const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message);
   if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
     return { Reason: 'health', Message };
-  if (probeCause !== undefined && Err === '') return probeCause;
-  const conditions = node === undefined || isTerminal(State) ? [] : conditionsAgainst(view, node, task);
-  if (node !== undefined && conditions.length > 0 && !isHealthReason(reason)) {
+  const waitCause = isTerminal(State) ? undefined : causeOfWait(view, task, now);
+  if (waitCause !== undefined) return waitCause;
+  if (reason === 'allocation-pending') return { Reason: 'network', Message: Err };
+  if (State === 'pending') return { Reason: 'placement', Message: Err };
+  return errorCause;
+}
+
+/** Returns what a task that has not ended is waiting for, unless its own error says that best. */
+function causeOfWait(view: View, task: Task, now: Instant): Cause | undefined {
+  const { State, Err = '', IsFailing } = task.Status;
+  const probeCause = IsFailing || Err !== '' ? undefined : probeCauseOf(task, now);
+  if (probeCause !== undefined) return probeCause;
+  const node = view.get('node', task.NodeID ?? '');
+  const conditions = node === undefined ? [] : conditionsAgainst(view, node, task);
+  if (node !== undefined && conditions.length > 0 && !isHealthReason(reasonOf(task.Status))) {
     const text = `waiting for ${nameOf('node', node)} (${describeConditions(conditions)})`;
     return {
       Reason: 'start',
@@ -196,12 +213,9 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
       Hint: fixConditions(conditions),
     };
   }
-  const takeover = task.DesiredState === 'ready' && !isTerminal(State) ? describeTakeover(view, task, now) : undefined;
+  const takeover = task.DesiredState === 'ready' ? describeTakeover(view, task, now) : undefined;
   if (takeover !== undefined) return takeover;
-  if (Err === '' && !isTerminal(State)) return { Reason: 'waiting', Message: describeWait(task, now) };
-  if (reason === 'allocation-pending') return { Reason: 'network', Message: Err };
-  if (State === 'pending') return { Reason: 'placement', Message: Err };
-  return errorCause;
+  return Err === '' ? { Reason: 'waiting', Message: describeWait(task, now) } : undefined;
 }
 
 function probeCauseOf({ Status, Internal }: Task, now: Instant): Cause | undefined {

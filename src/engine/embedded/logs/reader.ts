@@ -64,13 +64,16 @@ function parseTimeOption(name: string, text: string | undefined): Timestamp | un
   return timestampFromNanos(ns < 0n ? 0n : ns > MAX_TIME_NS ? MAX_TIME_NS : ns);
 }
 
-/** Reads a file from `offset` to its current end or to `limit`, whichever comes first. */
-async function* readFrom({ file, offset, chunkBytes }: FileCursor, limit: number): AsyncGenerator<Buffer> {
+/** Reads the lines of a file from `offset` to its current end or to `limit`, whichever comes first. */
+async function* readFrom(
+  { file, offset, chunkBytes, splitter }: FileCursor,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<readonly LogLine[]> {
   for (let size = FIRST_CHUNK_BYTES; ; size = chunkBytes) {
     const buffer = Buffer.allocUnsafe(size);
     const { bytesRead } = await file.read(buffer, 0, Math.min(size, limit - offset.at), offset.at);
     offset.at += bytesRead;
-    if (bytesRead > 0) yield buffer.subarray(0, bytesRead);
+    if (bytesRead > 0) yield splitter.push(buffer.subarray(0, bytesRead));
     if (bytesRead < size) return;
   }
 }
@@ -79,7 +82,7 @@ async function* readFrom({ file, offset, chunkBytes }: FileCursor, limit: number
 async function* followFile(cursor: FileCursor, notifier: ChangeNotifier): AsyncGenerator<readonly LogLine[]> {
   while ((await notifier.wait()) === 'written') {
     const before = cursor.offset.at;
-    for await (const bytes of readFrom(cursor, Number.POSITIVE_INFINITY)) yield cursor.splitter.push(bytes);
+    yield* readFrom(cursor);
     // The write may have gone to a new file, if the notification of its creation was lost.
     if (cursor.offset.at === before) return;
   }
@@ -100,21 +103,16 @@ async function* readLines(
       const isLast = end !== undefined || source.hasEnded();
       notifier?.reset();
       const files = await listLogFiles(source.directory);
-      if (cursor !== undefined) {
-        // A file is complete once its successor exists. If the listing shows one, this loop reads the whole file.
-        const isEnd = end !== undefined && isSameFile(cursor, end);
-        const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
-        for await (const bytes of readFrom(cursor, limit)) yield cursor.splitter.push(bytes);
-        if (isEnd) return;
-      }
+      if (cursor !== undefined && end !== undefined && isSameFile(cursor, end))
+        return yield* readFrom(cursor, end.offset);
+      // A file is complete once its successor exists. If the listing shows one, this reads the whole file.
+      if (cursor !== undefined) yield* readFrom(cursor);
       const next = cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
+      if (next === undefined && isLast) {
+        if (files.length === 0 && hadUnreadFiles(source, cursor, end)) yield GAP;
+        return;
+      }
       if (next === undefined) {
-        if (isLast) {
-          // The container may have been removed together with files that were not read.
-          const newest = end?.sequence ?? source.newestSequence?.() ?? 0;
-          if (files.length === 0 && newest > (cursor?.sequence ?? 0)) yield GAP;
-          return;
-        }
         if (cursor !== undefined && notifier !== undefined) yield* followFile(cursor, notifier);
         else await notifier?.wait();
         continue;
@@ -127,15 +125,26 @@ async function* readLines(
       const previous = cursor;
       cursor = opened;
       await previous?.file.close();
-      const isAfterGap =
-        previous === undefined ? start !== undefined && !isSameFile(next, start) : !isSuccessor(previous, next);
-      if (isAfterGap) yield GAP;
-      else if (previous === undefined && start === undefined && next.sequence > 1) yield CUT;
+      const marker = markerBefore(next, previous, start);
+      if (marker !== undefined) yield marker;
     }
   } finally {
     notifier?.close();
     await cursor?.file.close();
   }
+}
+
+/** Reports whether a removed container had files that are newer than the last one that was read. */
+function hadUnreadFiles(source: LogSource, lastRead: LogFile | undefined, end: LogPosition | undefined): boolean {
+  const newest = end?.sequence ?? source.newestSequence?.() ?? 0;
+  return newest > (lastRead?.sequence ?? 0);
+}
+
+/** Returns the marker that precedes the lines of a file, if lines are missing before it. */
+function markerBefore(file: LogFile, previous: LogFile | undefined, start: LogPosition | undefined) {
+  if (previous !== undefined) return isSuccessor(previous, file) ? undefined : GAP;
+  if (start !== undefined) return isSameFile(file, start) ? undefined : GAP;
+  return file.sequence > 1 ? CUT : undefined;
 }
 
 /** Returns false if a file between the two has expired, or if the monitor replaced one before it could be preserved. */
@@ -303,69 +312,112 @@ export async function* readLog(
   options: ContainerLogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<ContainerLogBatch> {
-  const since = parseTimeOption('since', options.since);
-  const until = parseTimeOption('until', options.until);
-  const isAfterUntil = (at: Timestamp): boolean => until !== undefined && compareTimestamps(at, until) > 0;
-  const matches: LineFilter = ({ stream, at }) =>
-    options[stream] && (since === undefined || compareTimestamps(at, since) >= 0) && !isAfterUntil(at);
-  if (options.tail === 0 && !options.follow) return;
-  const start =
-    options.tail === undefined || options.tail < 0
-      ? undefined
-      : await findTail(source.directory, options.tail, matches);
-  // Count the records, so that lines written during the read do not extend the requested tail.
-  let remaining = options.follow || (options.tail ?? -1) < 0 ? undefined : options.tail;
+  const selector = new RecordSelector(options, source);
+  const { follow, tail = -1 } = options;
+  if (tail === 0 && !follow) return;
+  const start = tail < 0 ? undefined : await findTail(source.directory, tail, selector.matches);
   // Fix the end position now, or a container that writes faster than this reads would keep the stream open forever.
-  const end = options.follow ? undefined : await findLogEnd(source.directory);
-  if (end === undefined && !options.follow) return;
-  const joiner = new LineJoiner();
-  const notice = (at: Timestamp): ContainerLogRecord => ({
-    stream: options.stderr ? 'stderr' : 'stdout',
-    at,
-    bytes: GAP_NOTICE,
-  });
-  let isAfterGap = false;
-  let isAfterCut = false;
-  let lastAt = timestampFromNanos(0n);
+  const end = follow ? undefined : await findLogEnd(source.directory);
+  if (end === undefined && !follow) return;
   for await (const lines of readLines(source, start, end, signal)) {
-    if (lines === CUT) {
-      isAfterCut = true;
-      continue;
-    }
-    if (lines === GAP) {
-      // A gap after `until` hides nothing that was requested.
-      isAfterGap = !isAfterUntil(lastAt);
-      const interrupted = joiner.flush().filter(matches);
-      if (interrupted.length > 0) yield interrupted;
-      continue;
-    }
-    const [first] = lines;
-    if (isAfterCut && first !== undefined) {
-      isAfterCut = false;
-      source.onCut?.(first.at);
-    }
-    if (isAfterGap && first !== undefined) {
-      isAfterGap = false;
-      if (since === undefined || compareTimestamps(first.at, since) >= 0) yield [notice(first.at)];
-    }
-    lastAt = lines.at(-1)?.at ?? lastAt;
-    const stop = options.follow ? lines.findIndex(({ at }) => isAfterUntil(at)) : -1;
-    const batch: ContainerLogRecord[] = [];
-    for (const line of stop < 0 ? lines : lines.slice(0, stop)) {
-      const record = joiner.push(line);
-      if (record === undefined || !matches(record)) continue;
-      batch.push(record);
-      if (remaining !== undefined && !line.isPartial && --remaining === 0) {
-        yield batch;
-        return;
-      }
-    }
-    if (batch.length > 0) yield batch;
-    if (stop >= 0) break;
+    if (lines === CUT) selector.pushCut();
+    else if (lines === GAP) yield* selector.pushGap();
+    else yield* selector.pushLines(lines);
+    if (selector.isTailComplete) return;
+    if (selector.hasPassedUntil) break;
   }
-  const unterminated = joiner.flush().filter(matches);
-  if (unterminated.length > 0) yield unterminated;
-  if (isAfterGap) yield [notice(lastAt)];
+  yield* selector.finish();
+}
+
+/** Turns the lines of a log into the records that a request asks for. It yields no empty batch. */
+class RecordSelector {
+  /** True once a follower has seen a line that is later than `until`. */
+  hasPassedUntil = false;
+  readonly #options: ContainerLogOptions;
+  readonly #source: Pick<LogSource, 'onCut'>;
+  readonly #since: Timestamp | undefined;
+  readonly #until: Timestamp | undefined;
+  readonly #joiner = new LineJoiner();
+  /** Records are counted, so that lines written during the read do not extend the requested tail. */
+  #remaining: number;
+  /** A gap or a cut is reported with the time of the line that follows it. */
+  #isAfterGap = false;
+  #isAfterCut = false;
+  #lastAt = timestampFromNanos(0n);
+
+  constructor(options: ContainerLogOptions, source: Pick<LogSource, 'onCut'>) {
+    const { follow, tail = -1 } = options;
+    this.#options = options;
+    this.#source = source;
+    this.#since = parseTimeOption('since', options.since);
+    this.#until = parseTimeOption('until', options.until);
+    this.#remaining = follow || tail < 0 ? Number.POSITIVE_INFINITY : tail;
+  }
+
+  readonly matches: LineFilter = ({ stream, at }) =>
+    this.#options[stream] && !this.#isBeforeSince(at) && !this.#isAfterUntil(at);
+
+  get isTailComplete(): boolean {
+    return this.#remaining === 0;
+  }
+
+  pushCut(): void {
+    this.#isAfterCut = true;
+  }
+
+  *pushGap(): Generator<ContainerLogBatch> {
+    // A gap after `until` hides nothing that was requested.
+    this.#isAfterGap = !this.#isAfterUntil(this.#lastAt);
+    yield* this.#flush();
+  }
+
+  *pushLines(lines: readonly LogLine[]): Generator<ContainerLogBatch> {
+    const [first] = lines;
+    if (first === undefined) return;
+    if (this.#isAfterCut) this.#source.onCut?.(first.at);
+    if (this.#isAfterGap && !this.#isBeforeSince(first.at)) yield [this.#gapNotice(first.at)];
+    this.#isAfterCut = false;
+    this.#isAfterGap = false;
+    const batch = this.#select(lines);
+    if (batch.length > 0) yield batch;
+  }
+
+  *finish(): Generator<ContainerLogBatch> {
+    yield* this.#flush();
+    if (this.#isAfterGap) yield [this.#gapNotice(this.#lastAt)];
+  }
+
+  #select(lines: readonly LogLine[]): ContainerLogRecord[] {
+    const batch: ContainerLogRecord[] = [];
+    for (const line of lines) {
+      this.#lastAt = line.at;
+      if (this.#options.follow && this.#isAfterUntil(line.at)) this.hasPassedUntil = true;
+      if (this.hasPassedUntil || this.isTailComplete) break;
+      const record = this.#joiner.push(line);
+      if (record === undefined || !this.matches(record)) continue;
+      batch.push(record);
+      if (!line.isPartial) this.#remaining--;
+    }
+    return batch;
+  }
+
+  /** Yields the lines that have no end. */
+  *#flush(): Generator<ContainerLogBatch> {
+    const unterminated = this.#joiner.flush().filter(this.matches);
+    if (unterminated.length > 0) yield unterminated;
+  }
+
+  #gapNotice(at: Timestamp): ContainerLogRecord {
+    return { stream: this.#options.stderr ? 'stderr' : 'stdout', at, bytes: GAP_NOTICE };
+  }
+
+  #isBeforeSince(at: Timestamp): boolean {
+    return this.#since !== undefined && compareTimestamps(at, this.#since) < 0;
+  }
+
+  #isAfterUntil(at: Timestamp): boolean {
+    return this.#until !== undefined && compareTimestamps(at, this.#until) > 0;
+  }
 }
 
 /**

@@ -1,5 +1,5 @@
 import { stackOf, stackOfTask } from '../../../../control/index.ts';
-import { NO_SERVICE, nameOf, type Task } from '../../../../model/index.ts';
+import { NO_SERVICE, nameOf, type Task, type TaskTemplate } from '../../../../model/index.ts';
 import { type Changed, type Commit, templateKey, type View } from '../../../../store/index.ts';
 import { apiError } from '../../../errors.ts';
 import type { ApiEvent } from '../../../ports.ts';
@@ -163,42 +163,60 @@ function recordsOf({ changes }: Commit, view: View): ChangeRecord[] {
     view.template(ServiceID, SpecVersion) ?? formerTemplates.get(templateKey(ServiceID, SpecVersion));
 
   for (const changed of changes) {
-    const { table: kind, id, before, after } = changed;
     const event = swarmEventOf(changed) ?? certificateEvent(changed, view) ?? backupEvent(changed, view);
-    if (kind === 'task') {
-      const task = after ?? before;
-      if (task === undefined || task.ServiceID === NO_SERVICE) continue;
-      const template = templateOf(task);
-      const stack = stackOfTask(view, task, template);
-      const action = taskAction(before, after);
-      const node = view.get('node', task.NodeID ?? '');
-      const serviceName = template?.ServiceName ?? '';
-      records.push({
-        kind,
-        id,
-        stack,
-        event: action && { action, task, serviceName, stack, nodeName: node && nameOf('node', node) },
-      });
-      if (event !== undefined) records.push({ kind, id, stack, event });
-      counted.add(task.ServiceID);
-    } else if (kind === 'service' || kind === 'network' || kind === 'secret' || kind === 'config') {
-      const subject = before ?? after;
-      const stack = subject && stackOf(subject);
-      records.push({ kind, id, stack, event });
-      if (kind !== 'service' || after === undefined) continue;
-      const rollout = rolloutEvent(before, after);
-      if (rollout !== undefined) records.push({ kind, id, stack, event: rollout });
-      if (stack !== stackOf(after))
-        for (const task of view.tasksOfService(after.ID)) records.push({ kind: 'task', id: task.ID, stack });
-    } else if (kind === 'node' || event !== undefined) {
-      records.push({ kind, id, stack: undefined, event });
-      if (kind === 'node' && before !== undefined && before.Status.State !== after?.Status.State)
-        for (const task of view.tasksOfNode(before.ID)) counted.add(task.ServiceID);
-    }
+    const added =
+      changed.table === 'task' ? taskRecords(changed, event, view, templateOf) : objectRecords(changed, event, view);
+    for (const record of added) records.push(record);
+    for (const task of recountedTasks(changed, view)) counted.add(task.ServiceID);
   }
   for (const id of [...counted].sort()) {
     const service = view.get('service', id);
     if (service !== undefined) records.push({ kind: 'service', id, stack: stackOf(service) });
   }
   return records;
+}
+
+function taskRecords(
+  { id, before, after }: Extract<Changed, { table: 'task' }>,
+  event: ChangeRecord['event'],
+  view: View,
+  templateOf: (task: Task) => TaskTemplate | undefined,
+): ChangeRecord[] {
+  const task = after ?? before;
+  if (task === undefined || task.ServiceID === NO_SERVICE) return [];
+  const template = templateOf(task);
+  const stack = stackOfTask(view, task, template);
+  const action = taskAction(before, after);
+  const node = view.get('node', task.NodeID ?? '');
+  const serviceName = template?.ServiceName ?? '';
+  const transition = action && { action, task, serviceName, stack, nodeName: node && nameOf('node', node) };
+  const record: ChangeRecord = { kind: 'task', id, stack, event: transition };
+  return event === undefined ? [record] : [record, { ...record, event }];
+}
+
+function objectRecords(
+  { table: kind, id, before, after }: Changed,
+  event: ChangeRecord['event'],
+  view: View,
+): ChangeRecord[] {
+  const canBeInStack = kind === 'service' || kind === 'network' || kind === 'secret' || kind === 'config';
+  if (!canBeInStack) return kind === 'node' || event !== undefined ? [{ kind, id, stack: undefined, event }] : [];
+  const subject = before ?? after;
+  const stack = subject && stackOf(subject);
+  const records: ChangeRecord[] = [{ kind, id, stack, event }];
+  if (kind !== 'service' || after === undefined) return records;
+  const rollout = rolloutEvent(before, after);
+  if (rollout !== undefined) records.push({ kind, id, stack, event: rollout });
+  // The tasks leave the former stack together with their service.
+  if (stack !== stackOf(after))
+    for (const task of view.tasksOfService(after.ID)) records.push({ kind: 'task', id: task.ID, stack });
+  return records;
+}
+
+/** Returns the tasks that may count differently toward their service after a change. */
+function recountedTasks({ table, before, after }: Changed, view: View): Iterable<Task> {
+  if (table === 'node' && before !== undefined && before.Status.State !== after?.Status.State)
+    return view.tasksOfNode(before.ID);
+  const task = table === 'task' ? (after ?? before) : undefined;
+  return task === undefined ? [] : [task];
 }

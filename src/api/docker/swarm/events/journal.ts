@@ -80,6 +80,7 @@ export class EventJournal {
     if (since !== undefined)
       reader.queue.push(...this.#history.filter((event) => isQueued(reader, event) && BigInt(event.timeNano) >= since));
     const untilMs = until === undefined ? undefined : Number(until / 1_000_000n);
+    const isTooLate = (event: ApiEvent) => until !== undefined && BigInt(event.timeNano) > until;
     const onAbort = () => reader.wake();
     signal.addEventListener('abort', onAbort);
     this.#readers.add(reader);
@@ -88,37 +89,39 @@ export class EventJournal {
     try {
       while (!signal.aborted) {
         for (let event = reader.queue.shift(); event !== undefined; event = reader.queue.shift()) {
-          if (until !== undefined && BigInt(event.timeNano) > until) continue;
-          if (matches(event)) yield event;
+          if (!isTooLate(event) && matches(event)) yield event;
         }
         if (reader.isOverrun) throw baseError('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
         if (this.#readPage(reader, since)) {
           await nextTurn();
           // A busy cluster always has another page, so the stream ends at the first one that is too late.
           const [first] = reader.queue;
-          if (until === undefined || first === undefined || BigInt(first.timeNano) <= until) continue;
+          if (first === undefined || !isTooLate(first)) continue;
         }
         if (isLast) return;
         isLast = untilMs !== undefined && wallTime(this.#clock) >= untilMs;
         // Writes acknowledged by another manager may not have been applied here yet. Without a leader the barrier
         // fails, and only engine events are available.
         if (isLast) await Promise.allSettled([this.#swarm.manager()?.readBarrier(signal)]);
-        else if (reader.queue.length === 0 && !signal.aborted) {
-          // The remaining time is read again after each wait, because the clock may have been set.
-          const waitMs = Math.min(RECHECK_MS, (untilMs ?? Number.POSITIVE_INFINITY) - wallTime(this.#clock));
-          const cancelRecheck =
-            (cursor ?? untilMs) === undefined ? undefined : this.#clock.after(waitMs, () => reader.wake());
-          await new Promise<void>((wake) => {
-            reader.wake = wake;
-          });
-          cancelRecheck?.();
-        }
+        else if (reader.queue.length === 0 && !signal.aborted) await this.#waitForEvents(reader, untilMs);
       }
     } finally {
       this.#readers.delete(reader);
       signal.removeEventListener('abort', onAbort);
       unsubscribe?.();
     }
+  }
+
+  /** Waits until the reader is woken. One with a cursor or an end time also wakes at regular intervals. */
+  async #waitForEvents(reader: Reader, untilMs: number | undefined): Promise<void> {
+    // The remaining time is read again for each wait, because the clock may have been set.
+    const waitMs = Math.min(RECHECK_MS, (untilMs ?? Number.POSITIVE_INFINITY) - wallTime(this.#clock));
+    const needsRecheck = reader.cursor !== undefined || untilMs !== undefined;
+    const cancelRecheck = needsRecheck ? this.#clock.after(waitMs, () => reader.wake()) : undefined;
+    await new Promise<void>((wake) => {
+      reader.wake = wake;
+    });
+    cancelRecheck?.();
   }
 
   close(): void {
