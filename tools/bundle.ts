@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, zstdCompress } from 'node:zlib';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
-import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
+import { type BundledHelpers, HELPER_ENTRIES, readScript, SCRIPT_NAMES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
 import { RUNTIME } from './compiled-code.ts';
 import { DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
@@ -84,6 +84,9 @@ const common = {
   logLevel: 'warning',
 } as const satisfies BuildOptions;
 
+/** The definition that `readScript` needs in a bundle. */
+export const BUNDLED_SCRIPTS = JSON.stringify(Object.fromEntries(SCRIPT_NAMES.map((name) => [name, readScript(name)])));
+
 /** Wraps a program in a function expression, as `withCompiledCode` expects. */
 const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { js: '})' } };
 
@@ -96,7 +99,7 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
       entryPoints: [join(import.meta.dirname, '..', entry)],
       plugins: [undiciSubset, ...plugins],
       // A helper runs from text, so it has no URL.
-      define: { 'import.meta.url': 'undefined' },
+      define: { 'import.meta.url': 'undefined', BUNDLED_SCRIPTS },
     });
     const text = outputFiles[0]?.text ?? '';
     return [name, { id: contentHash(text), text: await withCompiledCode(`ruche-${name}`, text, 'require') }];
@@ -161,6 +164,7 @@ function bundleProgram(name: string, entry: string, outfile: string, plugins: Pl
       'import.meta.url': 'bundleUrl',
       BUNDLED_HELPERS: 'embedded.helpers',
       BUNDLED_DASHBOARD: 'embedded.dashboard',
+      BUNDLED_SCRIPTS,
     },
     sourcemap: 'external',
   });
@@ -260,7 +264,7 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     ...asFunction,
     entryPoints: ['src/cli/package-main.ts'],
     plugins: [undiciSubset, ...plugins],
-    define: { 'import.meta.url': 'bundleUrl' },
+    define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS },
   });
   const program = await withCompiledCode('ruche-package', outputFiles[0]?.text ?? '', 'require, bundleUrl');
   await writeFile(outfile, `${prelude}\n${program}`, { mode: 0o755 });

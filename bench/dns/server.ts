@@ -1,9 +1,10 @@
 // The DNS server runs in its own process, so that the measured CPU time excludes the client.
+
 import { createSocket } from 'node:dgram';
-import { systemClock } from '../../src/daemon/system.ts';
 import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
 import { Resolver } from '../../src/network/dns/resolver.ts';
 import { DnsServer } from '../../src/network/dns/server.ts';
+import { systemClock } from '../../src/os/index.ts';
 import { unusedPort } from '../../test/support/network/ports.ts';
 
 const SERVICES = 1_000;

@@ -1,12 +1,13 @@
 // Three proxies with the same route, certificate and servers, on loopback addresses.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemClock } from '../../src/daemon/system.ts';
 import { certificateIssuer } from '../../src/ingress/acme/issuer.ts';
 import { IngressProxy } from '../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../src/ingress/runtime-api.ts';
+import { systemClock } from '../../src/os/index.ts';
 import { succeed, waitFor } from '../../test/support/command.ts';
 import { statusOf } from '../../test/support/ingress/client.ts';
 import { IngressRecords, NODE_ID } from '../../test/support/ingress/records.ts';

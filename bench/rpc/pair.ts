@@ -2,7 +2,8 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { clientOptions, peerCertificate, serverOptions } from '../../src/ca/index.ts';
-import { systemClock, systemRandom } from '../../src/daemon/system.ts';
+import { systemRandom } from '../../src/daemon/system.ts';
+import { systemClock } from '../../src/os/index.ts';
 import { type CallMethod, listenTls, opaque, Peers, type StreamMethod, tlsNetwork } from '../../src/rpc/index.ts';
 import { clusterWithRoot, type Member, member } from '../../test/support/ca/fixtures.ts';
 

@@ -1,15 +1,17 @@
 // A single-node swarm on the simulated engine. It runs in its own process, so that the event loop delay reflects only
 // the daemon.
+
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { noNetwork } from '../../src/agent/index.ts';
 import { createApi } from '../../src/api/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { Metrics } from '../../src/daemon/metrics/metrics.ts';
-import { systemClock, systemEnvironment, systemRandom, wallClock } from '../../src/daemon/system.ts';
+import { systemEnvironment, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import { backupPort } from '../../src/node/backup/backup.ts';
 import { SwarmNode } from '../../src/node/lifecycle/swarm-node.ts';
 import type { NodeEngine } from '../../src/node/runtime/node-engine.ts';
+import { systemClock } from '../../src/os/index.ts';
 import { SimulatedEngine } from '../../test/support/engine/simulated/index.ts';
 
 const [stateDirectory = '', socket = ''] = process.argv.slice(2);

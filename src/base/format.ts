@@ -13,6 +13,11 @@ export function formatMs(durationMs: number): string {
   return `${Number((durationMs / 60_000).toFixed(1))} min`;
 }
 
+/** Formats a time as RFC 3339 in UTC, in whole seconds: `2030-01-31T08:00:00Z`. A number counts milliseconds since 1970. */
+export function formatTimestamp(time: number | string): string {
+  return `${new Date(time).toISOString().slice(0, 19)}Z`;
+}
+
 /** The number of items that a message lists before it summarizes the rest. */
 const MAX_LISTED_ITEMS = 5;
 

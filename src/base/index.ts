@@ -1,6 +1,7 @@
 /** Clocks, randomness, errors and async helpers. This package imports nothing and performs no I/O. */
 
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
+export { poll } from './async/poll.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { lastItems, mergeSorted } from './async/sorted-batches.ts';
@@ -30,9 +31,10 @@ export {
   serializeError,
   unreachable,
 } from './errors.ts';
-export { formatBytes, formatList, formatMs, formatShellArgument, plural } from './format.ts';
+export { formatBytes, formatList, formatMs, formatShellArgument, formatTimestamp, plural } from './format.ts';
 export { IdMap } from './id-map.ts';
 export { jsonLineChunks } from './json-lines.ts';
+export { LineBuffer } from './line-buffer.ts';
 export type { Log } from './log.ts';
 export { withServiceNames } from './log-fields.ts';
 export { maskPasswords } from './passwords.ts';

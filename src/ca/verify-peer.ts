@@ -1,4 +1,4 @@
-import type { Instant } from '../base/index.ts';
+import { formatTimestamp, type Instant } from '../base/index.ts';
 import type { Cluster, ClusterId, Node, NodeId, NodeRole } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS } from './authority.ts';
 import type { CertificateInfo } from './certificate-info.ts';
@@ -139,20 +139,15 @@ function checkValidityPeriod(
   { validFrom, validUntil }: Pick<CertificateInfo, 'validFrom' | 'validUntil'>,
   now: Instant,
 ): { readonly reason: 'expired' | 'not-yet-valid'; readonly text: string } | undefined {
-  const localTime = `the local time is ${formatTime(now)}`;
+  const localTime = `the local time is ${formatTimestamp(now)}`;
   if (now > validUntil)
-    return { reason: 'expired', text: `the certificate expired at ${formatTime(validUntil)}; ${localTime}` };
+    return { reason: 'expired', text: `the certificate expired at ${formatTimestamp(validUntil)}; ${localTime}` };
   if (now >= validFrom) return undefined;
-  const issued = `the certificate was issued at ${formatTime(validFrom + CLOCK_TOLERANCE_MS)}`;
+  const issued = `the certificate was issued at ${formatTimestamp(validFrom + CLOCK_TOLERANCE_MS)}`;
   return {
     reason: 'not-yet-valid',
     text: `${issued} according to a manager's clock; ${localTime}. Correct the clock that is wrong`,
   };
-}
-
-/** Formats a time in UTC with one-second precision. */
-function formatTime(at: Instant): string {
-  return `${new Date(at).toISOString().slice(0, 19)}Z`;
 }
 
 export type ManagerVerdict =

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
-import { type FlagValues, type ReadyReport, readConfiguration, runDaemon, systemClock } from '../daemon/index.ts';
+import { type FlagValues, type ReadyReport, readConfiguration, runDaemon } from '../daemon/index.ts';
 import { stopEmbeddedContainers } from '../node/index.ts';
+import { systemClock } from '../os/index.ts';
 import { tearDown } from '../provision/index.ts';
 import { shellAlias } from './executable.ts';
 import { version } from './version.ts';

@@ -8,4 +8,4 @@ export { daemonError } from './errors.ts';
 export { createLog } from './log.ts';
 export { restoreOnHost } from './restore.ts';
 export { type ReadyReport, type RunOptions, runDaemon } from './run.ts';
-export { systemClock, systemEnvironment } from './system.ts';
+export { systemEnvironment } from './system.ts';

@@ -2,8 +2,8 @@ import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { type Logger, pino } from 'pino';
 import { wallTime } from '../base/index.ts';
+import { systemClock } from '../os/index.ts';
 import { type LineSink, LogWriter } from './log-writer.ts';
-import { systemClock } from './system.ts';
 
 export type Log = Logger;
 

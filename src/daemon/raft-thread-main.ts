@@ -1,9 +1,10 @@
 // Entry point of a manager's Raft thread. It connects the thread to the system clock, metrics and peer authorization.
 
 import { openRaftPeers } from '../node/identity/index.ts';
+import { systemClock } from '../os/index.ts';
 import { runRaftThread } from '../replication/index.ts';
 import { SyncMonitor } from './metrics/sync-monitor.ts';
-import { systemClock, systemRandom, wallClock } from './system.ts';
+import { systemRandom, wallClock } from './system.ts';
 
 const environment = { clock: systemClock(), wall: wallClock, random: systemRandom };
 

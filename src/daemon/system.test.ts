@@ -1,7 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
+import { systemClock } from '../os/index.ts';
 import { type AgentMessage, memoryPair } from '../rpc/index.ts';
-import { fairSchedule, systemClock, systemRandom } from './system.ts';
+import { fairSchedule, systemRandom } from './system.ts';
 
 test('never returns the same random bytes twice or modifies them afterward', () => {
   const drawn = Array.from({ length: 1000 }, () => systemRandom.bytes(17));

@@ -3,7 +3,7 @@ import { chmod, chown, mkdir, open, rename, rm, truncate, writeFile } from 'node
 import { createServer } from 'node:net';
 import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
-import { type Clock, sleep } from '../base/index.ts';
+import { type Clock, poll, sleep } from '../base/index.ts';
 import {
   errorCode,
   exec,
@@ -54,15 +54,10 @@ export async function stopHaproxy(directory: string, clock: Clock): Promise<void
 async function stopProcesses(directory: string, clock: Clock): Promise<void> {
   const master = await readMaster(directory);
   if (master === undefined || !(await sendSignal(master, constants.signals.SIGTERM))) return;
-  const deadline = clock.now() + STOP_TIMEOUT_MS;
-  while (await isAlive(master)) {
-    if (clock.now() > deadline) {
-      // The master leads the process group of its workers.
-      killNow(-master.pid);
-      return;
-    }
-    await sleep(clock, POLL_MS);
-  }
+  const timing = { timeoutMs: STOP_TIMEOUT_MS, intervalMs: POLL_MS };
+  const hasExited = await poll(clock, timing, async () => !(await isAlive(master)));
+  // The master leads the process group of its workers.
+  if (!hasExited) killNow(-master.pid);
 }
 
 async function readMaster(directory: string): Promise<ProcessIdentity | undefined> {

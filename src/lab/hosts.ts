@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
-import { setTimeout as delay } from 'node:timers/promises';
+import { poll } from '../base/index.ts';
 import { callApi } from '../client/index.ts';
-import { type ChildProcess, findByArgument, spawn } from '../os/index.ts';
+import { type ChildProcess, findByArgument, spawn, systemClock } from '../os/index.ts';
 import { labError } from './errors.ts';
 import { dockerEngineConfiguration, hostCommand, hostConfiguration } from './plan/daemon.ts';
 import type { Host, Lab } from './plan/lab.ts';
@@ -87,16 +87,15 @@ async function waitForDaemon(child: ChildProcess, { name, socket, log, signal }:
   child.on('error', (error) => {
     spawnError = error.message;
   });
-  const deadline = performance.now() + START_TIMEOUT_MS;
-  for (;;) {
-    signal?.throwIfAborted();
-    if (existsSync(socket) && (await isUp(socket))) return;
+  const timing = { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal };
+  const hasStarted = await poll(systemClock(), timing, async () => {
+    if (existsSync(socket) && (await isUp(socket))) return true;
     if (spawnError !== undefined || child.exitCode !== null || child.signalCode !== null)
       throw labError('lab-daemon-exited', { name, reason: spawnError ?? (await lastLogLine(log)) });
-    if (performance.now() > deadline)
-      throw labError('lab-daemon-timeout', { name, timeoutMs: START_TIMEOUT_MS, reason: await lastLogLine(log) });
-    await delay(POLL_INTERVAL_MS);
-  }
+    return false;
+  });
+  if (!hasStarted)
+    throw labError('lab-daemon-timeout', { name, timeoutMs: START_TIMEOUT_MS, reason: await lastLogLine(log) });
 }
 
 /** Returns whether a daemon responds on this socket. */

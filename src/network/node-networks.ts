@@ -1,4 +1,4 @@
-import { sleep } from '../base/index.ts';
+import { poll } from '../base/index.ts';
 import {
   type EndpointRecord,
   type NetworkId,
@@ -170,12 +170,9 @@ export class NodeNetworks {
    */
   async waitForIngressRelease(ports: readonly PortConfig[], signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    const deadline = clock.now() + INGRESS_RELEASE_TIMEOUT_MS;
     const isHeld = (port: PortConfig) => this.#state.ports.owners.get(portKey(port)) === INGRESS_OWNER;
-    while (ports.some(isHeld) && clock.now() < deadline) {
-      await sleep(clock, INGRESS_RELEASE_POLL_MS, signal);
-      signal.throwIfAborted();
-    }
+    const timing = { timeoutMs: INGRESS_RELEASE_TIMEOUT_MS, intervalMs: INGRESS_RELEASE_POLL_MS, signal };
+    await poll(clock, timing, () => !ports.some(isHeld));
   }
 
   async unpublish(taskId: TaskId): Promise<void> {

@@ -5,6 +5,7 @@
  */
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
+export { systemClock } from './clock.ts';
 export { type DiskThresholds, type DiskUsage, findShortage, measureDisk } from './disk-space.ts';
 export { replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';
@@ -77,6 +78,7 @@ export {
 } from './processes.ts';
 export { removeTree } from './remove-tree.ts';
 export { findRunc, parseRuncVersion, type RuncProgram } from './runc.ts';
+export { readScript, SCRIPT_NAMES } from './scripts.ts';
 export { type Retention, SegmentedFile } from './segmented-file.ts';
 export { parseSignal } from './signals.ts';
 export { streamProgram } from './stream-program.ts';

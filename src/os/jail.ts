@@ -1,8 +1,10 @@
 /**
  * Runs a program so that it can reach only the files that it was given. See docs/decisions/54-confined-file-access.md.
  */
+
 import { existsSync } from 'node:fs';
 import { withoutOomProtection } from './oom.ts';
+import { readScript } from './scripts.ts';
 
 /** A file system in a jail. `target` is a constant of the caller, never a name from a container. */
 export type JailMount =
@@ -42,32 +44,6 @@ const FILE_CAPABILITIES = ['chown', 'dac_override', 'fowner', 'fsetid', 'mknod',
 
 /** The host's programs and libraries. */
 const SYSTEM_DIRECTORIES = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
-
-/**
- * Builds the new root on a tmpfs and executes the command in it. The arguments are four for each mount, then `--`, then the command.
- *
- * The tmpfs covers /proc/fs, which exists on every host and hides no source. The script writes an fstab, because one run of `mount`
- * is much faster than one for each file system. Setting options on a bind mount clears its read-only flag, so the script restores
- * that flag. Linux supports `subset=pid` since version 5.8.
- */
-const ENTER_JAIL = `set -e
-root=/proc/fs
-mount -n -t tmpfs -o mode=755,nosuid,nodev --make-unbindable jail $root
-while [ "$1" != -- ]; do
-  kind=$1 source=$2 target=$root$3 entry=$4
-  shift 4
-  if [ "$kind" = optional ] && [ ! -e "$source" ]; then continue; fi
-  if [ "$kind" = overlay ] || [ -d "$source" ]; then entry=$entry,X-mount.mkdir; else : >"$target"; fi
-  if [ "$kind" != overlay ] && [ ! -w "$source" ]; then entry=$entry,ro; fi
-  printf '%s\\n' "$entry" >>$root/fstab
-done
-shift
-mount -n --no-canonicalize --internal-only --all --fstab $root/fstab
-options=X-mount.mkdir,ro,nosuid,nodev,noexec
-mount -n -t proc -o $options,subset=pid proc $root/proc 2>/dev/null || mount -n -t proc -o $options proc $root/proc
-: >$root/fstab
-umask 022
-exec chroot $root "$@"`;
 
 /** Escapes a field of fstab(5). */
 function escapeField(text: string): string {
@@ -111,7 +87,14 @@ export function jailCommand(jail: Jail, command: readonly string[]): [file: stri
     ...(mountNamespaceFd === undefined ? [] : ['nsenter', `--mount=/proc/self/fd/${mountNamespaceFd}`]),
     ...(workingDirectory === undefined ? [] : ['env', `--chdir=${workingDirectory}`]),
     ...['unshare', '--mount', '--propagation=slave', '--pid', '--kill-child', '--net', '--ipc'],
-    ...['/bin/sh', '-c', ENTER_JAIL, 'sh', ...[...systemMounts, ...jail.mounts].flatMap(mountArguments), '--'],
+    ...[
+      '/bin/sh',
+      '-c',
+      readScript('enter-jail.sh'),
+      'sh',
+      ...[...systemMounts, ...jail.mounts].flatMap(mountArguments),
+      '--',
+    ],
     ...['setpriv', '--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],
   ]);
 }

@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto';
 import { formatBytes } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { readScript } from '../os/index.ts';
 import type { Machine } from './machine.ts';
 import { isOlder, type Packages } from './packages.ts';
 
@@ -13,24 +14,8 @@ const MIN_GLIBC = '2.28';
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' };
 const LOCK = '/run/ruche-install.lock';
 
-/** An installation continues after its connection is lost, so the script first waits for its lock. */
-const INSPECT = `[ ! -e ${LOCK} ] || flock ${LOCK} true
-echo "system=$(uname -s)"; echo "kernel=$(uname -r)"; echo "arch=$(uname -m)"
-echo "glibc=$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)"
-[ ! -d /run/systemd/system ] || echo init=systemd
-df -Pk /usr /var/lib /var/tmp | sed 1d | sort -nk 4 | awk 'NR == 1 { print "freeKiB=" $4; print "fullest=" $6 }'
-if command -v apt-get >/dev/null && [ ! -e /usr/local/lib/ruche/uninstall.sh ]; then
-  echo format=deb
-  if dpkg-query -s ruche | grep -q 'ok installed'; then echo "installed=$(ruche --version)"; fi
-else
-  echo format=tar.gz; echo "installed=$(ruche --version)"
-fi
-command -v nft >/dev/null || echo nft=missing
-if [ -S /run/docker.sock ] && [ ! -L /run/docker.sock ] && command -v docker >/dev/null; then
-  echo "swarm=$(timeout 20 docker -H unix:///run/docker.sock info --format '{{.Swarm.LocalNodeState}}')"
-fi
-if command -v dockerd >/dev/null && [ -e /var/lib/docker/swarm/docker-state.json ]; then echo swarmState=saved; fi
-echo "time=$(date +%s)"`;
+/** An installation continues after its connection is lost. */
+const WAIT_FOR_INSTALLATION = `[ ! -e ${LOCK} ] || flock ${LOCK} true`;
 
 /** Optional package sources often fail to update. If that matters, the installation reports the missing package. */
 const INSTALL_DEB = `export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
@@ -58,7 +43,10 @@ export interface CheckedMachine {
 /** Checks that a machine can run Ruche and that there is a package for it. It changes nothing. */
 export async function checkMachine(machine: Machine, packages: Packages): Promise<CheckedMachine> {
   machine.report('checking the system');
-  const output = await machine.run(INSPECT, 'the system could not be checked');
+  const output = await machine.run(
+    `${WAIT_FOR_INSTALLATION}\n${readScript('inspect-machine.sh')}`,
+    'the system could not be checked',
+  );
   const info: SystemInfo = Object.fromEntries(output.split('\n').map((line) => line.split('=')));
   const problem = findProblem(info, packages.version, Date.now() / 1000);
   if (problem !== undefined) throw machine.error(problem);

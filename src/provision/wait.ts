@@ -1,5 +1,5 @@
-import { setTimeout as delay } from 'node:timers/promises';
-import { messageOf } from '../base/index.ts';
+import { messageOf, poll } from '../base/index.ts';
+import { systemClock } from '../os/index.ts';
 import { provisionError } from './errors.ts';
 
 const POLL_INTERVAL_MS = 500;
@@ -17,13 +17,12 @@ export async function waitUntilClear(
   { failure, advice, timeoutMs = DEFAULT_TIMEOUT_MS }: { failure: string; advice: string; timeoutMs?: number },
   obstacle: () => Promise<string | undefined>,
 ): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
-    const reason = await obstacle().catch((error: Error) => messageOf(error.cause ?? error));
-    if (reason === undefined) return;
-    if (performance.now() > deadline) throw provisionError('condition-not-reached', { failure, reason, advice });
-    await delay(POLL_INTERVAL_MS);
-  }
+  let reason: string | undefined;
+  await poll(systemClock(), { timeoutMs, intervalMs: POLL_INTERVAL_MS }, async () => {
+    reason = await obstacle().catch((error: Error) => messageOf(error.cause ?? error));
+    return reason === undefined;
+  });
+  if (reason !== undefined) throw provisionError('condition-not-reached', { failure, reason, advice });
 }
 
 /** Maps all items, even if some fail, and then throws one error that lists every failure. */

@@ -2,7 +2,6 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { systemClock } from '../../src/daemon/system.ts';
 import type { TaskId } from '../../src/model/index.ts';
 import {
   type DesiredNetworks,
@@ -16,6 +15,7 @@ import {
   planNode,
 } from '../../src/network/index.ts';
 import { type Item, textOf } from '../../src/network/plan/items.ts';
+import { systemClock } from '../../src/os/index.ts';
 import { type CommandResult, run, succeed, waitFor } from './command.ts';
 
 export const HOSTS = [1, 2, 3];

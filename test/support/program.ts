@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { build } from 'esbuild';
-import { bundleHelpers } from '../../tools/bundle.ts';
+import { BUNDLED_SCRIPTS, bundleHelpers } from '../../tools/bundle.ts';
 
 /**
  * Bundles a test program into one file. `contents` is source code whose imports start at `src` or `test`. Crash tests
@@ -13,7 +13,7 @@ export async function bundleProgram(contents: string, outfile: string): Promise<
     bundle: true,
     platform: 'node',
     format: 'esm',
-    define: { BUNDLED_HELPERS: JSON.stringify(await bundleHelpers()) },
+    define: { BUNDLED_HELPERS: JSON.stringify(await bundleHelpers()), BUNDLED_SCRIPTS },
     // package.json declares that modules have no side effects, but test modules may have some.
     ignoreAnnotations: true,
     // CommonJS dependencies need `require`.

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { formatTimestamp } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import {
   type DeploymentStatus,
@@ -88,7 +89,7 @@ function formatStacks(stacks: readonly StackSummary[]): string[] {
     String(Services),
     String(Current ?? '-'),
     Latest === undefined ? 'not deployed with ruche deploy' : describeRevisionState(Latest),
-    Latest === undefined ? '' : formatTime(Latest.CreatedAt),
+    Latest === undefined ? '' : formatTimestamp(Latest.CreatedAt),
   ]);
   return alignColumns([['NAME', 'SERVICES', 'REVISION', 'LAST DEPLOYMENT', 'STARTED'], ...rows]);
 }
@@ -96,7 +97,7 @@ function formatStacks(stacks: readonly StackSummary[]): string[] {
 function formatHistory({ Current, Modified, History, Latest }: StackInfo): string[] {
   const rows = History.map((revision) => [
     `${revision.Number}${revision.Number === Current ? '*' : ''}`,
-    formatTime(revision.CreatedAt),
+    formatTimestamp(revision.CreatedAt),
     describeRevisionUser(revision),
     describeRevisionState(revision),
     describeRevisionDetails(revision),
@@ -108,8 +109,4 @@ function formatHistory({ Current, Modified, History, Latest }: StackInfo): strin
   ];
   const table = alignColumns([['REVISION', 'STARTED', 'USER', 'RESULT', 'DETAILS'], ...rows]);
   return notes.length === 0 ? table : [...table, '', ...notes];
-}
-
-function formatTime(timestamp: string): string {
-  return `${timestamp.slice(0, 19)}Z`;
 }

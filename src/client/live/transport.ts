@@ -1,5 +1,6 @@
 // The dashboard and `ruche top` share this folder, so it uses only what both browsers and Node.js provide.
 
+import { LineBuffer } from '../../base/index.ts';
 export interface StreamResponse {
   readonly contentType: string | undefined;
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -30,10 +31,9 @@ export async function* linesOf(
   maxPartialLength = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<string[]> {
   const decoder = new TextDecoder();
-  let partial = '';
+  const buffer = new LineBuffer(maxPartialLength);
   for await (const chunk of chunks) {
-    const lines = (partial + decoder.decode(chunk, { stream: true })).split('\n');
-    partial = (lines.pop() ?? '').slice(0, maxPartialLength);
+    const lines = buffer.push(decoder.decode(chunk, { stream: true }));
     yield lines.filter(Boolean);
   }
 }

@@ -1,4 +1,4 @@
-import { formatBytes, messageOf, type RucheError } from '../../base/index.ts';
+import { formatBytes, LineBuffer, messageOf, type RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import type { ContainerEvent } from '../interface/container.ts';
@@ -14,15 +14,14 @@ export async function* jsonLines(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Readonly<Record<string, unknown>>> {
   const decoder = new TextDecoder();
-  let remainder = '';
+  const buffer = new LineBuffer();
   for await (const chunk of chunks) {
-    const lines = (remainder + decoder.decode(chunk, { stream: true })).split('\n');
-    remainder = lines.pop() ?? '';
-    if (remainder.length > MAX_LINE_BYTES)
+    const lines = buffer.push(decoder.decode(chunk, { stream: true }));
+    if (buffer.partial.length > MAX_LINE_BYTES)
       throw malformed(source, `a line is longer than ${formatBytes(MAX_LINE_BYTES)}`);
     for (const line of lines) if (line.trim() !== '') yield parseLine(source, line);
   }
-  if (remainder.trim() !== '') yield parseLine(source, remainder);
+  if (buffer.partial.trim() !== '') yield parseLine(source, buffer.partial);
 }
 
 function parseLine(source: { readonly address: string; readonly what: string }, line: string): Record<string, unknown> {

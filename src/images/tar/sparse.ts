@@ -1,5 +1,6 @@
 // Reads the sparse files of pax archives, which GNU tar writes with --sparse and bsdtar writes by default.
 // See "Storing Sparse Files" in the manual of GNU tar.
+import { LineBuffer } from '../../base/index.ts';
 import { invalidArchive } from '../errors.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { BLOCK_BYTES } from './header.ts';
@@ -71,13 +72,12 @@ export async function* fillHoles(
 /** Reads whole blocks with one number on each line: the number of regions, and then the offset and size of each. */
 async function readMap(bytes: ByteReader, bodyBytes: number): Promise<{ numbers: string[]; mapBytes: number }> {
   const lines: string[] = [];
-  let unfinishedLine = '';
+  const buffer = new LineBuffer();
   for (let mapBytes = BLOCK_BYTES; mapBytes <= Math.min(bodyBytes, MAX_MAP_BYTES); mapBytes += BLOCK_BYTES) {
     const block = await bytes.read(BLOCK_BYTES);
     if (block.length < BLOCK_BYTES) throw invalidArchive('unexpected EOF');
-    lines.push(...(unfinishedLine + block.toString('latin1')).split('\n'));
-    unfinishedLine = lines.pop() ?? '';
-    if (unfinishedLine.length > BLOCK_BYTES) break;
+    lines.push(...buffer.push(block.toString('latin1')));
+    if (buffer.partial.length > BLOCK_BYTES) break;
     const lineCount = 1 + 2 * parseNumber(lines[0]);
     if (lines.length >= lineCount) return { numbers: lines.slice(1, lineCount), mapBytes };
   }

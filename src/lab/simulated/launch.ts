@@ -1,7 +1,8 @@
 import { mkdir, open, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { poll } from '../../base/index.ts';
 import { callApi } from '../../client/index.ts';
-import { findByArguments, killNow, spawn } from '../../os/index.ts';
+import { findByArguments, killNow, spawn, systemClock } from '../../os/index.ts';
 import { labError } from '../errors.ts';
 import { lastLogLine } from '../hosts.ts';
 import type { Lab } from '../plan/lab.ts';
@@ -76,15 +77,18 @@ export async function fetchPoolStatuses(lab: Lab): Promise<PoolStatus[]> {
 /** Kills the lab's pools and waits for them to exit, so that they write no more files. */
 export async function stopSimulatedWorkers(lab: Lab): Promise<void> {
   const pools = planPools(lab);
-  const deadline = performance.now() + KILL_TIMEOUT_MS;
-  while (pools.length > 0) {
-    const pids = await findPoolProcesses(pools);
-    if (pids.length === 0) return;
-    if (performance.now() > deadline)
-      throw labError('lab-command-failed', { command: 'kill', reason: 'simulated workers are still running' });
-    for (const pid of pids) killNow(pid);
-    await delay(POLL_INTERVAL_MS);
-  }
+  if (pools.length === 0) return;
+  const haveExited = await poll(
+    systemClock(),
+    { timeoutMs: KILL_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS },
+    async () => {
+      const pids = await findPoolProcesses(pools);
+      for (const pid of pids) killNow(pid);
+      return pids.length === 0;
+    },
+  );
+  if (!haveExited)
+    throw labError('lab-command-failed', { command: 'kill', reason: 'simulated workers are still running' });
 }
 
 function findPoolProcesses(pools: readonly Pool[]): Promise<number[]> {

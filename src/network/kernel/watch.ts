@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { type Cancel, type Clock, LineBuffer, messageOf } from '../../base/index.ts';
 import { linkedNamespaces, withoutLinks } from '../plan/diff.ts';
 import type { Item } from '../plan/items.ts';
 import { HOST_NAMESPACE } from '../plan/names.ts';
@@ -208,10 +208,8 @@ interface NamespaceIdEntry {
 }
 
 function byLine(onLine: (line: string) => void): (chunk: Buffer) => void {
-  let buffered = '';
+  const buffer = new LineBuffer();
   return (chunk) => {
-    const lines = `${buffered}${chunk}`.split('\n');
-    buffered = lines.pop() ?? '';
-    for (const line of lines) onLine(line);
+    for (const line of buffer.push(chunk.toString())) onLine(line);
   };
 }

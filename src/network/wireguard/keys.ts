@@ -2,7 +2,7 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject 
 import { rm, stat } from 'node:fs/promises';
 import type { Clock, Instant } from '../../base/index.ts';
 import type { TunnelKey } from '../../model/index.ts';
-import { readIfExists, replaceFileWithoutSync } from '../../os/index.ts';
+import { readIfExists, readScript, replaceFileWithoutSync } from '../../os/index.ts';
 import type { RunWithInput } from '../kernel/kernel.ts';
 import type { LocalTunnel } from '../plan/desired-state.ts';
 
@@ -140,16 +140,7 @@ function base64(text = ''): string {
   return Buffer.from(text, 'base64url').toString('base64');
 }
 
-/**
- * Checks for the `wg` tool and for either kernel support or wireguard-go. The probe interface is created in a temporary
- * network namespace and disappears with it. IPv6 is required because the tunnels use IPv6 addresses.
- */
-const PROBE_SCRIPT = `[ -e /proc/sys/net/ipv6 ] && command -v wg > /dev/null || exit 0
-if unshare --net ip link add probe type wireguard 2> /dev/null; then echo yes; exit; fi
-if [ -e /dev/net/tun ] && command -v wireguard-go > /dev/null; then echo yes; fi
-`;
-
 /** Reports whether this host can join encrypted overlay networks. */
 export async function canEncrypt(run: RunWithInput): Promise<boolean> {
-  return (await run(['sh', '-s'], PROBE_SCRIPT)).trim() === 'yes';
+  return (await run(['sh', '-s'], readScript('detect-wireguard.sh'))).trim() === 'yes';
 }

@@ -4,7 +4,9 @@
  *
  * A copy keeps what an archive keeps (see `archive.ts`), and also sockets.
  */
+
 import { createHash } from 'node:crypto';
+import { LineBuffer } from '../../base/index.ts';
 import { describeExit, exec, jailCommand, streamProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import { isReadOnlyPass, type SyncPass } from '../transport/operations.ts';
@@ -114,7 +116,7 @@ export async function digest(directory: string, signal: AbortSignal): Promise<st
   const command = inJail(directory, true, ['rsync', ...options, '/volume/', '/nowhere/']);
   const listing = streamProgram(command, { env: TOOL_ENVIRONMENT, signal });
   const hash = createHash('sha256');
-  let unfinished = '';
+  const buffer = new LineBuffer();
   try {
     for (let next = await listing.next(); ; next = await listing.next()) {
       if (next.done) {
@@ -123,8 +125,7 @@ export async function digest(directory: string, signal: AbortSignal): Promise<st
         return hash.digest('hex');
       }
       // rsync escapes line breaks in names.
-      const lines = (unfinished + next.value.toString('latin1')).split('\n');
-      unfinished = lines.pop() ?? '';
+      const lines = buffer.push(next.value.toString('latin1'));
       for (const line of lines.filter((one) => FILE_LINE.test(one))) {
         if (!CHECKSUM_LINE.test(line)) throw failed('rsync has listed a file without its checksum');
         hash.update(`${line}\n`, 'latin1');

@@ -1,4 +1,5 @@
 // The proxy of one node, with the real HAProxy. Servers on loopback addresses stand in for the tasks.
+
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -16,10 +17,10 @@ import {
   newSigningRequest,
   signEndpointCertificate,
 } from '../../../src/ca/index.ts';
-import { systemClock } from '../../../src/daemon/system.ts';
 import { IngressProxy } from '../../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, type ProxySettings } from '../../../src/model/index.ts';
+import { systemClock } from '../../../src/os/index.ts';
 import { succeed } from '../../support/command.ts';
 import { createApp } from '../../support/ingress/app.ts';
 import { openWebSocket, send, startLoad, statusOf, type Target } from '../../support/ingress/client.ts';

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { isAlive, type ProcessIdentity, parseSignal, sendSignal } from '../../../os/index.ts';
+import { poll } from '../../../base/index.ts';
+import { isAlive, type ProcessIdentity, parseSignal, sendSignal, systemClock } from '../../../os/index.ts';
 import { readJournal } from './journal.ts';
 import type { ContainerRecord } from './record.ts';
 
@@ -33,7 +33,7 @@ async function stop({ state, stopSignal, create }: ContainerRecord, bootId: stri
 
 /** A negative timeout means no limit. */
 async function signalAndWait(init: ProcessIdentity, signal: number, timeoutSeconds: number): Promise<void> {
-  const deadline = timeoutSeconds < 0 ? Number.POSITIVE_INFINITY : performance.now() + timeoutSeconds * 1000;
+  const timeoutMs = timeoutSeconds < 0 ? Number.POSITIVE_INFINITY : timeoutSeconds * 1000;
   await sendSignal(init, signal);
-  while (performance.now() < deadline && (await isAlive(init))) await delay(POLL_INTERVAL_MS);
+  await poll(systemClock(), { timeoutMs, intervalMs: POLL_INTERVAL_MS }, async () => !(await isAlive(init)));
 }

@@ -1,3 +1,4 @@
+import { LineBuffer } from '../../../base/index.ts';
 import type { OutputFrame } from '../../interface/exec.ts';
 
 /** The first byte of a packet identifies its stream. */
@@ -20,7 +21,7 @@ export class PacketDecoder {
   isConnected = false;
   /** The first error that socat has logged. */
   error: string | undefined;
-  #partialLine = '';
+  readonly #log = new LineBuffer();
   #lengths: number[] = [];
   #chunks: Buffer[] = [];
   /** The stream and the missing length of a packet whose first bytes have been decoded. */
@@ -37,9 +38,7 @@ export class PacketDecoder {
   }
 
   pushLog(text: string): void {
-    const lines = (this.#partialLine + text).split('\n');
-    this.#partialLine = lines.pop() ?? '';
-    for (const line of lines) {
+    for (const line of this.#log.push(text)) {
       const length = TRANSFERRED.exec(line)?.[1];
       if (length !== undefined) this.#lengths.push(Number(length));
       else if (line.includes(CONNECTED)) this.isConnected = true;

@@ -1,3 +1,4 @@
+import { readScript } from '../../../os/index.ts';
 import type { Launcher } from './launcher.ts';
 
 /** The number of trees that one process measures. It balances the number of processes against the run time of each. */
@@ -8,10 +9,6 @@ const TIMEOUT_S = 120;
 const KILL_GRACE_MS = 5_000;
 /** The size reported for a tree that could not be read. */
 export const UNKNOWN_SIZE = -1;
-
-/** Sums the file sizes in each tree. As in Docker, hard-linked files count once and directories do not count. */
-const SUM_SCRIPT =
-  'for tree; do find "$tree" -xdev ! -type d -printf "%n %i %s\\n" 2>/dev/null | awk \'$1==1 || !seen[$2]++ { sum += $3 } END { printf "%.0f\\n", sum }\'; done';
 
 /**
  * Returns the total file size of each tree in bytes, without following symlinks or crossing file systems. A missing
@@ -39,7 +36,7 @@ async function measureBatch(launcher: Pick<Launcher, 'run'>, trees: readonly str
     const { code, stdout } = await launcher.run(
       // timeout also kills the shell's children, which a signal to the shell would not.
       'timeout',
-      ['--signal=KILL', String(TIMEOUT_S), '/bin/sh', '-c', SUM_SCRIPT, 'sh', ...trees],
+      ['--signal=KILL', String(TIMEOUT_S), '/bin/sh', '-c', readScript('sum-file-sizes.sh'), 'sh', ...trees],
       TIMEOUT_S * 1000 + KILL_GRACE_MS,
     );
     const lines = stdout.trim().split('\n');

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert } from '../../../base/index.ts';
+import { readScript } from '../../../os/index.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { isSharedMount } from '../spec/propagation.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
@@ -13,29 +14,6 @@ import { runcMessage } from './runc-message.ts';
  */
 const MOUNT_AND_MONITOR =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && shift && exec "$@"';
-
-/**
- * Precedes `MOUNT_AND_MONITOR` for a container with shared bind mounts. Its arguments are pairs of a name and a source,
- * followed by `--`.
- *
- * The namespace starts with the host's propagation. The mount that holds the bundle must become a slave, or the root
- * file system would appear on the host. That mount may hold a source too, so the script first binds each source on a
- * tmpfs, where it remains a peer of the host's mount. The tmpfs starts out below /proc, which can be made private
- * without affecting a source, and then moves into the bundle.
- */
-const STAGE_SHARED_SOURCES = `set -e
-mount --make-private /proc
-mount -t tmpfs --make-unbindable shared /proc/fs
-while [ "$1" != -- ]; do
-  if [ -d "$2" ]; then mkdir "/proc/fs/$1"; else touch "/proc/fs/$1"; fi
-  mount --rbind "$2" "/proc/fs/$1"
-  shift 2
-done
-shift
-mount --make-slave "$(findmnt --noheadings --first-only --output TARGET --target .)"
-mkdir -p shared
-mount --no-mtab --move /proc/fs shared
-`;
 
 /** Returns the path in the monitor's mount namespace from which runc binds the shared mount at `index`. */
 export function sharedSourcePath(bundle: string, index: number): string {
@@ -111,7 +89,15 @@ export async function startMonitor(options: MonitorOptions, launcher: Launcher):
   const script =
     shared.length === 0
       ? ['slave', '/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh']
-      : ['unchanged', '/bin/sh', '-c', STAGE_SHARED_SOURCES + MOUNT_AND_MONITOR, 'sh', ...shared, '--'];
+      : [
+          'unchanged',
+          '/bin/sh',
+          '-c',
+          readScript('stage-shared-sources.sh') + MOUNT_AND_MONITOR,
+          'sh',
+          ...shared,
+          '--',
+        ];
   const monitor = {
     file: 'unshare',
     args: [

@@ -8,6 +8,7 @@ import {
   jailCommand,
   osError,
   readIfExists,
+  readScript,
   removeTree,
   replaceFile,
   requireResponsivePath,
@@ -39,16 +40,6 @@ type WarnFunction = (fields: Readonly<Record<string, unknown>>, event: string) =
 
 /** Matches the error output of a `cp` that copied all data. */
 const ONLY_ATTRIBUTES_FAILED = /^(cp: (preserving|failed to preserve) .*\n)+$/;
-
-/**
- * Runs in a jail, and copies a directory to /volume if that is empty. The directory's name comes from the image, so it arrives on standard
- * input and is never an argument of a program.
- */
-const COPY_IF_EMPTY = `set -e
-first=$(find /volume -mindepth 1 -print -quit)
-[ -z "$first" ] || exit 0
-cd -P "$(cat)"
-exec cp -a . /volume`;
 
 /**
  * Stores the local driver's volumes on disk, with metadata in `NAME/volume.json` and content in `NAME/_data`.
@@ -186,7 +177,7 @@ export class VolumeStore {
     await requireResponsivePath(target);
     const volume = { kind: 'bind', source: target, target: '/volume', readOnly: false, recursive: true } as const;
     const jail = { mounts: [rootMount(source.layerCount, '/rootfs'), volume] };
-    const { code, stderr } = await runCommand(...jailCommand(jail, ['/bin/sh', '-c', COPY_IF_EMPTY]), {
+    const { code, stderr } = await runCommand(...jailCommand(jail, ['/bin/sh', '-c', readScript('copy-if-empty.sh')]), {
       cwd: source.bundle,
       // The final dot keeps the shell from dropping a newline at the end of the name.
       input: Buffer.from(`/rootfs${source.path}/.`, 'latin1'),

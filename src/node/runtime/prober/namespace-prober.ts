@@ -7,12 +7,12 @@ import {
   type ChildProcess,
   describeExit,
   type ExecError,
+  readScript,
   spawn,
   TOOL_ENVIRONMENT,
   waitForExit,
 } from '../../../os/index.ts';
 import { describeListeners } from './listeners.ts';
-import { PROBER_SCRIPT } from './script.ts';
 
 /** The number of the setns system call on each architecture that Ruche supports. */
 const SETNS: Readonly<Partial<Record<NodeJS.Architecture, number>>> = { x64: 308, arm64: 268 };
@@ -78,7 +78,10 @@ export class NamespaceProber implements Prober {
   #start(): ChildProcess {
     const setns = SETNS[process.arch];
     if (setns === undefined) throw new Error(`it does not support ${process.arch}`);
-    const helper = spawn(this.#program, ['-e', PROBER_SCRIPT, String(setns)], { env: TOOL_ENVIRONMENT, cwd: '/' });
+    const helper = spawn(this.#program, ['-e', readScript('prober.pl'), String(setns)], {
+      env: TOOL_ENVIRONMENT,
+      cwd: '/',
+    });
     void waitForExit(helper, MAX_STDERR_BYTES)
       .then(describeExit, (cause: ExecError) => `${cause.reason}: check that Perl is installed`)
       .then((reason) => {

@@ -1,19 +1,17 @@
-/**
- * The program of `ruche-prober`. It is written in Perl, because Node.js cannot call setns(2), and it uses only the
- * modules of Debian's essential package perl-base. See docs/decisions/65-probes.md.
- *
- * Its argument is the number of the setns system call. It reads one line for each probe, runs all probes concurrently,
- * and exits at the end of its input:
- *
- *     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH NAMESPACE_PATH
- *
- * HTTP_PATH is `-` for a TCP probe. With `+`, an errno is also followed by the addresses of the listening sockets.
- *
- * It writes one line for each probe. No text from the container reaches the daemon.
- *
- *     ID connected | ID status CODE | ID invalid | ID closed | ID timeout | ID errno NUMBER | ID error TEXT
- */
-export const PROBER_SCRIPT = String.raw`
+#!/usr/bin/perl
+# The program of `ruche-prober`. It is written in Perl, because Node.js cannot call setns(2), and it uses only the
+# modules of Debian's essential package perl-base. See docs/decisions/65-probes.md.
+#
+# Its argument is the number of the setns system call. It reads one line for each probe, runs all probes concurrently,
+# and exits at the end of its input:
+#
+#     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH NAMESPACE_PATH
+#
+# HTTP_PATH is `-` for a TCP probe. With `+`, an errno is also followed by the addresses of the listening sockets.
+#
+# It writes one line for each probe. No text from the container reaches the daemon.
+#
+#     ID connected | ID status CODE | ID invalid | ID closed | ID timeout | ID errno NUMBER | ID error TEXT
 use strict;
 use Fcntl qw(F_SETFL O_NONBLOCK);
 use POSIX ();
@@ -163,4 +161,3 @@ while (1) {
   print $output if length $output;
   $output = '';
 }
-`;
