@@ -1,13 +1,12 @@
 import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
-import type { AuditRecord, AuditReport } from '../contract/index.ts';
+import { type AuditRecord, type QueryOf, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { parseTime } from './options.ts';
 import { alignColumns, allowBrokenPipe, printNote } from './output.ts';
 
-const filters = ['since', 'until', 'user', 'action', 'object', 'result', 'node', 'limit'] as const;
-type AuditFlags = ConnectionOptions & Partial<Record<(typeof filters)[number], string>> & { readonly json?: true };
+type AuditFlags = ConnectionOptions & QueryOf<'GET /audit'> & { readonly json?: true };
 
 const HEADER = ['TIME', 'NODE', 'WHO', 'FROM', 'ACTION', 'OBJECT', 'RESULT', 'DETAILS'];
 
@@ -31,9 +30,9 @@ export function registerAudit(program: Command): void {
 }
 
 async function showAudit(flags: AuditFlags): Promise<void> {
-  const query = new URLSearchParams();
-  for (const name of filters) if (flags[name] !== undefined) query.set(name, flags[name]);
-  const { Records, Missing } = await fetchApi<AuditReport>(await resolveDaemon(flags), `/ruche/v1/audit?${query}`);
+  const { since, until, user, action, object, result, node, limit } = flags;
+  const query = { since, until, user, action, object, result, node, limit };
+  const { Records, Missing } = await fetchApi(await resolveDaemon(flags), v1('GET /audit', { query }));
   const lines = flags.json
     ? Records.map((record) => JSON.stringify(record))
     : alignColumns([HEADER, ...Records.map(toRow)]);

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { formatMs, messageOf } from '../base/index.ts';
 import { type DaemonAddress, demultiplex, fetchApi, streamTransport } from '../client/index.ts';
-import type { RunInfo, ScheduledJobInfo, StartedRun } from '../contract/index.ts';
+import { type RunInfo, type ScheduledJobInfo, type StartedRun, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
@@ -11,7 +11,6 @@ import { alignColumns, paint, print, printable, printJson } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 const report = (line: string) => void process.stderr.write(`${line}\n`);
-const runsPath = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}/runs`;
 
 export function registerCron(program: Command): void {
   const cron = program.command('cron').description('Inspect, start and stop the runs of scheduled jobs');
@@ -23,8 +22,8 @@ export function registerCron(program: Command): void {
     .action(async (service: string | undefined, options: ConnectionOptions & { readonly json?: true }) => {
       const daemon = await resolveDaemon(options);
       const answer = await (service === undefined
-        ? fetchApi<ScheduledJobInfo[]>(daemon, '/ruche/v1/cron', { since: '0.3' })
-        : fetchApi<ScheduledJobInfo>(daemon, runsPath(service)));
+        ? fetchApi(daemon, v1('GET /cron'), { since: '0.3' })
+        : fetchApi(daemon, v1('GET /services/{id}/runs', { id: service })));
       if (options.json) printJson(answer);
       else print(...(Array.isArray(answer) ? formatJobs(answer) : formatRuns(answer)));
     });
@@ -35,7 +34,7 @@ export function registerCron(program: Command): void {
     .option('-d, --detach', 'Return as soon as the run has started')
     .action(async (service: string, options: ConnectionOptions & { readonly detach?: true }) => {
       const daemon = await resolveDaemon(options);
-      const started = await fetchApi<StartedRun>(daemon, runsPath(service), { method: 'POST' });
+      const started = await fetchApi(daemon, v1('POST /services/{id}/runs', { id: service }));
       report(`Started run ${started.Number} of ${printable(service)}.`);
       if (!options.detach) await finishRun(daemon, service, started);
     });
@@ -45,7 +44,7 @@ export function registerCron(program: Command): void {
     .argument('<service>')
     .action(async (service: string, options: ConnectionOptions) => {
       const daemon = await resolveDaemon(options);
-      const { ServiceName } = await fetchApi<ScheduledJobInfo>(daemon, `${runsPath(service)}/stop`, { method: 'POST' });
+      const { ServiceName } = await fetchApi(daemon, v1('POST /services/{id}/runs/stop', { id: service }));
       print(`The runs of ${printable(ServiceName)} are canceled, and their tasks are stopping.`);
     });
 
@@ -55,7 +54,7 @@ export function registerCron(program: Command): void {
     .argument('[run]', 'Number of the run (default: the newest one)')
     .action(async (service: string, number: string | undefined, options: ConnectionOptions) => {
       const daemon = await resolveDaemon(options);
-      const { Runs } = await fetchApi<ScheduledJobInfo>(daemon, runsPath(service));
+      const { Runs } = await fetchApi(daemon, v1('GET /services/{id}/runs', { id: service }));
       const isWanted = (run: RunInfo) =>
         number === undefined ? run.DurationMs !== undefined : `${run.Number}` === number;
       const run = Runs.findLast(isWanted);
@@ -69,7 +68,9 @@ export function registerCron(program: Command): void {
 async function finishRun(daemon: DaemonAddress, service: string, { ServiceID, Number: number }: StartedRun) {
   const stopListening = detachOnInterrupt(() => `Detached. To stop the run, use: ruche cron stop ${service}`);
   for (;;) {
-    const { Runs } = await retryDuringOutage('run', () => fetchApi<ScheduledJobInfo>(daemon, runsPath(ServiceID)));
+    const { Runs } = await retryDuringOutage('run', () =>
+      fetchApi(daemon, v1('GET /services/{id}/runs', { id: ServiceID })),
+    );
     const run = Runs.find((each) => each.Number === number);
     if (run === undefined) throw cliError('run-unknown', { service });
     if (run.State === 'running') {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../client/index.ts';
-import type { Explanation, NodePlacement, Problem } from '../contract/index.ts';
+import { type Explanation, type NodePlacement, type Problem, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { paint, printable, printResult } from './output.ts';
@@ -41,19 +41,17 @@ export function registerExplain(program: Command): void {
  */
 export async function fetchExplanation(daemon: DaemonAddress, name: string): Promise<FullExplanation> {
   if (/^\.{0,2}$/.test(name)) throw cliError('explain-name-invalid', { name });
-  for (const kind of ['services', 'tasks']) {
-    const path = `/ruche/v1/${kind}/${encodeURIComponent(name)}`;
-    const explanation = await callApi(daemon, `${path}/explanation`);
+  for (const kind of ['services', 'tasks'] as const) {
+    const explanation = await callApi(daemon, v1(`GET /${kind}/{id}/explanation`, { id: name }));
     if (!explanation.ok && explanation.status === 404) continue;
     if (!explanation.ok)
       throw responseError({
         ...explanation,
         message: explanation.message || `unexpected status ${explanation.status}`,
       });
-    const placement = await callApi(daemon, `${path}/placement`);
+    const placement = await callApi(daemon, v1(`GET /${kind}/{id}/placement`, { id: name }));
     if (!placement.ok) throw responseError(placement);
-    // The casts follow the documented response formats.
-    return { ...(explanation.body as Explanation), Nodes: placement.body as NodePlacement[] };
+    return { ...explanation.body, Nodes: placement.body };
   }
   throw cliError('target-unknown', { name });
 }

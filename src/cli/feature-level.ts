@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { v1 } from '../contract/index.ts';
 import { type Cluster, HOLD_LABEL, isFeatureLevelHeld, LEVEL_0_2, releaseOfLevel } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 
@@ -12,7 +12,7 @@ export function registerFeatureLevel(cluster: Command): void {
       const daemon = await resolveDaemon(flags);
       await setHold(daemon, true);
       // The level is read afterward, because it may have risen just before the hold.
-      const { FeatureLevel: level = LEVEL_0_2 } = await fetchApi<ClusterStatus>(daemon, '/ruche/v1/status');
+      const { FeatureLevel: level = LEVEL_0_2 } = await fetchApi(daemon, v1('GET /status'));
       const releases: Readonly<Record<number, string>> = releaseOfLevel;
       const release = releases[level];
       const consequence =

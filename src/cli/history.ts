@@ -5,7 +5,8 @@ import {
   describeIncomplete,
   describeLog,
   type HistoryEntry,
-  type HistoryReport,
+  type QueryOf,
+  v1,
 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -13,9 +14,7 @@ import { PROBLEM_STATUS } from './exit-status.ts';
 import { parseTime } from './options.ts';
 import { allowBrokenPipe, paint, printable, printNote, printResult } from './output.ts';
 
-const filters = ['stack', 'node', 'kind', 'since', 'until', 'limit'] as const;
-type HistoryFlags = ConnectionOptions &
-  Partial<Record<(typeof filters)[number], string>> & { readonly logs: boolean; readonly json?: true };
+type HistoryFlags = ConnectionOptions & QueryOf<'GET /history'> & { readonly logs: boolean; readonly json?: true };
 
 const colors = { warning: 'yellow', error: 'red' } as const;
 
@@ -43,10 +42,9 @@ export function registerHistory(program: Command): void {
 async function showHistory(service: string | undefined, flags: HistoryFlags): Promise<void> {
   // An unset shell variable must not select the whole cluster.
   if (service === '') throw cliError('history-name-empty');
-  const query = new URLSearchParams(service === undefined ? {} : { service });
-  for (const name of filters) if (flags[name] !== undefined) query.set(name, flags[name]);
-  const path = `/ruche/v1/history?${query}`;
-  const report = await fetchApi<HistoryReport>(await resolveDaemon(flags), path, { since: '0.3' });
+  const { stack, node, kind, since, until, limit } = flags;
+  const query = { service, stack, node, kind, since, until, limit };
+  const report = await fetchApi(await resolveDaemon(flags), v1('GET /history', { query }), { since: '0.3' });
   const Entries = flags.logs ? report.Entries : report.Entries.map(({ Logs: _logs, ...entry }) => entry);
   allowBrokenPipe();
   printResult(flags, { ...report, Entries }, formatTimeline(Entries));

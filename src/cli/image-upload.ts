@@ -2,7 +2,7 @@ import { pipeline, Readable } from 'node:stream';
 import { constants, createGzip } from 'node:zlib';
 import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, putBytes } from '../client/index.ts';
-import type { CatalogImage, UploadRequest, UploadResponse } from '../contract/index.ts';
+import { type CatalogImage, type UploadRequest, v1 } from '../contract/index.ts';
 import type { SavedImage, SavedLayer } from '../images/index.ts';
 import { cliError } from './errors.ts';
 
@@ -45,11 +45,11 @@ export async function uploadImage(daemon: DaemonAddress, options: ImageUploadOpt
   const { name, stack, images, signal } = options;
   const Configs = images.map(({ config }) => config.toString('base64'));
   const body: UploadRequest = { Name: name, ...(stack !== undefined && { Stack: stack }), Configs };
-  const request = { body, signal, since: '0.3', timeoutMs: REQUEST_TIMEOUT_MS };
+  const requestOptions = { signal, since: '0.3', timeoutMs: REQUEST_TIMEOUT_MS };
   const layers = new Map(images.flatMap((image) => image.layers.map((layer) => [layer.diffId as string, layer])));
   const sentLayers: SavedLayer[] = [];
   for (let round = 0; ; round++) {
-    const { Missing, Images } = await fetchApi<UploadResponse>(daemon, '/ruche/v1/images', request);
+    const { Missing, Images } = await fetchApi(daemon, v1('POST /images', { body }), requestOptions);
     if (Missing.length === 0) return { images: Images, sentLayers };
     if (round === MAX_ROUNDS) throw cliError('upload-not-accepted', { name });
     try {
@@ -80,8 +80,7 @@ async function sendLayer(
     }
   }
   const chunks = layer.isCompressed ? read() : compressFor(daemon, read());
-  const query = stack === undefined ? '' : `?${new URLSearchParams({ stack })}`;
-  await putBytes(daemon, `/ruche/v1/layers/${layer.diffId}${query}`, chunks, signal);
+  await putBytes(daemon, v1('PUT /layers/{id}', { id: layer.diffId, query: { stack } }), chunks, signal);
 }
 
 /** Compresses an archive with gzip, unless it goes to a local socket. */

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { formatBytes, formatList, plural } from '../base/index.ts';
 import { fetchApi, uploadTo } from '../client/index.ts';
-import type { CatalogImage } from '../contract/index.ts';
+import { type CatalogImage, v1 } from '../contract/index.ts';
 import {
   packImages,
   type SavedImage,
@@ -19,8 +19,6 @@ import { cliError } from './errors.ts';
 import { uploadImage } from './image-upload.ts';
 import { collect } from './options.ts';
 import { alignColumns, printable, printJson } from './output.ts';
-
-const PATH = '/ruche/v1/images';
 
 interface StackFlags extends ConnectionOptions {
   readonly stack?: string;
@@ -137,7 +135,7 @@ function failureLines(images: readonly CatalogImage[]): string[] {
 }
 
 async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
-  const images = await fetchApi<CatalogImage[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
+  const images = await fetchApi(await resolveDaemon(flags), v1('GET /images'), { since: '0.3' });
   if (flags.json) return printJson(images);
   const rows = images.map((image) => [
     image.Name,
@@ -153,7 +151,7 @@ async function list(flags: ConnectionOptions & { readonly json?: boolean }): Pro
 }
 
 async function remove(name: string, flags: StackFlags): Promise<void> {
-  const query = new URLSearchParams({ name, ...(flags.stack !== undefined && { stack: flags.stack }) });
-  await fetchApi(await resolveDaemon(flags), `${PATH}?${query}`, { method: 'DELETE' });
+  const query = { name, stack: flags.stack };
+  await fetchApi(await resolveDaemon(flags), v1('DELETE /images', { query }));
   process.stdout.write(`Removed ${name}\n`);
 }

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { formatList, plural } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { CertificateStatus, IngressStatus } from '../contract/index.ts';
+import { type CertificateStatus, type IngressStatus, v1 } from '../contract/index.ts';
 import {
   type Cluster,
   HEALTH_PATH,
@@ -99,7 +99,7 @@ export function registerIngress(program: Command): void {
     });
 }
 
-const readStatus = (daemon: DaemonAddress) => fetchApi<IngressStatus>(daemon, '/ruche/v1/ingress', { since: '0.3' });
+const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'), { since: '0.3' });
 
 /**
  * Stores the settings, and waits until the proxy runs on all ingress nodes that are up.
@@ -152,7 +152,7 @@ function describeDefaultTls({ DefaultTLS, ACMEDirectory }: IngressStatus): strin
 async function renewCertificate(daemon: DaemonAddress, host: string): Promise<void> {
   const failure = (reason: string) => cliError('ingress-renewal-failed', { host, reason: printable(reason) });
   if (!(await readStatus(daemon)).Enabled) throw failure('the ingress is disabled; run "ruche ingress enable"');
-  await fetchApi(daemon, `/ruche/v1/ingress/certificates/${encodeURIComponent(host)}/renew`, { body: {} });
+  await fetchApi(daemon, v1('POST /ingress/certificates/{id}/renew', { id: host }));
   process.stderr.write(
     `Waiting for the certificate of ${host}. The cluster continues if you interrupt this command.\n`,
   );

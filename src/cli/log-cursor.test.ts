@@ -12,10 +12,18 @@ function line(TaskID: string, second: number): LogMessage {
 }
 
 function setUp(query: string, ...messages: LogMessage[]) {
-  const cursor = new LogCursor(new URLSearchParams(query), () => 10_000_000);
+  const cursor = new LogCursor(
+    { service: ['web'], ...Object.fromEntries(new URLSearchParams(query)) },
+    () => 10_000_000,
+  );
   const accept = (...more: LogMessage[]) => more.map((message) => cursor.accept(message));
   accept(...messages);
-  return { accept, resume: () => Object.fromEntries(cursor.resume()) };
+  const resume = () => {
+    const { service, ...rest } = cursor.resume();
+    expect(service).toEqual(['web']);
+    return rest;
+  };
+  return { accept, resume };
 }
 
 test('drops exactly the lines that an earlier response has delivered', () => {

@@ -1,4 +1,4 @@
-import type { FoundLine, LogMessage } from '../contract/index.ts';
+import type { FoundLine, LogMessage, QueryOf } from '../contract/index.ts';
 import { fixedTimestampOf, parseInstant } from '../model/index.ts';
 
 /** A search continues this long before its newest line, because nodes differ in their clocks and in their delays. */
@@ -19,7 +19,7 @@ interface Position {
  * nine fractional digits, and an empty one means the beginning.
  */
 export class LogCursor {
-  readonly #original: URLSearchParams;
+  readonly #original: QueryOf<'GET /logs'>;
   readonly #now: () => number;
   /** By task ID. */
   readonly #positions = new Map<string, Position>();
@@ -31,21 +31,19 @@ export class LogCursor {
   #response = newResponse('', new Map());
 
   /** @param now Returns the time of day in milliseconds. */
-  constructor(query: URLSearchParams, now: () => number = Date.now) {
+  constructor(query: QueryOf<'GET /logs'>, now: () => number = Date.now) {
     this.#original = query;
     this.#now = now;
   }
 
   /** Returns the query of the next request. The messages that follow must be those of its response. */
-  resume(): URLSearchParams {
+  resume(): QueryOf<'GET /logs'> {
     const since = [this.#resumeTime(), ...this.#missingSince.values()].sort()[0] ?? '';
     this.#response = newResponse(since, this.#positions);
-    const query = new URLSearchParams(this.#original);
-    if (since === '') return query;
-    query.delete('tail');
-    const requestedSince = parseInstant(query.get('since') ?? '') ?? 0;
-    if ((parseInstant(since) ?? 0) > requestedSince) query.set('since', since);
-    return query;
+    if (since === '') return this.#original;
+    const { tail: _tail, ...query } = this.#original;
+    const requestedSince = parseInstant(query.since ?? '') ?? 0;
+    return (parseInstant(since) ?? 0) > requestedSince ? { ...query, since } : query;
   }
 
   /** Records a message. Returns false for a line that an earlier response has already delivered. */
@@ -68,7 +66,7 @@ export class LogCursor {
       return false;
     }
     // The first line of a tail defines where it starts.
-    if (this.#floor === '' && this.#original.has('tail')) this.#floor = Time;
+    if (this.#floor === '' && this.#original.tail !== undefined) this.#floor = Time;
     if (Time > this.#newest) this.#newest = Time;
     const last = this.#positions.get(TaskID);
     const count = last?.time === Time ? last.count + 1 : 1;
@@ -78,7 +76,7 @@ export class LogCursor {
 
   #endExistingLines(time: string): void {
     const { since, missingNodes } = this.#response;
-    const isTail = since === '' && this.#original.has('tail');
+    const isTail = since === '' && this.#original.tail !== undefined;
     this.#missingSince.clear();
     for (const node of missingNodes) this.#missingSince.set(node, isTail ? time : since);
     this.#floor = time;

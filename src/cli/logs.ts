@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
 import type { Command } from 'commander';
 import { RucheError, sanitizeText } from '../base/index.ts';
-import { clientError, type DaemonAddress, formatAddress, linesOf, streamTransport } from '../client/index.ts';
-import type { FoundLine, LogMessage } from '../contract/index.ts';
+import { type DaemonAddress, linesOf, requireEndpoint, streamTransport } from '../client/index.ts';
+import { type FoundLine, type LogMessage, type QueryOf, v1 } from '../contract/index.ts';
 import { fixedTimestamp, parseTimestamp } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -14,9 +14,8 @@ import { parseTime } from './options.ts';
 import { allowBrokenPipe, paint, printNote } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
-const queryOptions = ['since', 'until', 'grep', 'ignoreCase', 'previous', 'task', 'tail', 'follow'] as const;
 type LogsFlags = ConnectionOptions &
-  Partial<Record<(typeof queryOptions)[number], string | true>> & { readonly json?: true; readonly raw?: true };
+  Omit<QueryOf<'GET /logs'>, 'service'> & { readonly json?: true; readonly raw?: true };
 
 /** The command gives up after this many responses in a row that break before they deliver anything new. */
 const MAX_FRUITLESS_RESPONSES = 5;
@@ -55,8 +54,8 @@ function parseExactTime(text: string): string {
 async function showLogs(services: readonly string[], flags: LogsFlags): Promise<void> {
   if (flags.raw && flags.json) throw cliError('logs-options-invalid', { reason: 'use either --raw or --json' });
   if (flags.ignoreCase && !flags.grep) throw cliError('logs-options-invalid', { reason: '--ignore-case needs --grep' });
-  const query = new URLSearchParams(services.map((service): [string, string] => ['service', service]));
-  for (const name of queryOptions) if (flags[name] !== undefined) query.set(name, String(flags[name]));
+  const { since, until, grep, ignoreCase, previous, task, tail, follow } = flags;
+  const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow };
   const daemon = await resolveDaemon(flags);
   let chunks = await openSearch(daemon, query);
   allowBrokenPipe(() => process.exit());
@@ -133,12 +132,12 @@ class LogPrinter {
   }
 }
 
-async function openSearch(daemon: DaemonAddress, query: URLSearchParams): Promise<AsyncIterable<Uint8Array>> {
+async function openSearch(daemon: DaemonAddress, query: QueryOf<'GET /logs'>): Promise<AsyncIterable<Uint8Array>> {
   try {
-    return (await streamTransport(daemon).open(`/ruche/v1/logs?${query}`, new AbortController().signal)).chunks;
+    return (await streamTransport(daemon).open(v1('GET /logs', { query }).path, new AbortController().signal)).chunks;
   } catch (error) {
-    const isUnknownPath = error instanceof RucheError && error.params.text === 'page not found';
-    throw isUnknownPath ? clientError('daemon-too-old', { address: formatAddress(daemon), release: '0.3' }) : error;
+    if (error instanceof RucheError && error.params.status === 404) await requireEndpoint(daemon, 'GET /logs', '0.3');
+    throw error;
   }
 }
 

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { plural } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
-import type { DestinationInfo, DestinationRequest, DestinationTest } from '../contract/index.ts';
+import { type DestinationInfo, type DestinationRequest, v1 } from '../contract/index.ts';
 import { DESTINATION_NAME, type DestinationFormat, destinationFormats } from '../model/index.ts';
 import { apiCommand, type CommonFlags } from './access/flags.ts';
 import { resolveDaemon } from './connection.ts';
@@ -9,8 +9,6 @@ import { cliError } from './errors.ts';
 import { collect, parseSeconds } from './options.ts';
 import { alignColumns, formatUtcTime, printResult } from './output.ts';
 import { prompt, readSecret } from './prompt.ts';
-
-const PATH = '/ruche/v1/destinations';
 
 interface AddFlags extends CommonFlags {
   readonly urlFile?: string;
@@ -64,7 +62,7 @@ async function add(name: string, url: string | undefined, flags: AddFlags): Prom
     ...(replace && { Replace: true }),
     URL: (await readUrl(url, flags.urlFile)).trim(),
   };
-  const added = await fetchApi<DestinationInfo>(daemon, PATH, { body, since: '0.3' });
+  const added = await fetchApi(daemon, v1('POST /destinations', { body }), { since: '0.3' });
   const outcome =
     added.Format === 'heartbeat'
       ? `The leader now requests ${added.MaskedURL} every ${added.IntervalSeconds} s.`
@@ -73,7 +71,7 @@ async function add(name: string, url: string | undefined, flags: AddFlags): Prom
 }
 
 async function list(flags: CommonFlags): Promise<void> {
-  const destinations = await fetchApi<DestinationInfo[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
+  const destinations = await fetchApi(await resolveDaemon(flags), v1('GET /destinations'), { since: '0.3' });
   const rows = destinations.map(({ Name, Format, IntervalSeconds, MaskedURL, Stacks, State, DeliveredAt }) => [
     Name,
     Format === 'heartbeat' ? `heartbeat (${IntervalSeconds} s)` : Format,
@@ -99,12 +97,12 @@ function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): stri
 }
 
 async function sendTest(name: string, flags: CommonFlags): Promise<void> {
-  const path = `${PATH}/${checkName(name)}/test`;
-  const result = await fetchApi<DestinationTest>(await resolveDaemon(flags), path, { body: {} });
+  const request = v1('POST /destinations/{id}/test', { id: checkName(name) });
+  const result = await fetchApi(await resolveDaemon(flags), request);
   printResult(flags, result, `${name} accepted a test from ${result.Node}.`);
 }
 
 async function remove(name: string, flags: CommonFlags): Promise<void> {
-  const path = `${PATH}/${checkName(name)}`;
-  printResult(flags, await fetchApi(await resolveDaemon(flags), path, { method: 'DELETE' }), `Removed ${name}.`);
+  const request = v1('DELETE /destinations/{id}', { id: checkName(name) });
+  printResult(flags, await fetchApi(await resolveDaemon(flags), request), `Removed ${name}.`);
 }

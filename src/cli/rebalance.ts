@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { formatList, messageOf, plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
-import type { RebalancePlan, RebalanceStatus } from '../contract/index.ts';
+import { type RebalancePlan, type RebalanceStatus, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printResult } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
@@ -36,8 +36,7 @@ export function registerRebalance(program: Command): void {
 async function rebalance(daemon: DaemonAddress, names: readonly string[], options: RebalanceOptions): Promise<boolean> {
   // This request also tells the user if the daemon is too old.
   await listRebalancings(daemon);
-  const query = new URLSearchParams(names.map((name): [string, string] => ['service', name]));
-  const plan = await fetchApi<RebalancePlan>(daemon, `/ruche/v1/rebalance/plan?${query}`, { timeoutMs: 0 });
+  const plan = await fetchApi(daemon, v1('GET /rebalance/plan', { query: { service: names } }), { timeoutMs: 0 });
   printResult(options, plan, formatPlan(plan));
   const coversRequest = names.length === 0 || plan.Skipped.length === 0;
   if (options.dryRun || options.json || plan.Services.length === 0) return coversRequest;
@@ -49,7 +48,7 @@ async function rebalance(daemon: DaemonAddress, names: readonly string[], option
   const started: RebalancePlan['Services'] = [];
   for (const service of plan.Services) {
     const body = { Moves: service.Moves.map(({ Task, To }) => ({ Task, To })) };
-    const response = await callApi(daemon, `/ruche/v1/services/${service.ID}/rebalance`, { body });
+    const response = await callApi(daemon, v1('POST /services/{id}/rebalance', { id: service.ID, body }));
     if (response.ok) started.push(service);
     else print(paint('red', printable(`${service.Name}: ${messageOf(responseError(response))}`)));
   }
@@ -102,7 +101,7 @@ async function follow(daemon: DaemonAddress, services: RebalancePlan['Services']
 }
 
 function listRebalancings(daemon: DaemonAddress): Promise<readonly RebalanceStatus[]> {
-  return fetchApi(daemon, '/ruche/v1/rebalance', { since: '0.3' });
+  return fetchApi(daemon, v1('GET /rebalance'), { since: '0.3' });
 }
 
 /** Returns false if any cancellation was rejected. */
@@ -112,8 +111,7 @@ async function cancel(daemon: DaemonAddress, names: readonly string[]): Promise<
   if (targets.length === 0) print('No service is being rebalanced.');
   let hasSucceeded = true;
   for (const name of targets) {
-    const path = `/ruche/v1/services/${encodeURIComponent(name)}/rebalance/cancel`;
-    const response = await callApi(daemon, path, { method: 'POST' });
+    const response = await callApi(daemon, v1('POST /services/{id}/rebalance/cancel', { id: name }));
     hasSucceeded &&= response.ok;
     print(printable(`${name}: ${response.ok ? 'canceled' : messageOf(responseError(response))}`));
   }

@@ -1,13 +1,11 @@
 import { type Command, Option } from 'commander';
 import { fetchApi } from '../client/index.ts';
-import type { RegistryLoginInfo, RegistryLoginRequest } from '../contract/index.ts';
+import { type RegistryLoginRequest, v1 } from '../contract/index.ts';
 import { parseRegistryHost } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { print, printable, printJson, printTable } from './output.ts';
 import { prompt, readSecret } from './prompt.ts';
-
-const PATH = '/ruche/v1/registries';
 
 interface StackFlags extends ConnectionOptions {
   readonly stack?: string;
@@ -61,7 +59,7 @@ async function login(address: string | undefined, flags: LoginFlags): Promise<vo
     ...(flags.helper === undefined ? await readAccount(flags) : { Helper: flags.helper }),
     Verify: flags.verify,
   };
-  const { Registry, Stack } = await fetchApi<RegistryLoginInfo>(daemon, PATH, { body, since: '0.3' });
+  const { Registry, Stack } = await fetchApi(daemon, v1('POST /registries', { body }), { since: '0.3' });
   process.stdout.write(`Stored the credentials of ${describeScope(Stack)} for ${Registry}.\n`);
 }
 
@@ -73,7 +71,7 @@ async function readAccount(flags: LoginFlags): Promise<{ Username: string; Passw
 }
 
 async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
-  const logins = await fetchApi<RegistryLoginInfo[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
+  const logins = await fetchApi(await resolveDaemon(flags), v1('GET /registries'), { since: '0.3' });
   if (flags.json) return printJson(logins);
   const rows = logins.map(({ Registry, Stack = '(all)', Username, Helper = '' }) => [
     Registry,
@@ -89,7 +87,9 @@ async function list(flags: ConnectionOptions & { readonly json?: boolean }): Pro
 async function logout(address: string | undefined, flags: StackFlags): Promise<void> {
   const host = parseRegistryHost(address ?? 'docker.io');
   if (host === undefined) throw cliError('registry-invalid', { address: address ?? '' });
-  const query = flags.stack === undefined ? '' : `?${new URLSearchParams({ stack: flags.stack })}`;
-  await fetchApi(await resolveDaemon(flags), `${PATH}/${encodeURIComponent(host)}${query}`, { method: 'DELETE' });
+  await fetchApi(
+    await resolveDaemon(flags),
+    v1('DELETE /registries/{id}', { id: host, query: { stack: flags.stack } }),
+  );
   process.stdout.write(`Removed the credentials of ${describeScope(flags.stack)} for ${host}.\n`);
 }

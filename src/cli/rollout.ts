@@ -2,15 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { formatBytes, formatMs } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { RolloutStatus, WorkloadUsage } from '../contract/index.ts';
+import { type RolloutStatus, v1, type WorkloadUsage } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printJson } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 type Version = RolloutStatus['Current'];
 type Decision = 'promote' | 'abort';
-
-const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}`;
 
 export function registerRollout(program: Command): void {
   const rollout = program.command('rollout').description('Inspect, promote or abort the canary of an update');
@@ -20,11 +18,10 @@ export function registerRollout(program: Command): void {
     .option('--json', 'Print the status as JSON')
     .action(async (service: string, options: ConnectionOptions & { readonly json?: true }) => {
       const daemon = await resolveDaemon(options);
-      const status = await fetchApi<RolloutStatus>(daemon, `${pathOf(service)}/rollout`);
+      const status = await fetchApi(daemon, v1('GET /services/{id}/rollout', { id: service }));
       if (options.json) return printJson(status);
-      print(
-        formatRollout(status, await fetchApi<WorkloadUsage>(daemon, `${pathOf(status.ServiceID)}/usage?window=60`)),
-      );
+      const usage = v1('GET /services/{id}/usage', { id: status.ServiceID, query: { window: 60 } });
+      print(formatRollout(status, await fetchApi(daemon, usage)));
     });
   const descriptions: Record<Decision, string> = {
     promote: 'Update the remaining replicas. Exits with 1 unless all of them are then ready with the new version',
@@ -37,9 +34,9 @@ export function registerRollout(program: Command): void {
       .option('-d, --detach', 'Do not wait until the tasks have been replaced')
       .action(async (service: string, options: ConnectionOptions & { readonly detach?: true }) => {
         const daemon = await resolveDaemon(options);
-        const { ServiceID, Version } = await fetchApi<RolloutStatus>(daemon, `${pathOf(service)}/rollout`);
-        const path = `${pathOf(ServiceID)}/rollout/${decision}?version=${Version}`;
-        const status = await fetchApi<RolloutStatus>(daemon, path, { method: 'POST' });
+        const { ServiceID, Version } = await fetchApi(daemon, v1('GET /services/{id}/rollout', { id: service }));
+        const request = v1(`POST /services/{id}/rollout/${decision}`, { id: ServiceID, query: { version: Version } });
+        const status = await fetchApi(daemon, request);
         print(`${decision === 'promote' ? 'Promoted' : 'Aborted'} the canary of ${printable(status.ServiceName)}.`);
         if (!options.detach && !(await followRollout(daemon, status, decision === 'promote' ? 'forward' : 'back')))
           process.exitCode = 1;
@@ -77,7 +74,7 @@ export async function followRollout(
     lastLine = line;
     await sleep(POLL_MS);
     status = await retryDuringOutage('update', () =>
-      fetchApi<RolloutStatus>(daemon, `${pathOf(decided.ServiceID)}/rollout`),
+      fetchApi(daemon, v1('GET /services/{id}/rollout', { id: decided.ServiceID })),
     );
   }
 }

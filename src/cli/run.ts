@@ -11,7 +11,7 @@ import {
   singleManager,
   upgradeApi,
 } from '../client/index.ts';
-import type { RunRequestBody, RunStatus } from '../contract/index.ts';
+import { type RunRequestBody, type RunStatus, v1 } from '../contract/index.ts';
 import { errorReasonOf, RUN_LEASE_MS } from '../model/index.ts';
 import { connectStandardStreams, resizeTerminal } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
@@ -55,11 +55,8 @@ export function registerRun(program: Command): void {
 async function runOnce(name: string, words: readonly string[], flags: RunFlags): Promise<void> {
   const body = requestOf(words, flags);
   const daemon = await resolveDaemon(flags);
-  const servicePath = `/services/${encodeURIComponent(name)}`;
-  // The lookup distinguishes a missing service from a manager without the endpoint.
-  await fetchApi(daemon, servicePath);
   const manager = await singleManager(daemon);
-  const created = await fetchApi<RunStatus>(manager, `/ruche/v1${servicePath}/run`, { body, since: '0.3' });
+  const created = await fetchApi(manager, v1('POST /services/{id}/run', { id: name, body }), { since: '0.3' });
   const run = new Run(daemon, manager, created);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => run.abandon(128 + constants.signals[signal]));
@@ -146,7 +143,7 @@ class Run {
 
   async #execute(hasTerminal: boolean, hasInput: boolean): Promise<number> {
     const daemon = this.#daemon;
-    const { TaskID, Container, Node = '' } = await this.#waitUntilReady();
+    const { TaskID = '', Container, Node = '' } = await this.#waitUntilReady();
     if (process.stderr.isTTY) process.stderr.write(`Running ${this.#name} on ${printable(Node)}\n`);
     const path = `/containers/${Container}`;
     // The container starts only after both requests, so no output is missed. An attached stream has no end marker, but the
@@ -167,8 +164,8 @@ class Run {
   }
 
   /** Resolves when the container has started or ended. A failed start produces no exit, so only the task reports it. */
-  async #start(taskId: string | undefined, terminalPath: string | undefined): Promise<void> {
-    const start = () => fetchApi(this.#daemon, `/ruche/v1/runs/${this.#id}/start?task=${taskId}`, { method: 'POST' });
+  async #start(taskId: string, terminalPath: string | undefined): Promise<void> {
+    const start = () => fetchApi(this.#daemon, v1('POST /runs/{id}/start', { id: this.#id, query: { task: taskId } }));
     await outlastOutage(start);
     // A terminal can be resized only once its container runs.
     let needsSize = terminalPath !== undefined && process.stdout.isTTY;
@@ -221,14 +218,12 @@ class Run {
 
   /** Reads the status, and with `POST` also renews the run. Throws `run-aborted` if the run cannot have a result anymore. */
   async #request(method: 'GET' | 'POST'): Promise<RunStatus> {
-    const path = `/ruche/v1/runs/${this.#id}`;
-    const response = await (method === 'GET'
-      ? callApi(this.#daemon, path)
-      : callApi(this.#daemon, `${path}/renew`, { method }));
+    const endpoint = method === 'GET' ? 'GET /runs/{id}' : 'POST /runs/{id}/renew';
+    const response = await callApi(this.#daemon, v1(endpoint, { id: this.#id }));
     if (!response.ok && response.status === 404)
       throw cliError('run-aborted', { reason: 'it was removed, or it expired while this client was unreachable' });
     if (!response.ok) throw responseError(response);
-    const status = response.body as RunStatus; // The cast follows the documented response format.
+    const status = response.body;
     if (status.State === 'aborted') throw cliError('run-aborted', { reason: status.Message ?? 'it was stopped' });
     return status;
   }

@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { formatList, RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { RolloutStatus, RotationResult } from '../contract/index.ts';
+import { v1 } from '../contract/index.ts';
 import type { PayloadKind } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -35,8 +35,8 @@ async function rotate(kind: PayloadKind, name: string, file: string, flags: Rota
   const daemon = await resolveDaemon(flags);
   if (file === '-' && process.stdin.isTTY) process.stderr.write('Enter the new content, and end it with Ctrl-D.\n');
   const content = await (file === '-' ? buffer(process.stdin) : readFile(file));
-  const path = `/ruche/v1/${kind}s/${encodeURIComponent(name)}/rotate`;
-  const result = await fetchApi<RotationResult>(daemon, path, { body: { Data: content.toString('base64') } }).catch(
+  const body = { Data: content.toString('base64') };
+  const result = await fetchApi(daemon, v1(`POST /${kind}s/{id}/rotate`, { id: name, body })).catch(
     (cause: unknown) => {
       const isUnanswered = cause instanceof RucheError && cause.code === 'daemon-unreachable';
       throw isUnanswered ? cliError('rotation-unknown', { cause }) : cause;
@@ -62,6 +62,6 @@ async function rotate(kind: PayloadKind, name: string, file: string, flags: Rota
 
 /** Prints the progress of a service's update, and returns whether all its tasks run with the new spec in the end. */
 async function waitForUpdate(daemon: DaemonAddress, id: string): Promise<boolean> {
-  const read = () => fetchApi<RolloutStatus>(daemon, `/ruche/v1/services/${id}/rollout`);
+  const read = () => fetchApi(daemon, v1('GET /services/{id}/rollout', { id }));
   return followRollout(daemon, await retryDuringOutage('update', read), 'forward');
 }

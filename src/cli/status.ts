@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { plural } from '../base/index.ts';
-import { callApi, responseError } from '../client/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { fetchApi } from '../client/index.ts';
+import { type ClusterStatus, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, printResult } from './output.ts';
 
@@ -24,9 +24,7 @@ export function registerStatus(program: Command): void {
     .option('--all', 'Do not shorten long lists')
     .option('--json', 'Print the status as JSON')
     .action(async (options: ConnectionOptions & { json?: true; all?: true }) => {
-      const response = await callApi(await resolveDaemon(options), '/ruche/v1/status');
-      if (!response.ok) throw responseError(response);
-      const status = response.body as ClusterStatus;
+      const status = await fetchApi(await resolveDaemon(options), v1('GET /status'));
       printResult(options, status, formatStatus(status, options.all));
       process.exitCode = HEALTH[status.Health].exitCode;
     });

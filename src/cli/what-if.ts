@@ -1,7 +1,14 @@
 import type { Command } from 'commander';
 import { formatList, plural } from '../base/index.ts';
-import { callApi, responseError } from '../client/index.ts';
-import type { Resilience, Risk, ServiceForecast, WhatIf } from '../contract/index.ts';
+import { fetchApi } from '../client/index.ts';
+import {
+  type Resilience,
+  type Risk,
+  type ServiceForecast,
+  type V1Request,
+  v1,
+  type WhatIf,
+} from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { collect } from './options.ts';
@@ -29,17 +36,12 @@ export function registerWhatIf(program: Command): void {
     .option('--scale <service=count>', 'Assume that this service is scaled (repeatable)', collect)
     .option('--json', 'Print the result as JSON')
     .action(async (options: WhatIfOptions) => {
-      const query = scenarioQuery(options);
-      const path = query.size === 0 ? '/ruche/v1/resilience' : `/ruche/v1/what-if?${query}`;
       const daemon = await resolveDaemon(options);
       const note = setTimeout(
         () => process.stderr.write('The manager is still analyzing the cluster. Press Ctrl-C to cancel.\n'),
         NOTE_AFTER_MS,
       );
-      const response = await callApi(daemon, path, { timeoutMs: 0 }).finally(() => clearTimeout(note));
-      if (!response.ok) throw responseError(response);
-      // The cast follows the documented response formats.
-      const result = response.body as Resilience | WhatIf;
+      const result = await fetchApi(daemon, analysisOf(options), { timeoutMs: 0 }).finally(() => clearTimeout(note));
       const report = 'NodesTried' in result ? formatResilience(result) : formatWhatIf(result);
       const text = report + formatCaveat(result.Unconverged);
       printResult(options, result, text);
@@ -47,11 +49,14 @@ export function registerWhatIf(program: Command): void {
     });
 }
 
-function scenarioQuery({ lose = [], loseLabel = [], drain = [], scale = [] }: WhatIfOptions): URLSearchParams {
-  const query = new URLSearchParams();
-  for (const [name, values] of Object.entries({ lose, 'lose-label': loseLabel, drain, scale }))
-    for (const value of values) query.append(name, value);
-  return query;
+function analysisOf({
+  lose = [],
+  loseLabel = [],
+  drain = [],
+  scale = [],
+}: WhatIfOptions): V1Request<Resilience | WhatIf> {
+  const query = { lose, 'lose-label': loseLabel, drain, scale };
+  return Object.values(query).flat().length === 0 ? v1('GET /resilience') : v1('GET /what-if', { query });
 }
 
 function formatCaveat(unconverged: readonly string[]): string {

@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { RucheError } from '../base/index.ts';
+import { parseV1Endpoint, type V1Endpoint, type V1Request, v1 } from '../contract/index.ts';
 import { errorCode } from '../os/index.ts';
 import { type DaemonAddress, type Failover, formatAddress, type RemoteAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
@@ -24,16 +25,19 @@ const UNAVAILABLE = 503;
 const UNVERIFIED_ISSUER = /^UNABLE_TO_|SELF_SIGNED_|^INVALID_PURPOSE$/;
 
 /** An API response: the parsed body, or the error status and message. */
-export type ApiResponse =
-  | { readonly ok: true; readonly body: unknown }
+export type ApiResponse<Body = unknown> =
+  | { readonly ok: true; readonly body: Body }
   | { readonly ok: false; readonly status: number; readonly message: string };
 
-/** Request options. The method is `GET` unless there is a body. */
+/** A request from `v1`, or a path of the Docker API. */
+export type ApiTarget<Response> = V1Request<Response> | string;
+
+/** Request options. `body` and `method` are for the Docker API, and the method is `GET` unless there is a body. */
 export interface ApiRequestOptions {
   /** Sent as JSON in a `POST` request. */
   readonly body?: unknown;
   readonly signal?: AbortSignal;
-  readonly method?: 'POST' | 'PUT' | 'DELETE';
+  readonly method?: V1Request<unknown>['method'];
   /** The deadline for the whole request, or 0 for none. The default is 30 seconds. */
   readonly timeoutMs?: number;
   /** The default is no limit. */
@@ -56,18 +60,25 @@ const postJson = { method: 'POST', headers: { 'content-type': 'application/json'
  *
  * With failover, a read is repeated on another manager. Any other request is sent once.
  */
+export function callApi<T>(
+  daemon: DaemonAddress,
+  target: ApiTarget<T>,
+  options?: ApiRequestOptions,
+): Promise<ApiResponse<T>>;
 export async function callApi(
   daemon: DaemonAddress,
-  path: string,
+  target: ApiTarget<unknown>,
   options: ApiRequestOptions = {},
 ): Promise<ApiResponse> {
-  const { body, method, signal, isRepeatable = body === undefined && method === undefined } = options;
+  if (typeof target !== 'string')
+    return callApi(daemon, target.path, { ...options, method: target.method, body: target.body });
+  const { body, method = 'GET', signal, isRepeatable = body === undefined && method === 'GET' } = options;
   const failover = failoverOf(daemon);
-  if (failover === undefined) return callOnce(daemon, path, options);
-  if (!isRepeatable) return write(daemon, (manager, guard) => callOnce(manager, path, options, guard));
+  if (failover === undefined) return callOnce(daemon, target, options);
+  if (!isRepeatable) return write(daemon, (manager, guard) => callOnce(manager, target, options, guard));
   const call = async (manager: DaemonAddress) => {
     const watch = watchManager(failover, manager, signal);
-    return callOnce(manager, path, { ...options, signal: watch.signal }).finally(watch.stop);
+    return callOnce(manager, target, { ...options, signal: watch.signal }).finally(watch.stop);
   };
   return read(failover, signal, call, (response) => !response.ok && response.status === UNAVAILABLE);
 }
@@ -106,12 +117,29 @@ async function* limited(chunks: AsyncIterable<Buffer>, maxBytes: number): AsyncG
 }
 
 /** Like `callApi`, but returns only the body, unvalidated, and rejects with the daemon's message on an error status. */
-export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?: ApiRequestOptions): Promise<T> {
-  const response = await callApi(daemon, path, options);
-  if (response.ok) return response.body as T;
-  if (response.status === 404 && response.message === 'page not found' && options?.since !== undefined)
-    throw clientError('daemon-too-old', { address: formatAddress(daemon), release: options.since });
+export async function fetchApi<T>(
+  daemon: DaemonAddress,
+  target: ApiTarget<T>,
+  options?: ApiRequestOptions,
+): Promise<T> {
+  const response = await callApi(daemon, target, options);
+  if (response.ok) return response.body;
+  if (response.status === 404 && typeof target !== 'string' && options?.since !== undefined)
+    await requireEndpoint(daemon, target.endpoint, options.since);
   throw responseError(response);
+}
+
+/**
+ * Finds out whether a status 404 was about the endpoint itself, by looking it up in the daemon's OpenAPI document.
+ *
+ * @throws {RucheError} `daemon-too-old`, which names `release`, if the daemon does not have the endpoint.
+ */
+export async function requireEndpoint(daemon: DaemonAddress, endpoint: V1Endpoint, release: string): Promise<void> {
+  const { method, path } = parseV1Endpoint(endpoint);
+  // If the lookup fails, the caller reports the original error.
+  const document = await callApi(daemon, v1('GET /openapi.json')).catch(() => undefined);
+  const isMissing = document?.ok ? !document.body.paths[path]?.[method.toLowerCase()] : document?.status === 404;
+  if (isMissing) throw clientError('daemon-too-old', { address: formatAddress(daemon), release });
 }
 
 /** Returns the transport for the feed and for logs. Its requests have no deadline, and they reject like `fetchApi`. */
@@ -263,18 +291,18 @@ export async function* streamUpload(
 }
 
 /** Sends bytes as the body of a `PUT` request without a deadline. An early error response stops the transfer. Returns the response's body. */
-export async function putBytes(
+export async function putBytes<T>(
   daemon: DaemonAddress,
-  path: string,
+  { path }: V1Request<T>,
   chunks: AsyncIterable<Buffer>,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<T> {
   const options = { path, method: 'PUT', signal, headers: { 'content-type': 'application/octet-stream' } };
   const finished = new AbortController();
   const response = await sendWrite(daemon, options, (req) => pipeline(chunks, req, { signal: finished.signal }));
   const received = await text(response).finally(() => finished.abort());
   if (response.statusCode !== 200) throw rejectionOf(response, received);
-  return received;
+  return JSON.parse(received);
 }
 
 const failoverOf = (daemon: DaemonAddress) => (typeof daemon === 'string' ? undefined : daemon.failover);

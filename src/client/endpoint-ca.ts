@@ -1,6 +1,7 @@
 /** The one request that a client sends before it can verify an endpoint. */
 import { hash, X509Certificate } from 'node:crypto';
 import { RucheError } from '../base/index.ts';
+import { v1 } from '../contract/index.ts';
 import { callApi } from './api-client.ts';
 import { clientError } from './errors.ts';
 
@@ -21,7 +22,7 @@ export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', n
 export async function downloadEndpointCa(url: URL, signal?: AbortSignal): Promise<string | undefined> {
   const unrecognized = (reason: string) => clientError('endpoint-unrecognized', { host: url.host, reason });
   const options = { ...(signal && { signal }), timeoutMs: TIMEOUT_MS, maxResponseBytes: MAX_RESPONSE_BYTES };
-  const response = await callApi({ url, tls: { rejectUnauthorized: false } }, '/ruche/v1/login', options).catch(
+  const response = await callApi({ url, tls: { rejectUnauthorized: false } }, v1('GET /login'), options).catch(
     (error: unknown) => {
       const isMalformed = error instanceof RucheError && error.cause instanceof SyntaxError;
       throw isMalformed ? unrecognized('its response is not JSON') : error;

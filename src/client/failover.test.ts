@@ -9,6 +9,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { issueServerCertificate, newAuthority } from '../../test/support/ca/endpoint.ts';
+import { v1 } from '../contract/index.ts';
 import { type DaemonAddress, dockerAddress, formatAddress } from './address.ts';
 import { callApi, downloadTo, fetchApi, putBytes, streamTransport, upgradeApi, uploadTo } from './api-client.ts';
 import { LoginContext } from './context.ts';
@@ -208,7 +209,10 @@ const bytes = () => Readable.from([Buffer.from('data')]);
 
 test.each<[string, (daemon: DaemonAddress) => Promise<unknown>]>([
   ['a write without a deadline', (daemon) => fetchApi(daemon, '/x', { body: {}, timeoutMs: 0 })],
-  ['the upload of a layer', (daemon) => putBytes(daemon, '/x', bytes(), new AbortController().signal)],
+  [
+    'the upload of a layer',
+    (daemon) => putBytes(daemon, v1('PUT /layers/{id}', { id: 'x' }), bytes(), new AbortController().signal),
+  ],
   ['the upload of an archive', (daemon) => uploadTo(daemon, '/x', bytes())],
 ])('%s fails if its manager freezes', async (_request, send) => {
   const { a, daemon, freeze } = await connectWatchfully();

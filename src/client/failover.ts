@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { messageOf, RucheError } from '../base/index.ts';
+import { type SessionInfo, v1 } from '../contract/index.ts';
 import { type DaemonAddress, type Failover, parseEndpoint, type RemoteAddress } from './address.ts';
 import { callApi, isTimeout } from './api-client.ts';
 import { hostOf } from './connect.ts';
@@ -36,14 +37,6 @@ const MAX_ADDRESSES = 32;
 /** A manager is silent after this many probes in a row have timed out. One also times out if the client was suspended. */
 const MAX_MISSED_PROBES = 2;
 
-const SESSION_PATH = '/ruche/v1/session';
-
-/** The fields of the API's `Session` that this client reads. A daemon of version 0.2.0 has neither. */
-interface Session {
-  readonly URLs?: readonly string[];
-  readonly HasLeader?: boolean;
-}
-
 /** One IP address of an endpoint. */
 interface Candidate {
   readonly address: RemoteAddress;
@@ -53,7 +46,7 @@ interface Candidate {
 
 interface Answer {
   readonly candidate: Candidate;
-  readonly session: Session | undefined;
+  readonly session: SessionInfo | undefined;
 }
 
 /**
@@ -193,8 +186,8 @@ class ManagerChoice implements Failover {
   /** A manager that rejects the credential has no session. The command's own request then reports the reason. */
   async #probe(candidate: Candidate, signal: AbortSignal): Promise<Answer> {
     const timeoutMs = this.#timing.probeTimeoutMs;
-    const response = await callApi(candidate.address, SESSION_PATH, { signal, timeoutMs });
-    return { candidate, session: response.ok ? (response.body as Session) : undefined };
+    const response = await callApi(candidate.address, v1('GET /session'), { signal, timeoutMs });
+    return { candidate, session: response.ok ? response.body : undefined };
   }
 
   #adopt({ candidate, session }: Answer): RemoteAddress {
@@ -257,7 +250,7 @@ class SilenceWatch {
     while (!signal.aborted) {
       try {
         await delay(this.#timing.checkIntervalMs, undefined, { signal, ref: false });
-        await callApi(this.#manager, SESSION_PATH, { signal, timeoutMs: this.#timing.probeTimeoutMs });
+        await callApi(this.#manager, v1('GET /session'), { signal, timeoutMs: this.#timing.probeTimeoutMs });
         missedProbes = 0;
       } catch (error) {
         // A daemon that refuses a connection has stopped, which the open requests notice themselves.

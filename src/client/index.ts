@@ -2,12 +2,14 @@
 export { type DaemonAddress, dockerAddress, formatAddress, parseEndpoint, readDockerConfig } from './address.ts';
 export {
   type ApiResponse,
+  type ApiTarget,
   callApi,
   downloadTo,
   fetchApi,
   openDownload,
   openPost,
   putBytes,
+  requireEndpoint,
   responseError,
   singleManager,
   streamTransport,

@@ -1,6 +1,8 @@
 /** The requests and responses for users, logins and the HTTPS endpoint. A browser application can import the types. */
 import * as Type from 'typebox';
 import { grantSchema, tokenScopeSchema } from '../model/index.ts';
+import { emptySchema } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const optional = Type.Optional;
 const text = (maxLength = 1_024) =>
@@ -27,9 +29,7 @@ const password = Type.String({ minLength: 12, maxLength: 1_024, description: '12
 const version = optional(Type.Integer({ description: 'the version that the change is based on' }));
 const grants = list(grantSchema);
 
-export const emptySchema = Type.Object({});
-
-export const userSchema = response('User', {
+const userSchema = response('User', {
   ID: text(),
   Version: Type.Integer(),
   Name: userName,
@@ -39,17 +39,16 @@ export const userSchema = response('User', {
   CreatedAt: time,
 });
 export type UserInfo = Type.Static<typeof userSchema>;
-export const usersSchema = Type.Array(userSchema);
-export const userCreateSchema = request('UserCreate', { Name: userName, Grants: grants, Password: optional(password) });
-export const userUpdateSchema = request('UserUpdate', {
+const userCreateSchema = request('UserCreate', { Name: userName, Grants: grants, Password: optional(password) });
+const userUpdateSchema = request('UserUpdate', {
   Version: version,
   Grants: optional(grants),
   Disabled: optional(flag),
   Password: optional(password),
 });
-export const passwordChangeSchema = request('PasswordChange', { CurrentPassword: text(), Password: password });
+const passwordChangeSchema = request('PasswordChange', { CurrentPassword: text(), Password: password });
 
-export const credentialSchema = response('Credential', {
+const credentialSchema = response('Credential', {
   ID: text(),
   User: userName,
   Type: Type.Unsafe<'token' | 'session' | 'certificate'>({ type: 'string', enum: ['token', 'session', 'certificate'] }),
@@ -60,22 +59,21 @@ export const credentialSchema = response('Credential', {
   Token: optional(Type.String({ description: 'Present only in the response that creates a token.' })),
 });
 export type CredentialInfo = Type.Static<typeof credentialSchema>;
-export const credentialsSchema = Type.Array(credentialSchema);
-export const tokenCreateSchema = request('TokenCreate', {
+const tokenCreateSchema = request('TokenCreate', {
   Name: text(128),
   User: optional(userName),
   TTLSeconds: Type.Integer({ minimum: 1, maximum: 366 * 86_400, description: 'between one second and 366 days' }),
   Scope: optional(tokenScopeSchema),
 });
 
-export const loginOptionsSchema = response('LoginOptions', {
+const loginOptionsSchema = response('LoginOptions', {
   Sso: flag,
   CACertificate: optional(Type.String({ description: "Present if the cluster issues the server's certificate." })),
 });
 export type LoginOptions = Type.Static<typeof loginOptionsSchema>;
-export const ssoStartSchema = response('SsoStart', { URL: Type.String() });
+const ssoStartSchema = response('SsoStart', { URL: Type.String() });
 
-export const loginSchema = request('Login', {
+const loginSchema = request('Login', {
   Username: optional(userName),
   Password: optional(text()),
   Token: optional(text()),
@@ -85,7 +83,7 @@ export const loginSchema = request('Login', {
 });
 export type LoginRequest = Type.Static<typeof loginSchema>;
 
-export const sessionSchema = response('Session', {
+const sessionSchema = response('Session', {
   User: userSchema,
   Credential: credentialSchema,
   URLs: optional(Type.Array(text(), { description: 'The names of the endpoint, and the addresses of all managers.' })),
@@ -106,7 +104,7 @@ const ssoFields = {
 };
 const groupGrants = list(request('GroupGrants', { Group: text(), Grants: grants }));
 
-export const endpointSchema = response('Endpoint', {
+const endpointSchema = response('Endpoint', {
   Version: Type.Integer(),
   Enabled: flag,
   Port: Type.Integer(),
@@ -130,7 +128,7 @@ export const endpointSchema = response('Endpoint', {
 });
 export type EndpointInfo = Type.Static<typeof endpointSchema>;
 
-export const endpointUpdateSchema = request('EndpointUpdate', {
+const endpointUpdateSchema = request('EndpointUpdate', {
   Version: version,
   Enabled: optional(flag),
   Port: optional(Type.Integer({ minimum: 1, maximum: 65_535, description: 'a port from 1 to 65535' })),
@@ -147,6 +145,130 @@ export const endpointUpdateSchema = request('EndpointUpdate', {
 });
 export type EndpointUpdate = Type.Static<typeof endpointUpdateSchema>;
 
-export const caRotationSchema = request('CARotation', {
+const caRotationSchema = request('CARotation', {
   GraceSeconds: Type.Integer({ minimum: 0, maximum: 366 * 86_400, description: 'between zero and 366 days' }),
 });
+
+export const accessOperations = {
+  'GET /credentials': {
+    id: 'listCredentials',
+    summary: 'List the valid tokens, sessions and client certificates',
+    permission: ['credential', 'list'],
+    response: Type.Array(credentialSchema),
+  },
+  'POST /credentials': {
+    id: 'createToken',
+    summary: 'Create an API token',
+    permission: ['credential', 'create'],
+    request: tokenCreateSchema,
+    response: credentialSchema,
+  },
+  'DELETE /credentials/{id}': {
+    id: 'revokeCredential',
+    summary: 'Revoke a token, a session or a client certificate',
+    permission: ['credential', 'delete'],
+    response: emptySchema,
+  },
+  'GET /endpoint': {
+    id: 'getEndpoint',
+    summary: 'Get the settings of the HTTPS endpoint and of single sign-on',
+    permission: ['endpoint', 'read'],
+    response: endpointSchema,
+  },
+  'POST /endpoint': {
+    id: 'updateEndpoint',
+    summary: 'Change the given settings of the HTTPS endpoint and of single sign-on',
+    permission: ['endpoint', 'update'],
+    request: endpointUpdateSchema,
+    response: endpointSchema,
+  },
+  'POST /endpoint/rotate-ca': {
+    id: 'rotateEndpointCA',
+    summary: 'Replace the CA of the HTTPS endpoint, which ends all logins that use a certificate',
+    permission: ['endpoint', 'update'],
+    request: caRotationSchema,
+    response: endpointSchema,
+  },
+  'GET /login': {
+    id: 'getLoginOptions',
+    summary: 'Get the ways to log in',
+    permission: ['session', 'read'],
+    isPublic: true,
+    response: loginOptionsSchema,
+  },
+  'GET /login/sso': {
+    id: 'startSso',
+    summary: "Get the address of the identity provider's login page",
+    permission: ['session', 'read'],
+    isPublic: true,
+    requiredQuery: {
+      redirect_uri: Type.String({
+        description: 'The address to which the provider returns the browser. It must be registered there.',
+      }),
+      state: Type.String({ description: 'A random value that the client keeps for the login request.' }),
+      code_challenge: Type.String({
+        description: 'The SHA-256 digest, in base64url, of the random code verifier that the client keeps.',
+      }),
+    },
+    response: ssoStartSchema,
+  },
+  'POST /login': {
+    id: 'login',
+    summary: 'Exchange a password, a token or a single sign-on for a session cookie or a client certificate',
+    permission: ['session', 'create'],
+    isPublic: true,
+    request: loginSchema,
+    response: sessionSchema,
+  },
+  'GET /session': {
+    id: 'getSession',
+    summary: "Get the caller's user and credential",
+    permission: ['session', 'read'],
+    response: sessionSchema,
+  },
+  'DELETE /session': {
+    id: 'logout',
+    summary: "Revoke the caller's credential",
+    permission: ['session', 'delete'],
+    response: emptySchema,
+  },
+  'POST /session/password': {
+    id: 'changePassword',
+    summary: "Change the caller's password",
+    permission: ['session', 'update'],
+    request: passwordChangeSchema,
+    response: emptySchema,
+  },
+  'GET /users': {
+    id: 'listUsers',
+    summary: 'List the users',
+    permission: ['user', 'list'],
+    response: Type.Array(userSchema),
+  },
+  'POST /users': {
+    id: 'createUser',
+    summary: 'Create a user',
+    permission: ['user', 'create'],
+    request: userCreateSchema,
+    response: userSchema,
+  },
+  'GET /users/{id}': {
+    id: 'getUser',
+    summary: 'Get a user by name or ID',
+    permission: ['user', 'read'],
+    response: userSchema,
+  },
+  'POST /users/{id}': {
+    id: 'updateUser',
+    summary: 'Change the given fields of a user',
+    permission: ['user', 'update'],
+    request: userUpdateSchema,
+    response: userSchema,
+  },
+  'DELETE /users/{id}': {
+    id: 'deleteUser',
+    summary: 'Remove a user and their credentials',
+    permission: ['user', 'delete'],
+    response: emptySchema,
+  },
+} as const satisfies Operations;

@@ -1,6 +1,7 @@
 import * as Type from 'typebox';
+import { integer, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
-const text = (description: string) => Type.String({ description });
 const optional = (description: string) => Type.Optional(text(description));
 
 export const auditResults = ['success', 'failure', 'denied', 'started'] as const;
@@ -35,3 +36,24 @@ export const auditReportSchema = Type.Object(
   { title: 'AuditReport' },
 );
 export type AuditReport = Type.Static<typeof auditReportSchema>;
+
+export const auditLimit = { default: 100, maximum: 5_000 };
+
+export const auditOperations = {
+  'GET /audit': {
+    id: 'getAudit',
+    summary: 'Get the audit records of all managers',
+    permission: ['audit', 'list'],
+    query: {
+      since: time('Selects records from this RFC 3339 time on.'),
+      until: time('Selects records up to this RFC 3339 time.'),
+      user: text('The name of a user.'),
+      action: text('An action such as service.update, or only its resource or verb.'),
+      object: text("The start of an object's name."),
+      result: text(`One of: ${auditResults.join(', ')}.`),
+      node: text('Reads the records of this node instead. It can be a worker.'),
+      limit: integer(`The number of records, up to ${auditLimit.maximum}. The default is ${auditLimit.default}.`),
+    },
+    response: auditReportSchema,
+  },
+} as const satisfies Operations;

@@ -7,13 +7,17 @@ import * as Type from 'typebox';
 import {
   conditionTypes,
   MAX_MOVES,
+  MAX_USAGE_SAMPLES,
+  MAX_USAGE_WINDOW_MS,
   rebalanceStates,
   runStates,
   type TaskState,
   taskStateOrder,
   type UpdateState,
+  USAGE_INTERVAL_MS,
 } from '../model/index.ts';
-import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
+import { flag, integer, JSON_LINES, list, named, oneOf, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const optional = Type.Optional;
 
@@ -72,7 +76,7 @@ const rollout = named('Rollout', {
   UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
 });
 
-export const rebalanceStatusSchema = named('RebalanceStatus', {
+const rebalanceStatusSchema = named('RebalanceStatus', {
   ServiceID: text(),
   ServiceName: text(),
   State: oneOf(...rebalanceStates),
@@ -223,7 +227,6 @@ const nodePlacement = named('NodePlacement', {
   Volumes: optional(list(Type.Object({ Slot: integer(), Text: text() }))),
 });
 export type NodePlacement = Type.Static<typeof nodePlacement>;
-export const placementSchema = list(nodePlacement);
 
 const drainEffect = named('DrainEffect', {
   ServiceID: text(),
@@ -232,7 +235,6 @@ const drainEffect = named('DrainEffect', {
   Reason: text(),
 });
 export type DrainEffect = Type.Static<typeof drainEffect>;
-export const drainPreviewSchema = list(drainEffect);
 
 const risk = named('Risk', {
   Kind: oneOf('quorum', 'data', 'down', 'unplaced'),
@@ -289,7 +291,7 @@ const versionStatus = named('VersionStatus', {
   RunningTaskIDs: list(text()),
 });
 
-export const rolloutStatusSchema = named('RolloutStatus', {
+const rolloutStatusSchema = named('RolloutStatus', {
   ServiceID: text(),
   ServiceName: text(),
   Version: version,
@@ -320,12 +322,12 @@ export const rebalancePlanSchema = named('RebalancePlan', {
 });
 export type RebalancePlan = Type.Static<typeof rebalancePlanSchema>;
 
-export const rebalanceRequestSchema = Type.Object(
+const rebalanceRequestSchema = Type.Object(
   { Moves: Type.Array(Type.Object(taskMove, { additionalProperties: false }), { minItems: 1, maxItems: MAX_MOVES }) },
   { title: 'RebalanceRequest', additionalProperties: false },
 );
 
-export const certificateStatusSchema = named('IngressCertificate', {
+const certificateStatusSchema = named('IngressCertificate', {
   Source: text('acme, internal or secret:NAME.'),
   State: oneOf('valid', 'issuing', 'expiring', 'failing'),
   ExpiresAt: optional(time()),
@@ -334,7 +336,7 @@ export const certificateStatusSchema = named('IngressCertificate', {
 });
 export type CertificateStatus = Type.Static<typeof certificateStatusSchema>;
 
-export const ingressStatusSchema = named('IngressStatus', {
+const ingressStatusSchema = named('IngressStatus', {
   Enabled: flag(),
   HTTPPort: integer(),
   HTTPSPort: integer(),
@@ -473,3 +475,186 @@ export const workloadUsageSchema = named('WorkloadUsage', {
   Missing: missingNodes,
 });
 export type WorkloadUsage = Type.Static<typeof workloadUsageSchema>;
+
+const DEFAULT_WINDOW_SECONDS = (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
+/** Nodes store the means of services, but not of tasks. */
+export const maxUsageWindowSeconds = {
+  node: MAX_USAGE_WINDOW_MS / 1_000,
+  service: MAX_USAGE_WINDOW_MS / 1_000,
+  task: DEFAULT_WINDOW_SECONDS,
+};
+const usageQuery = (maximum: number) => ({
+  window: Type.Integer({ description: 'In seconds.', minimum: 1, maximum, default: DEFAULT_WINDOW_SECONDS }),
+});
+const canaryQuery = {
+  version: integer("The service's version. It ensures that the decision applies to the canary that was reviewed."),
+};
+
+export const clusterOperations = {
+  'GET /feed': {
+    id: 'followFeed',
+    summary: 'Follow the objects of the cluster: a snapshot, then changes',
+    permission: ['event', 'list'],
+    deadline: 'unbounded',
+    query: {
+      cursor: text('The cursor of the last `sync` message from any manager. The other parameters must be unchanged.'),
+      kinds: text(`A comma-separated subset of: ${feedKinds.join(', ')}.`),
+      stack: list(text(), 'Sends only the nodes and the objects of this stack.'),
+    },
+    response: feedMessageSchema,
+    contentType: JSON_LINES,
+  },
+  'GET /ingress': {
+    id: 'getIngress',
+    summary: 'Get the settings, nodes and routes of the HTTP ingress',
+    permission: ['cluster', 'read'],
+    response: ingressStatusSchema,
+  },
+  'POST /ingress/certificates/{id}/renew': {
+    id: 'renewIngressCertificate',
+    summary: 'Start to get a new certificate for a host name, without waiting for its renewal time or a backoff',
+    permission: ['cluster', 'update'],
+    response: certificateStatusSchema,
+  },
+  'GET /rebalance/plan': {
+    id: 'planRebalance',
+    summary: 'List the moves that would restore the spread of tasks',
+    permission: ['cluster', 'read'],
+    deadline: 'unbounded',
+    query: {
+      service: list(text(), 'A service to move. The default is all services that the caller operates.'),
+    },
+    response: rebalancePlanSchema,
+  },
+  'GET /rebalance': {
+    id: 'listRebalancings',
+    summary: 'Get the current or last rebalancing of each service that has had one',
+    permission: ['cluster', 'read'],
+    response: rebalanceListSchema,
+  },
+  'POST /services/{id}/rebalance': {
+    id: 'startRebalance',
+    summary: "Start the moves of a service's plan. The leader carries them out",
+    permission: ['service', 'update'],
+    request: rebalanceRequestSchema,
+    response: rebalanceStatusSchema,
+  },
+  'POST /services/{id}/rebalance/cancel': {
+    id: 'cancelRebalance',
+    summary: 'Cancel the remaining moves of a service',
+    permission: ['service', 'update'],
+    response: rebalanceStatusSchema,
+  },
+  'GET /openapi.json': {
+    id: 'getOpenApi',
+    summary: 'Get this description',
+    permission: ['system', 'read'],
+    response: Type.Object({ paths: Type.Record(text(), Type.Record(text(), Type.Unknown())) }),
+  },
+  'GET /services/{id}/explanation': {
+    id: 'explainService',
+    summary: 'Explain why the tasks of a service are not running',
+    // An explanation quotes the output of containers.
+    permission: ['service', 'logs'],
+    response: explanationSchema,
+  },
+  'GET /tasks/{id}/explanation': {
+    id: 'explainTask',
+    summary: 'Explain why a task is not running',
+    // An explanation quotes the output of containers.
+    permission: ['task', 'logs'],
+    response: explanationSchema,
+  },
+  'GET /services/{id}/placement': {
+    id: 'getServicePlacement',
+    summary: 'Explain whether each node could run another task of a service',
+    permission: ['service', 'read'],
+    response: list(nodePlacement),
+  },
+  'GET /tasks/{id}/placement': {
+    id: 'getTaskPlacement',
+    summary: 'Explain whether each node could run another task with the spec of a task',
+    permission: ['task', 'read'],
+    response: list(nodePlacement),
+  },
+  'GET /services/{id}/rollout': {
+    id: 'getRollout',
+    summary: 'Compare the new and the previous version of a service',
+    permission: ['service', 'read'],
+    response: rolloutStatusSchema,
+  },
+  'POST /services/{id}/rollout/promote': {
+    id: 'promoteCanary',
+    summary: 'Continue an update that has a canary with all other replicas',
+    permission: ['service', 'update'],
+    requiredQuery: canaryQuery,
+    response: rolloutStatusSchema,
+  },
+  'POST /services/{id}/rollout/abort': {
+    id: 'abortCanary',
+    summary: 'Return a service that has a canary to its previous version',
+    permission: ['service', 'update'],
+    requiredQuery: canaryQuery,
+    response: rolloutStatusSchema,
+  },
+  'GET /status': {
+    id: 'getStatus',
+    summary: 'Get the health of the cluster and what needs attention',
+    permission: ['cluster', 'read'],
+    response: statusSchema,
+  },
+  'GET /usage': {
+    id: 'getUsage',
+    summary: 'Get the current resource usage of all nodes and services',
+    permission: ['cluster', 'read'],
+    response: clusterUsageSchema,
+  },
+  'GET /what-if': {
+    id: 'whatIf',
+    summary: 'Predict the effect of failures, drains and scaling',
+    permission: ['cluster', 'read'],
+    deadline: 'unbounded',
+    query: {
+      lose: list(text(), 'A node that fails.'),
+      'lose-label': list(text(), 'A node label as KEY=VALUE. All nodes with it fail.'),
+      drain: list(text(), 'A node that is drained.'),
+      scale: list(text(), 'A new replica count, as SERVICE=COUNT.'),
+    },
+    response: whatIfSchema,
+  },
+  'GET /resilience': {
+    id: 'getResilience',
+    summary: 'Try the loss of each node, and list what does not survive it',
+    permission: ['cluster', 'read'],
+    deadline: 'unbounded',
+    response: resilienceSchema,
+  },
+  'GET /nodes/{id}/drain-preview': {
+    id: 'previewDrain',
+    summary: 'Predict what draining a node would do to its tasks',
+    permission: ['node', 'read'],
+    deadline: 'unbounded',
+    response: list(drainEffect),
+  },
+  'GET /nodes/{id}/usage': {
+    id: 'getNodeUsage',
+    summary: 'Get the recent resource usage of a node',
+    permission: ['node', 'read'],
+    query: usageQuery(maxUsageWindowSeconds.node),
+    response: nodeUsageSchema,
+  },
+  'GET /services/{id}/usage': {
+    id: 'getServiceUsage',
+    summary: 'Get the recent resource usage of a service',
+    permission: ['service', 'read'],
+    query: usageQuery(maxUsageWindowSeconds.service),
+    response: workloadUsageSchema,
+  },
+  'GET /tasks/{id}/usage': {
+    id: 'getTaskUsage',
+    summary: 'Get the recent resource usage of a task',
+    permission: ['task', 'read'],
+    query: usageQuery(maxUsageWindowSeconds.task),
+    response: workloadUsageSchema,
+  },
+} as const satisfies Operations;

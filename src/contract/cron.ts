@@ -2,6 +2,7 @@
 import * as Type from 'typebox';
 import { runStates } from '../model/index.ts';
 import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const optional = Type.Optional;
 
@@ -34,10 +35,10 @@ export const scheduledJobSchema = named('ScheduledJob', {
 });
 export type ScheduledJobInfo = Type.Static<typeof scheduledJobSchema>;
 
-export const startedRunSchema = named('StartedRun', { ServiceID: text(), Number: integer() });
+const startedRunSchema = named('StartedRun', { ServiceID: text(), Number: integer() });
 export type StartedRun = Type.Static<typeof startedRunSchema>;
 
-export const autoscaleSchema = named('Autoscaling', {
+const autoscaleSchema = named('Autoscaling', {
   Min: integer(),
   Max: integer(),
   Replicas: integer(),
@@ -49,3 +50,36 @@ export const autoscaleSchema = named('Autoscaling', {
   ),
 });
 export type Autoscaling = Type.Static<typeof autoscaleSchema>;
+
+export const cronOperations = {
+  'GET /services/{id}/autoscale': {
+    id: 'getAutoscaling',
+    summary: 'Get the bounds and the recent decisions of an autoscaled service',
+    permission: ['service', 'read'],
+    response: autoscaleSchema,
+  },
+  'GET /cron': {
+    id: 'listScheduledJobs',
+    summary: 'List the scheduled jobs with their recent runs',
+    permission: ['cluster', 'read'],
+    response: list(scheduledJobSchema),
+  },
+  'GET /services/{id}/runs': {
+    id: 'getRuns',
+    summary: 'Get the schedule of a job, and its recent runs with their tasks',
+    permission: ['service', 'read'],
+    response: scheduledJobSchema,
+  },
+  'POST /services/{id}/runs': {
+    id: 'startScheduledRun',
+    summary: 'Start a run of a scheduled job now',
+    permission: ['service', 'update'],
+    response: startedRunSchema,
+  },
+  'POST /services/{id}/runs/stop': {
+    id: 'stopRuns',
+    summary: 'Cancel the active runs of a scheduled job',
+    permission: ['service', 'update'],
+    response: scheduledJobSchema,
+  },
+} as const satisfies Operations;

@@ -11,3 +11,7 @@ export const oneOf = <const T extends string>(...values: T[]) => Type.Unsafe<T>(
 /** The title becomes the name of the schema in the OpenAPI description. */
 export const named = <T extends Type.TProperties>(title: string, properties: T, description?: string) =>
   Type.Object(properties, { title, ...described(description) });
+export const emptySchema = Type.Object({});
+export const binary = Type.String({ format: 'binary' });
+/** The content type of a stream with one JSON document on each line. */
+export const JSON_LINES = 'application/x-ndjson';

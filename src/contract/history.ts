@@ -1,6 +1,7 @@
 import * as Type from 'typebox';
+import { integer, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
-const text = (description: string) => Type.String({ description });
 const optional = (description: string) => Type.Optional(text(description));
 const oneOf = <const Values extends readonly string[]>(values: Values) =>
   Type.Unsafe<Values[number]>({ type: 'string', enum: values });
@@ -44,7 +45,7 @@ const entryFields = {
 const entrySchema = Type.Object(entryFields, { title: 'HistoryEntry' });
 export type HistoryEntry = Type.Static<typeof entrySchema>;
 
-export const historyReportSchema = Type.Object(
+const historyReportSchema = Type.Object(
   {
     Entries: Type.Array(entrySchema, { description: 'The most recent matching entries, oldest first.' }),
     Omitted: Type.Integer({ description: 'The number of older entries that exceed the limit.' }),
@@ -100,3 +101,24 @@ export const coverageSchema = Type.Object({
 export type Coverage = Type.Static<typeof coverageSchema>;
 
 export const lastTimeOf = ({ Time, LastTime }: HistoryEntry): string => LastTime ?? Time;
+
+export const historyLimit = { default: 100, maximum: 1_000 };
+
+export const historyOperations = {
+  'GET /history': {
+    id: 'getHistory',
+    summary: 'Get the task failures, deployments, scaling and node changes of the last 30 days',
+    // The entries contain log lines, so the verb is that of logs.
+    permission: ['history', 'logs'],
+    query: {
+      service: text('The name or ID of a service, which may have been removed.'),
+      stack: text('The name of a stack.'),
+      node: text('The name of a node, or the ID of one that still exists.'),
+      kind: text(`A comma-separated list of: ${historyKinds.join(', ')}.`),
+      since: time('Selects entries from this RFC 3339 time on.'),
+      until: time('Selects entries up to this RFC 3339 time.'),
+      limit: integer(`The number of entries, up to ${historyLimit.maximum}. The default is ${historyLimit.default}.`),
+    },
+    response: historyReportSchema,
+  },
+} as const satisfies Operations;

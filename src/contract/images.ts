@@ -2,12 +2,13 @@
 
 import * as Type from 'typebox';
 import { CREDENTIAL_HELPER_NAME, type ImageDescription, STACK_NAME } from '../model/index.ts';
+import { emptySchema, list, text } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 /** More platforms than any real image has. */
 const MAX_PLATFORMS = 16;
 const MAX_SECRET_CHARACTERS = 16_384;
 
-const text = (description: string) => Type.String({ description });
 const stackName = Type.Optional(Type.String({ pattern: STACK_NAME.source, description: 'a stack name' }));
 const managerNames = Type.Array(Type.String(), { description: 'The available managers that have a copy.' });
 
@@ -36,9 +37,9 @@ const catalogImage = Type.Object(
   { title: 'CatalogImage' },
 );
 export type CatalogImage = Type.Static<typeof catalogImage>;
-export const catalogImagesSchema = Type.Array(catalogImage);
+const catalogImagesSchema = Type.Array(catalogImage);
 
-export const uploadRequestSchema = Type.Object(
+const uploadRequestSchema = Type.Object(
   {
     Name: Type.String({ maxLength: 400, description: 'an image name with an optional tag' }),
     Stack: stackName,
@@ -53,7 +54,7 @@ export const uploadRequestSchema = Type.Object(
 );
 export type UploadRequest = Type.Static<typeof uploadRequestSchema>;
 
-export const uploadResponseSchema = Type.Object(
+const uploadResponseSchema = Type.Object(
   {
     Missing: Type.Array(Type.String(), {
       description:
@@ -65,7 +66,7 @@ export const uploadResponseSchema = Type.Object(
 );
 export type UploadResponse = Type.Static<typeof uploadResponseSchema>;
 
-export const registryLoginRequestSchema = Type.Object(
+const registryLoginRequestSchema = Type.Object(
   {
     Registry: Type.String({ maxLength: 400, description: 'a host name with an optional port' }),
     Stack: stackName,
@@ -90,7 +91,7 @@ export const registryLoginRequestSchema = Type.Object(
 );
 export type RegistryLoginRequest = Type.Static<typeof registryLoginRequestSchema>;
 
-export const registryLoginSchema = Type.Object(
+const registryLoginSchema = Type.Object(
   {
     Registry: Type.String(),
     Stack: stackName,
@@ -102,7 +103,62 @@ export const registryLoginSchema = Type.Object(
   { title: 'RegistryLogin' },
 );
 export type RegistryLoginInfo = Type.Static<typeof registryLoginSchema>;
-export const registryLoginsSchema = Type.Array(registryLoginSchema);
 
 /** The outcome of `ImagesPort.addImages`: the diff IDs of the layers to send first, or the stored images. */
 export type UploadProgress = { readonly missing: readonly string[] } | { readonly images: readonly ImageDescription[] };
+
+const stackParameter = { stack: text('The stack. Without it, the request is about the whole cluster.') };
+
+export const imageOperations = {
+  'GET /images': {
+    id: 'listImages',
+    summary: 'List the images without a registry, and their copies',
+    permission: ['imageUpload', 'list'],
+    response: catalogImagesSchema,
+  },
+  'POST /images': {
+    id: 'uploadImage',
+    summary: 'Give a name to one image for each platform, or find out which layers must be sent first',
+    permission: ['imageUpload', 'create'],
+    deadline: 'unbounded',
+    request: uploadRequestSchema,
+    response: uploadResponseSchema,
+  },
+  'PUT /layers/{id}': {
+    id: 'uploadLayer',
+    summary: 'Send the layer with this diff ID as the body, which is a tar archive that may be compressed',
+    permission: ['imageUpload', 'update'],
+    deadline: 'unbounded',
+    query: stackParameter,
+    upload: 'application/octet-stream',
+    response: emptySchema,
+  },
+  'DELETE /images': {
+    id: 'removeImage',
+    summary: 'Remove an uploaded name. Services keep the images that they need',
+    permission: ['imageUpload', 'delete'],
+    requiredQuery: { name: text('The uploaded name.') },
+    query: stackParameter,
+    response: emptySchema,
+  },
+  'GET /registries': {
+    id: 'listRegistryLogins',
+    summary: 'List the registry logins of the cluster and its stacks, without their secrets',
+    permission: ['registryLogin', 'list'],
+    response: list(registryLoginSchema),
+  },
+  'POST /registries': {
+    id: 'loginToRegistry',
+    summary: 'Verify and store registry credentials for the cluster or for one stack',
+    permission: ['registryLogin', 'create'],
+    request: registryLoginRequestSchema,
+    response: registryLoginSchema,
+  },
+  'DELETE /registries/{id}': {
+    id: 'logoutFromRegistry',
+    summary: 'Remove the credentials for a registry',
+    permission: ['registryLogin', 'delete'],
+    query: stackParameter,
+    response: emptySchema,
+  },
+} as const satisfies Operations;

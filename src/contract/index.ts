@@ -1,42 +1,25 @@
 /**
- * The requests and responses of Ruche's own API, `/ruche/v1`. `wording/` has the text that its clients share.
+ * The contract of Ruche's own API, `/ruche/v1`. The file of each resource has its schemas, followed by its operations.
+ * `request.ts` builds the requests of all clients, and `wording/` has the text that they share.
  */
 
 export {
   type CredentialInfo,
-  caRotationSchema,
-  credentialSchema,
-  credentialsSchema,
   type EndpointInfo,
   type EndpointUpdate,
-  emptySchema,
-  endpointSchema,
-  endpointUpdateSchema,
   type LoginOptions,
   type LoginRequest,
-  loginOptionsSchema,
-  loginSchema,
-  passwordChangeSchema,
   type SessionInfo,
-  sessionSchema,
-  ssoStartSchema,
-  tokenCreateSchema,
   USER_NAME,
   type UserInfo,
-  userCreateSchema,
-  userSchema,
-  usersSchema,
-  userUpdateSchema,
 } from './access.ts';
-export { type AuditRecord, type AuditReport, auditReportSchema, auditResults } from './audit.ts';
+export { type AuditRecord, type AuditReport, auditLimit, auditReportSchema, auditResults } from './audit.ts';
 export {
   type CertificateStatus,
   type ClusterStatus,
   type ClusterUsage,
-  certificateStatusSchema,
   clusterUsageSchema,
   type DrainEffect,
-  drainPreviewSchema,
   type Explanation,
   errorSchema,
   explanationSchema,
@@ -46,13 +29,12 @@ export {
   feedKinds,
   feedMessageSchema,
   type IngressStatus,
-  ingressStatusSchema,
+  maxUsageWindowSeconds,
   type NodePlacement,
   type NodeSummary,
   type NodeUsage,
   nodeUsageSchema,
   type Problem,
-  placementSchema,
   type RebalancePlan,
   type RebalanceStatus,
   type Resilience,
@@ -60,10 +42,7 @@ export {
   type RolloutStatus,
   rebalanceListSchema,
   rebalancePlanSchema,
-  rebalanceRequestSchema,
-  rebalanceStatusSchema,
   resilienceSchema,
-  rolloutStatusSchema,
   type ServiceForecast,
   type ServiceSummary,
   statusSchema,
@@ -75,14 +54,12 @@ export {
 } from './cluster.ts';
 export {
   type Autoscaling,
-  autoscaleSchema,
   type RunInfo,
   type ScheduledJobInfo,
   type StartedRun,
   scheduledJobSchema,
-  startedRunSchema,
 } from './cron.ts';
-export { flag, integer, list, named, oneOf, text } from './fields.ts';
+export { binary, JSON_LINES } from './fields.ts';
 export {
   type Coverage,
   coverageSchema,
@@ -93,90 +70,66 @@ export {
   type HistoryRecord,
   type HistoryReport,
   historyKinds,
-  historyReportSchema,
+  historyLimit,
   lastTimeOf,
   recordSchema,
 } from './history.ts';
-export {
-  type CatalogImage,
-  catalogImagesSchema,
-  type RegistryLoginInfo,
-  type RegistryLoginRequest,
-  registryLoginRequestSchema,
-  registryLoginSchema,
-  registryLoginsSchema,
-  type UploadProgress,
-  type UploadRequest,
-  type UploadResponse,
-  uploadRequestSchema,
-  uploadResponseSchema,
+export type {
+  CatalogImage,
+  RegistryLoginInfo,
+  RegistryLoginRequest,
+  UploadProgress,
+  UploadRequest,
+  UploadResponse,
 } from './images.ts';
-export { type FoundLine, type LogMessage, logMessageSchema } from './logs.ts';
+export { type FoundLine, type LogMessage, MAX_PATTERN_CHARACTERS, MAX_TAIL_LINES } from './logs.ts';
 export {
   type DestinationInfo,
   type DestinationRequest,
   type DestinationTest,
-  destinationRequestSchema,
-  destinationSchema,
   destinationsSchema,
-  destinationTestSchema,
 } from './notifications.ts';
-export { type RotationResult, rotationResultSchema } from './rotation.ts';
-export { type RunRequestBody, type RunStatus, runRequestSchema, runStatusSchema } from './runs.ts';
+export { type Operation, parseV1Endpoint, V1_PREFIX } from './operation.ts';
+export {
+  type Encodable,
+  type OperationOf,
+  operations,
+  type RequestOf,
+  type ResponseOf,
+  type V1Endpoint,
+} from './operations.ts';
+export { type QueryOf, type V1Request, v1 } from './request.ts';
+export type { RotationResult } from './rotation.ts';
+export type { RunRequestBody, RunStatus } from './runs.ts';
+export { type PlanQuery, type StackChange, stackChangeRequest } from './stack-change.ts';
 export {
   type DeploymentStatus,
-  deploymentStatusSchema,
   type FieldChange,
+  MAX_DEPLOYMENT_WAIT_MS,
   type Plan,
-  planSchema,
   type Revision,
   type RevisionChanges,
   type RevisionInfo,
-  revisionChangesSchema,
-  revisionSchema,
-  rollbackRequestSchema,
   type StackInfo,
   type StackSummary,
-  stackInfoSchema,
-  stackSummarySchema,
 } from './stacks.ts';
 export {
   type BackupStatus,
-  backupRequestSchema,
-  backupStatusesSchema,
-  backupStatusSchema,
   type ClusterVolumes,
-  clusterVolumesSchema,
   type DataReplica,
   type DiscardPlan,
-  dataReplicasSchema,
-  discardPlanSchema,
   type MoveInfo,
   type MovePlanInfo,
   type MoveRequest,
-  movePlanSchema,
-  moveRequestSchema,
-  moveSchema,
-  movesSchema,
   type RepositoryInfo,
   type RepositoryRequest,
   type RestoreInfo,
   type RestorePlanInfo,
   type RestoreRequest,
-  repositoryRequestSchema,
-  repositorySchema,
-  restorePlanSchema,
-  restoreRequestSchema,
-  restoreSchema,
-  snapshotsSchema,
   type TransferPlan,
-  transferPlanSchema,
   VOLUME_TRANSFER_PATH,
   type VolumeRecordInfo,
   type VolumeResetRequest,
-  volumeRecordsSchema,
-  volumeRemovalRequestSchema,
-  volumeResetRequestSchema,
 } from './volumes.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export {

@@ -1,6 +1,6 @@
 import * as Type from 'typebox';
-
-const text = (description: string) => Type.String({ description });
+import { flag, integer, JSON_LINES, list, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const lineSchema = Type.Object(
   {
@@ -17,7 +17,7 @@ const lineSchema = Type.Object(
 );
 export type FoundLine = Type.Static<typeof lineSchema>;
 
-export const logMessageSchema = Type.Union(
+const logMessageSchema = Type.Union(
   [
     lineSchema,
     Type.Object(
@@ -45,3 +45,28 @@ export const logMessageSchema = Type.Union(
   { title: 'LogMessage' },
 );
 export type LogMessage = Type.Static<typeof logMessageSchema>;
+
+export const MAX_TAIL_LINES = 10_000;
+export const MAX_PATTERN_CHARACTERS = 1_000;
+
+export const logOperations = {
+  'GET /logs': {
+    id: 'searchLogs',
+    summary: 'Search the logs of the current and past tasks of services',
+    permission: ['service', 'logs'],
+    deadline: 'unbounded',
+    requiredQuery: { service: list(text(), 'The name or ID of a service, or the name of a removed one.') },
+    query: {
+      task: text('Selects the task whose ID starts with this text.'),
+      since: time('Selects lines from this RFC 3339 time on.'),
+      until: time('Selects lines before this RFC 3339 time.'),
+      grep: text(`A JavaScript regular expression of up to ${MAX_PATTERN_CHARACTERS} characters.`),
+      ignoreCase: flag('If true, grep ignores the case of letters.'),
+      previous: flag("If true, selects each replica's most recent task that has ended."),
+      tail: integer(`Selects the last matching lines, up to ${MAX_TAIL_LINES}.`),
+      follow: flag('If true, new lines follow the message of type end.'),
+    },
+    response: logMessageSchema,
+    contentType: JSON_LINES,
+  },
+} as const satisfies Operations;

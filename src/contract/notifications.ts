@@ -1,7 +1,8 @@
 /** The requests and responses for the destinations of notifications. */
 import * as Type from 'typebox';
 import { DESTINATION_NAME, destinationFormats, STACK_NAME } from '../model/index.ts';
-import { integer, list, named, oneOf, text, time } from './fields.ts';
+import { emptySchema, integer, list, named, oneOf, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const optional = Type.Optional;
 const format = Type.Unsafe<(typeof destinationFormats)[number]>({
@@ -9,7 +10,7 @@ const format = Type.Unsafe<(typeof destinationFormats)[number]>({
   description: `one of ${destinationFormats.join(', ')}`,
 });
 
-export const destinationRequestSchema = Type.Object(
+const destinationRequestSchema = Type.Object(
   {
     Name: Type.String({
       pattern: DESTINATION_NAME.source,
@@ -42,7 +43,7 @@ export const destinationRequestSchema = Type.Object(
 );
 export type DestinationRequest = Type.Static<typeof destinationRequestSchema>;
 
-export const destinationSchema = named('Destination', {
+const destinationSchema = named('Destination', {
   Name: text(),
   Format: format,
   MaskedURL: text('The URL without its secret parts.'),
@@ -58,5 +59,33 @@ export const destinationSchema = named('Destination', {
 export type DestinationInfo = Type.Static<typeof destinationSchema>;
 export const destinationsSchema = list(destinationSchema);
 
-export const destinationTestSchema = named('DestinationTest', { Node: text('The manager that sent the request.') });
+const destinationTestSchema = named('DestinationTest', { Node: text('The manager that sent the request.') });
 export type DestinationTest = Type.Static<typeof destinationTestSchema>;
+
+export const notificationOperations = {
+  'GET /destinations': {
+    id: 'listDestinations',
+    summary: 'List the destinations of notifications, without their URLs',
+    permission: ['destination', 'list'],
+    response: destinationsSchema,
+  },
+  'POST /destinations': {
+    id: 'addDestination',
+    summary: 'Add or replace a destination of notifications or heartbeats',
+    permission: ['destination', 'create'],
+    request: destinationRequestSchema,
+    response: destinationSchema,
+  },
+  'POST /destinations/{id}/test': {
+    id: 'testDestination',
+    summary: 'Send a test message or a heartbeat from this manager, and wait for the response',
+    permission: ['destination', 'update'],
+    response: destinationTestSchema,
+  },
+  'DELETE /destinations/{id}': {
+    id: 'removeDestination',
+    summary: 'Remove a destination and its unsent notifications',
+    permission: ['destination', 'delete'],
+    response: emptySchema,
+  },
+} as const satisfies Operations;

@@ -1,7 +1,9 @@
 import type * as Type from 'typebox';
+import { rotationRequestSchema } from '../model/index.ts';
 import { flag, list, named, text } from './fields.ts';
+import type { Operations } from './operation.ts';
 
-export const rotationResultSchema = named('RotationResult', {
+const rotationResultSchema = named('RotationResult', {
   ID: text('The version that has the new content.'),
   Name: text(),
   Services: list(
@@ -11,3 +13,20 @@ export const rotationResultSchema = named('RotationResult', {
   Warnings: list(text()),
 });
 export type RotationResult = Type.Static<typeof rotationResultSchema>;
+
+export const rotationOperations = {
+  'POST /secrets/{id}/rotate': {
+    id: 'rotateSecret',
+    summary: 'Create the next version of a secret, and update the services that use an earlier one',
+    permission: ['secret', 'update'],
+    request: rotationRequestSchema,
+    response: rotationResultSchema,
+  },
+  'POST /configs/{id}/rotate': {
+    id: 'rotateConfig',
+    summary: 'Create the next version of a config, and update the services that use an earlier one',
+    permission: ['config', 'update'],
+    request: rotationRequestSchema,
+    response: rotationResultSchema,
+  },
+} as const satisfies Operations;

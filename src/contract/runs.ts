@@ -1,9 +1,11 @@
 import * as Type from 'typebox';
+import { RUN_LEASE_MS } from '../model/index.ts';
 import { flag, integer, list, named, oneOf, text } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const optional = Type.Optional;
 
-export const runRequestSchema = Type.Object(
+const runRequestSchema = Type.Object(
   {
     Command: optional(list(text(), "Replaces the service's arguments. The entrypoint stays.")),
     Entrypoint: optional(text('Replaces the entrypoint. An empty string removes it.')),
@@ -19,7 +21,7 @@ export const runRequestSchema = Type.Object(
 );
 export type RunRequestBody = Type.Static<typeof runRequestSchema>;
 
-export const runStatusSchema = named('RunStatus', {
+const runStatusSchema = named('RunStatus', {
   ID: text('The ID of the temporary service. Removing that service ends the run.'),
   Name: text(),
   State: oneOf('pending', 'preparing', 'ready', 'starting', 'running', 'exited', 'aborted'),
@@ -30,3 +32,32 @@ export const runStatusSchema = named('RunStatus', {
   ExitCode: optional(integer('Set in the state `exited`, in which the command has ended on its own.')),
 });
 export type RunStatus = Type.Static<typeof runStatusSchema>;
+
+export const runOperations = {
+  'POST /services/{id}/run': {
+    id: 'createRun',
+    summary: 'Prepare a one-off task of a service. It waits for the request that starts it',
+    permission: ['service', 'exec'],
+    request: runRequestSchema,
+    response: runStatusSchema,
+  },
+  'GET /runs/{id}': {
+    id: 'getRun',
+    summary: 'Get the state of a one-off task',
+    permission: ['service', 'read'],
+    response: runStatusSchema,
+  },
+  'POST /runs/{id}/start': {
+    id: 'startRun',
+    summary: 'Start a one-off task that is ready',
+    permission: ['service', 'exec'],
+    requiredQuery: { task: text('The `TaskID` of the container that the client has attached to.') },
+    response: runStatusSchema,
+  },
+  'POST /runs/{id}/renew': {
+    id: 'renewRun',
+    summary: `Keep a one-off task for another ${RUN_LEASE_MS / 1_000} seconds`,
+    permission: ['service', 'exec'],
+    response: runStatusSchema,
+  },
+} as const satisfies Operations;

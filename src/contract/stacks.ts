@@ -6,8 +6,10 @@ import {
   progressStates,
   revisionOrigins,
   serviceActions,
+  stackRequestSchema,
 } from '../model/index.ts';
 import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const optional = Type.Optional;
 
@@ -34,14 +36,14 @@ const summaryFields = {
   Latest: optional(revisionInfo),
 };
 
-export const stackSummarySchema = named(
+const stackSummarySchema = named(
   'StackSummary',
   summaryFields,
   'A stack that only `docker stack deploy` has deployed has no revisions.',
 );
 export type StackSummary = Type.Static<typeof stackSummarySchema>;
 
-export const stackInfoSchema = named('StackInfo', {
+const stackInfoSchema = named('StackInfo', {
   ...summaryFields,
   Modified: flag('Whether the services differ from the current revision.'),
   History: list(revisionInfo, 'Oldest first.'),
@@ -52,7 +54,7 @@ export const stackInfoSchema = named('StackInfo', {
 });
 export type StackInfo = Type.Static<typeof stackInfoSchema>;
 
-export const revisionSchema = named('Revision', {
+const revisionSchema = named('Revision', {
   Revision: revisionInfo,
   Services: list(
     named('RevisionService', {
@@ -85,7 +87,7 @@ const serviceProgress = named('ServiceProgress', {
   Desired: integer(),
 });
 
-export const deploymentStatusSchema = named('DeploymentStatus', {
+const deploymentStatusSchema = named('DeploymentStatus', {
   Index: integer('Changes with every step. Pass it as `after` to wait for the next one.'),
   Revision: revisionInfo,
   Services: list(serviceProgress, 'Only the newest revision has them. They stop changing when a rollback starts.'),
@@ -103,7 +105,7 @@ export const deploymentStatusSchema = named('DeploymentStatus', {
 });
 export type DeploymentStatus = Type.Static<typeof deploymentStatusSchema>;
 
-export const rollbackRequestSchema = Type.Object(
+const rollbackRequestSchema = Type.Object(
   {
     Revision: optional(Type.Integer({ minimum: 1, description: 'a revision number' })),
     TimeoutSeconds: optional(Type.Integer({ minimum: 1, maximum: 2 ** 32, description: 'a number of seconds' })),
@@ -121,7 +123,7 @@ const fieldChange = named('FieldChange', {
 });
 export type FieldChange = Type.Static<typeof fieldChange>;
 
-export const revisionChangesSchema = named('RevisionChanges', {
+const revisionChangesSchema = named('RevisionChanges', {
   From: optional(integer('The revision that this one is compared with. Absent if no earlier one is kept.')),
   Services: list(
     named('RevisionChange', { Name: text(), Action: oneOf('create', 'update', 'remove'), Fields: list(fieldChange) }),
@@ -148,7 +150,7 @@ const serviceChange = named('ServiceChange', {
   Fields: list(fieldChange, 'The differences from the live service, or from the defaults for a new one.'),
 });
 
-export const planSchema = named('Plan', {
+const planSchema = named('Plan', {
   Stack: text(),
   Revision: integer('The new revision, or the current one if the stack is unchanged.'),
   Current: optional(integer('The last revision that ran completely.')),
@@ -185,3 +187,89 @@ export const planSchema = named('Plan', {
   Warnings: list(text()),
 });
 export type Plan = Type.Static<typeof planSchema>;
+
+/** How long a request for the next step of a deployment waits. The client then asks again, which detects a dead manager. */
+export const MAX_DEPLOYMENT_WAIT_MS = 10_000;
+
+const planQuery = {
+  'dry-run': flag('With `true`, nothing is written, and the plan also predicts whether the tasks fit.'),
+  plan: text('The `Fingerprint` of a dry run. The request fails with status 409 if its plan is no longer the same.'),
+  'show-values': flag('With `true`, the plan has the values of environment variables and of driver options.'),
+};
+
+export const stackOperations = {
+  'GET /stacks': {
+    id: 'listStacks',
+    summary: 'List the stacks',
+    permission: ['stack', 'list'],
+    response: list(stackSummarySchema),
+  },
+  'GET /stacks/{name}': {
+    id: 'getStack',
+    summary: 'Get the history of a stack, and where its volumes are',
+    permission: ['stack', 'read'],
+    response: stackInfoSchema,
+  },
+  'GET /stacks/{name}/revisions/{number}': {
+    id: 'getRevision',
+    summary: 'Get the specs of a revision',
+    permission: ['stack', 'read'],
+    response: revisionSchema,
+  },
+  'GET /stacks/{name}/revisions/{number}/changes': {
+    id: 'getRevisionChanges',
+    summary: 'Get what a revision changed, field by field. Only operators of the stack receive the hidden values',
+    permission: ['stack', 'read'],
+    query: { 'show-values': planQuery['show-values'] },
+    response: revisionChangesSchema,
+  },
+  'GET /stacks/{name}/deployment': {
+    id: 'getDeployment',
+    summary: 'Get the progress or the result of a deployment',
+    permission: ['stack', 'read'],
+    deadline: 'unbounded',
+    query: {
+      revision: integer('The default is the newest revision.'),
+      after: integer(
+        `The \`Index\` of an earlier response. The request then waits up to ${MAX_DEPLOYMENT_WAIT_MS / 1_000} seconds for a change.`,
+      ),
+    },
+    response: deploymentStatusSchema,
+  },
+  'POST /stacks/{name}/deploy': {
+    id: 'deployStack',
+    summary: 'Start the deployment of a new revision',
+    permission: ['stack', 'update'],
+    // A registry may take longer than the deadline of other requests, so the lookups have their own.
+    deadline: 'unbounded',
+    query: {
+      ...planQuery,
+      'check-only': flag(
+        'With `true`, a dry run only validates and authorizes the request. It neither resolves tags nor predicts whether the tasks fit.',
+      ),
+    },
+    request: stackRequestSchema,
+    response: planSchema,
+  },
+  'POST /stacks/{name}/rollback': {
+    id: 'rollBackStack',
+    summary: 'Start the deployment of a copy of an earlier revision, without running its jobs',
+    permission: ['stack', 'update'],
+    query: planQuery,
+    request: rollbackRequestSchema,
+    response: planSchema,
+  },
+  'POST /stacks/{name}/cancel': {
+    id: 'cancelDeployment',
+    summary: 'Make the deployment in progress fail and roll back, or stop its rollback',
+    permission: ['stack', 'update'],
+    response: deploymentStatusSchema,
+  },
+  'DELETE /stacks/{name}': {
+    id: 'removeStack',
+    summary: 'Start the removal of a stack. Its volumes stay',
+    permission: ['stack', 'delete'],
+    query: { ...planQuery, 'forget-volumes': flag('With `true`, the cluster forgets on which nodes the volumes are.') },
+    response: planSchema,
+  },
+} as const satisfies Operations;

@@ -1,14 +1,14 @@
 /** The requests and responses for volumes, their backups, restores and moves. */
 import * as Type from 'typebox';
 import { MOVE_PHASES } from '../model/index.ts';
+import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
+import type { Operations } from './operation.ts';
 
 const MAX_SECRET_CHARACTERS = 16_384;
 const MAX_FILE_CHARACTERS = 50_000;
 const MAX_KEPT_SNAPSHOTS = 10_000;
 const MAX_RESTORED_VOLUMES = 32;
 
-const text = (description: string) => Type.String({ description });
-const time = (description: string) => Type.String({ format: 'date-time', description });
 const choice = <const T extends string>(values: readonly T[], description: string) =>
   Type.Unsafe<T>({ type: 'string', enum: [...values], description });
 const strict = (title: string, fields: string) => ({
@@ -42,7 +42,7 @@ const snapshotKind = choice(
   "A volume's archive, a command's output, or the cluster state.",
 );
 
-export const repositoryRequestSchema = Type.Object(
+const repositoryRequestSchema = Type.Object(
   {
     Location: Type.String({ maxLength: 1_024, description: 'the location of a restic repository' }),
     Password: Type.Optional(secret),
@@ -67,7 +67,7 @@ export const repositoryRequestSchema = Type.Object(
 );
 export type RepositoryRequest = Type.Static<typeof repositoryRequestSchema>;
 
-export const repositorySchema = Type.Object(
+const repositorySchema = Type.Object(
   {
     Location: Type.String(),
     Retention: Type.Object(retention, { description: 'How many snapshots of each volume and node are kept.' }),
@@ -80,12 +80,12 @@ export const repositorySchema = Type.Object(
 );
 export type RepositoryInfo = Type.Static<typeof repositorySchema>;
 
-export const backupRequestSchema = Type.Object(
+const backupRequestSchema = Type.Object(
   { CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })) },
   strict('VolumeBackupRequest', 'CopiesFiles'),
 );
 
-export const backupStatusSchema = Type.Object(
+const backupStatusSchema = Type.Object(
   {
     ServiceID: Type.Optional(text('It is absent for the backups of the cluster state.')),
     Name: Type.String(),
@@ -117,9 +117,8 @@ export const backupStatusSchema = Type.Object(
   { title: 'BackupStatus' },
 );
 export type BackupStatus = Type.Static<typeof backupStatusSchema>;
-export const backupStatusesSchema = Type.Array(backupStatusSchema);
 
-export const snapshotsSchema = Type.Array(
+const snapshotsSchema = Type.Array(
   Type.Object(
     {
       ID: Type.String(),
@@ -142,7 +141,7 @@ export const snapshotsSchema = Type.Array(
   ),
 );
 
-export const restoreRequestSchema = Type.Object(
+const restoreRequestSchema = Type.Object(
   {
     Snapshots: Type.Array(Type.String({ maxLength: 64, description: 'the ID of a snapshot, or a prefix of it' }), {
       minItems: 1,
@@ -158,7 +157,7 @@ export const restoreRequestSchema = Type.Object(
 );
 export type RestoreRequest = Type.Static<typeof restoreRequestSchema>;
 
-export const restorePlanSchema = Type.Object(
+const restorePlanSchema = Type.Object(
   {
     ID: Type.Optional(text('The ID of the restore. It is absent in a dry run.')),
     NodeID: Type.String(),
@@ -174,7 +173,7 @@ export const restorePlanSchema = Type.Object(
 );
 export type RestorePlanInfo = Type.Static<typeof restorePlanSchema>;
 
-export const restoreSchema = Type.Object(
+const restoreSchema = Type.Object(
   {
     ID: Type.String(),
     Hostname: Type.String(),
@@ -191,7 +190,7 @@ export const restoreSchema = Type.Object(
 );
 export type RestoreInfo = Type.Static<typeof restoreSchema>;
 
-export const clusterVolumesSchema = Type.Object(
+const clusterVolumesSchema = Type.Object(
   {
     Volumes: Type.Array(
       Type.Object({
@@ -215,7 +214,7 @@ export const clusterVolumesSchema = Type.Object(
 );
 export type ClusterVolumes = Type.Static<typeof clusterVolumesSchema>;
 
-export const volumeRecordsSchema = Type.Array(
+const volumeRecordsSchema = Type.Array(
   Type.Object(
     {
       ID: text('It stays the same when the data is moved or restored.'),
@@ -240,23 +239,20 @@ const discardFields = {
   Node: Type.Optional(text('the node that has or had the data')),
   Plan: Type.Optional(text('the fingerprint of the plan to carry out; without it, nothing changes')),
 };
-export const volumeRemovalRequestSchema = Type.Object(
-  discardFields,
-  strict('VolumeRemovalRequest', 'Name, Node and Plan'),
-);
-export const volumeResetRequestSchema = Type.Object(
+const volumeRemovalRequestSchema = Type.Object(discardFields, strict('VolumeRemovalRequest', 'Name, Node and Plan'));
+const volumeResetRequestSchema = Type.Object(
   { ...discardFields, To: Type.Optional(text('the node on which the tasks continue')) },
   strict('VolumeResetRequest', 'Name, Node, To and Plan'),
 );
 export type VolumeResetRequest = Type.Static<typeof volumeResetRequestSchema>;
 
-export const discardPlanSchema = Type.Object(
+const discardPlanSchema = Type.Object(
   { Steps: Type.Array(text('What happens, as a sentence.')), Fingerprint: Type.String() },
   { title: 'DiscardPlan' },
 );
 export type DiscardPlan = Type.Static<typeof discardPlanSchema>;
 
-export const transferPlanSchema = Type.Object(
+const transferPlanSchema = Type.Object(
   {
     NodeID: Type.String(),
     Hostname: Type.String(),
@@ -267,7 +263,7 @@ export const transferPlanSchema = Type.Object(
 );
 export type TransferPlan = Type.Static<typeof transferPlanSchema>;
 
-export const dataReplicasSchema = Type.Array(
+const dataReplicasSchema = Type.Array(
   Type.Object(
     {
       Name: text('The name of the replica, such as db.1.'),
@@ -280,7 +276,7 @@ export const dataReplicasSchema = Type.Array(
 );
 export type DataReplica = Type.Static<typeof dataReplicasSchema>[number];
 
-export const moveRequestSchema = Type.Object(
+const moveRequestSchema = Type.Object(
   {
     Service: Type.String({ maxLength: 255, description: 'the name or ID of a service' }),
     Slot: Type.Optional(Type.Integer({ minimum: 0, description: 'the number of a replica' })),
@@ -292,7 +288,7 @@ export const moveRequestSchema = Type.Object(
 );
 export type MoveRequest = Type.Static<typeof moveRequestSchema>;
 
-export const movePlanSchema = Type.Object(
+const movePlanSchema = Type.Object(
   {
     ID: Type.Optional(text('The ID of the move. It is absent in a dry run.')),
     Source: text('The hostname of the node that has the data.'),
@@ -309,7 +305,7 @@ export const movePlanSchema = Type.Object(
 );
 export type MovePlanInfo = Type.Static<typeof movePlanSchema>;
 
-export const moveSchema = Type.Object(
+const moveSchema = Type.Object(
   {
     ID: Type.String(),
     CreatedAt: time('When the move started.'),
@@ -330,7 +326,203 @@ export const moveSchema = Type.Object(
   { title: 'Move' },
 );
 export type MoveInfo = Type.Static<typeof moveSchema>;
-export const movesSchema = Type.Array(moveSchema);
 
 /** Managers upgrade a tunnel with this request in order to run an operation on a node's volumes. */
 export const VOLUME_TRANSFER_PATH = '/ruche/volume-transfer';
+
+const volumeName = { name: text('The name of the volume.') };
+const exportQuery = { node: text('The node, if several have a volume of that name.') };
+const importQuery = {
+  node: text('The node. The default is the one that has the volume.'),
+  stack: text('The stack that owns a new volume.'),
+};
+
+export const volumeOperations = {
+  'GET /backups': {
+    id: 'listBackups',
+    summary: 'List the services that have backups, with the result of the last one',
+    permission: ['backupRecord', 'list'],
+    response: list(backupStatusSchema),
+  },
+  'GET /services/{id}/backup': {
+    id: 'getBackup',
+    summary: "Get the state of a service's backups",
+    permission: ['service', 'read'],
+    response: backupStatusSchema,
+  },
+  'POST /services/{id}/backup': {
+    id: 'startBackup',
+    summary: 'Ask the leader to back up a service now. It has ended when ServedRequest is the ID in PendingRequest.',
+    permission: ['service', 'update'],
+    request: backupRequestSchema,
+    response: backupStatusSchema,
+  },
+  'POST /services/{id}/backup/cancel': {
+    id: 'cancelBackup',
+    summary: 'Cancel a requested backup',
+    permission: ['service', 'update'],
+    response: backupStatusSchema,
+  },
+  'GET /volume-export/plan': {
+    id: 'planVolumeExport',
+    summary: 'Get the plan for the export of a volume',
+    permission: ['volumeRecord', 'read'],
+    deadline: 'unbounded',
+    requiredQuery: volumeName,
+    query: exportQuery,
+    response: transferPlanSchema,
+  },
+  'POST /volume-export': {
+    id: 'exportVolume',
+    summary: 'Get a tar archive of a volume. A failure closes the connection before the response is complete.',
+    permission: ['volumeRecord', 'export'],
+    deadline: 'unbounded',
+    requiredQuery: volumeName,
+    query: { ...exportQuery, confirmed: flag('Accepts a plan that needs confirmation.') },
+    response: binary,
+    contentType: 'application/x-tar',
+  },
+  'GET /volume-import/plan': {
+    id: 'planVolumeImport',
+    summary: 'Get the plan for an import into a volume',
+    permission: ['volumeRecord', 'read'],
+    deadline: 'unbounded',
+    requiredQuery: volumeName,
+    query: importQuery,
+    response: transferPlanSchema,
+  },
+  'PUT /volume-import': {
+    id: 'importVolume',
+    summary: 'Upload an uncompressed tar archive, and start the restore that replaces the data of a volume with it',
+    permission: ['volumeRecord', 'create'],
+    deadline: 'unbounded',
+    requiredQuery: volumeName,
+    query: {
+      ...importQuery,
+      confirmed: flag('Accepts a plan that needs confirmation.'),
+      size: integer('The approximate size of the files in bytes, so that a node without enough space fails early.'),
+    },
+    upload: 'application/octet-stream',
+    response: restoreSchema,
+  },
+  'GET /volumes': {
+    id: 'listClusterVolumes',
+    summary: 'List the volumes of all nodes, with their services and their last backup',
+    // With the resource `volume`, the parameter `node` would forward the request past the filter of its handler.
+    permission: ['volumeLocation', 'list'],
+    deadline: 'unbounded',
+    query: { sizes: flag('Also measures the plain local volumes, which visits every file.') },
+    response: clusterVolumesSchema,
+  },
+  'GET /nodes/{id}/data-replicas': {
+    id: 'listDataReplicas',
+    summary: 'List the replicas whose data is in the local volumes of a node',
+    permission: ['volumeLocation', 'list'],
+    response: dataReplicasSchema,
+  },
+  'GET /moves': {
+    id: 'listMoves',
+    summary: 'List the moves of volumes that are in progress or have ended within a day, oldest first',
+    permission: ['volumeMove', 'list'],
+    response: list(moveSchema),
+  },
+  'POST /moves': {
+    id: 'startMove',
+    summary: 'Move the volumes of a replica to another node with all tasks that use them, or get the plan for that',
+    permission: ['volumeMove', 'create'],
+    deadline: 'unbounded',
+    request: moveRequestSchema,
+    response: movePlanSchema,
+  },
+  'GET /moves/{id}': {
+    id: 'getMove',
+    summary: 'Get the progress or the result of a move',
+    permission: ['volumeMove', 'read'],
+    response: moveSchema,
+  },
+  'POST /moves/{id}/cancel': {
+    id: 'cancelMove',
+    summary: 'Cancel a move whose tasks are not starting on the target yet',
+    permission: ['volumeMove', 'update'],
+    response: moveSchema,
+  },
+  'GET /volume-records': {
+    id: 'listVolumeRecords',
+    summary: 'List the data that the cluster keeps track of, including that on unreachable nodes',
+    permission: ['volumeRecord', 'list'],
+    response: volumeRecordsSchema,
+  },
+  'POST /volume-records/remove': {
+    id: 'removeVolume',
+    summary: 'Delete a volume that no service uses, or get the plan for that. A host path is only forgotten',
+    permission: ['volumeRecord', 'delete'],
+    deadline: 'unbounded',
+    request: volumeRemovalRequestSchema,
+    response: discardPlanSchema,
+  },
+  'POST /volume-records/reset': {
+    id: 'resetVolume',
+    summary: 'Let the users of a volume continue without its recorded data, or get the plan for that',
+    permission: ['volumeRecord', 'update'],
+    deadline: 'unbounded',
+    request: volumeResetRequestSchema,
+    response: discardPlanSchema,
+  },
+  'GET /backup-repository': {
+    id: 'getBackupRepository',
+    summary: 'Get the settings of the backup repository, without its secrets',
+    permission: ['backupRepository', 'read'],
+    response: repositorySchema,
+  },
+  'POST /backup-repository': {
+    id: 'setBackupRepository',
+    summary:
+      'Open or create a restic repository, and use it for all backups. With the same location, omitted settings are kept.',
+    permission: ['backupRepository', 'update'],
+    deadline: 'unbounded',
+    request: repositoryRequestSchema,
+    response: repositorySchema,
+  },
+  'DELETE /backup-repository': {
+    id: 'removeBackupRepository',
+    summary: 'Stop using the backup repository. Its snapshots remain.',
+    permission: ['backupRepository', 'delete'],
+    response: emptySchema,
+  },
+  'GET /snapshots': {
+    id: 'listSnapshots',
+    summary: 'List the snapshots in the backup repository, oldest first',
+    permission: ['snapshot', 'list'],
+    deadline: 'unbounded',
+    response: snapshotsSchema,
+  },
+  'POST /snapshots/{id}/export': {
+    id: 'exportSnapshot',
+    summary: 'Get the content of a snapshot. A failure closes the connection before the response is complete.',
+    permission: ['snapshot', 'export'],
+    deadline: 'unbounded',
+    response: binary,
+    contentType: 'application/octet-stream',
+  },
+  'POST /restores': {
+    id: 'startRestore',
+    summary: 'Restore the volumes of one replica, or get the plan for that',
+    permission: ['volumeRestore', 'create'],
+    deadline: 'unbounded',
+    request: restoreRequestSchema,
+    response: restorePlanSchema,
+  },
+  'GET /restores/{id}': {
+    id: 'getRestore',
+    summary: 'Get the progress or the result of a restore',
+    permission: ['volumeRestore', 'read'],
+    response: restoreSchema,
+  },
+  'POST /restores/{id}/cancel': {
+    id: 'cancelRestore',
+    summary: 'Cancel a restore that has not replaced any data',
+    permission: ['volumeRestore', 'update'],
+    query: { force: flag('Also abandons a restore whose node has not confirmed the swap.') },
+    response: restoreSchema,
+  },
+} as const satisfies Operations;

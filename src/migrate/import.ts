@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
+import { v1 } from '../contract/index.ts';
 import type { NetworkSpec, Node, Service, ServiceSpec, Task } from '../model/index.ts';
 import { migrateError } from './errors.ts';
 import { hostnameOf, type Inventory, type ListedNetwork, portableNetwork, type SourceNode } from './inventory.ts';
@@ -102,8 +103,7 @@ async function findUnplaced({ daemon, target, signal }: Context, specs: readonly
   }
   const warnings: string[] = [];
   for (const { id, name } of created) {
-    const path = `/ruche/v1/services/${id}/explanation`;
-    const { Problems } = await fetchApi<{ Problems: { Reason: string; Message: string }[] }>(daemon, path, { signal });
+    const { Problems } = await fetchApi(daemon, v1('GET /services/{id}/explanation', { id }), { signal });
     const problem = Problems.find(({ Reason }) => Reason === 'placement');
     if (problem !== undefined)
       warnings.push(`${name} cannot be placed: ${problem.Message}. See "ruche explain ${name}".`);

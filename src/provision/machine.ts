@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatShellArgument, messageOf } from '../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { type ApiTarget, type DaemonAddress, fetchApi } from '../client/index.ts';
 import { describeExit, exec, execOutput } from '../os/index.ts';
 import { machineError, provisionError } from './errors.ts';
 
@@ -86,8 +86,8 @@ export class Machine {
   }
 
   /** Calls the machine's daemon. With a body, the daemon limits how long the request takes. */
-  call<T>(path: string, body?: object): Promise<T> {
-    return fetchApi<T>(this.daemon, path, body && { body, timeoutMs: SCRIPT_TIMEOUT_MS }).catch((error: Error) => {
+  call<T>(target: ApiTarget<T>, body = typeof target === 'string' ? undefined : target.body): Promise<T> {
+    return fetchApi<T>(this.daemon, target, body && { body, timeoutMs: SCRIPT_TIMEOUT_MS }).catch((error: Error) => {
       throw this.error(error.cause ? `the daemon does not respond: ${messageOf(error.cause)}` : error.message);
     });
   }

@@ -1,6 +1,6 @@
 import { formatList, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
-import type { DataReplica, VolumeRecordInfo } from '../contract/index.ts';
+import { type DataReplica, v1 } from '../contract/index.ts';
 import { isTerminal, type Node, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
@@ -94,11 +94,11 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
 
 /** Returns the names of the required volumes and host paths on a node, whether or not a service uses them. Global services need no copy. */
 async function requiredData(cluster: DaemonAddress, { ID }: Node): Promise<string[]> {
-  const response = await callApi(cluster, '/ruche/v1/volume-records');
+  const response = await callApi(cluster, v1('GET /volume-records'));
   // Version 0.3 has no records.
   if (!response.ok && response.status === 404) return [];
   if (!response.ok) throw responseError(response);
-  const records = response.body as VolumeRecordInfo[]; // The cast follows the documented response format.
+  const records = response.body;
   return records
     .filter(
       ({ NodeID, IsRequired, Replicas }) =>
@@ -108,8 +108,8 @@ async function requiredData(cluster: DaemonAddress, { ID }: Node): Promise<strin
 }
 
 async function dataReplicas(cluster: DaemonAddress, { ID }: Node): Promise<readonly DataReplica[]> {
-  const response = await callApi(cluster, `/ruche/v1/nodes/${ID}/data-replicas`);
-  if (response.ok) return response.body as DataReplica[]; // The cast follows the documented response format.
+  const response = await callApi(cluster, v1('GET /nodes/{id}/data-replicas', { id: ID }));
+  if (response.ok) return response.body;
   // Version 0.2 cannot move data.
   if (response.status === 404) return [];
   throw responseError(response);

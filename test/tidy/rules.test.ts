@@ -70,9 +70,10 @@ describe('packages', () => {
 
   test('the client code that the dashboard shares imports nothing from Node.js', () => {
     const isShared = (path: string) => /^src\/client\/(live\/|demultiplex\.ts$|errors\.ts$)/.test(path);
+    const purePackages = ['src/base/index.ts', 'src/contract/index.ts'];
     const violations = production
       .filter((file) => isShared(file.path))
-      .flatMap((file) => file.imports.filter((name) => !isShared(name) && name !== 'src/base/index.ts'));
+      .flatMap((file) => file.imports.filter((name) => !isShared(name) && !purePackages.includes(name)));
     expect(violations).toEqual([]);
   });
 

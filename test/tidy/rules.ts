@@ -76,8 +76,8 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'api',
     'diagnostics',
   ],
-  migrate: ['base', 'model', 'os', 'ca', 'client'],
-  client: ['base', 'os'],
+  migrate: ['contract', 'base', 'model', 'os', 'ca', 'client'],
+  client: ['base', 'os', 'contract'],
   lab: ['contract', 'base', 'model', 'os', 'ca', 'rpc', 'agent', 'api', 'client', 'node'],
   cli: [
     'base',

@@ -1,6 +1,6 @@
-import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { clock, sentence } from '../data/format.ts';
-import type { Autoscaling, ServiceSummary } from '../data/types.ts';
+import type { ServiceSummary } from '../data/types.ts';
 import { Card, Loading, Notice, Table } from './basics.tsx';
 import { Usage } from './usage.tsx';
 
@@ -8,8 +8,7 @@ const HOUR_MS = 3_600_000;
 
 /** Shows the usage of an autoscaled service with its replica count, and the decisions behind that count. */
 export function AutoscaledUsage({ service: { ID, Version, DesiredTasks } }: { service: ServiceSummary }) {
-  const path = `/services/${ID}`;
-  const { data, error } = useApi<Autoscaling>(`${V1}${path}/autoscale`, {
+  const { data, error } = useApi(v1('GET /services/{id}/autoscale', { id: ID }), {
     everyMs: USAGE_MS,
     version: `${Version} ${DesiredTasks}`,
   });
@@ -24,7 +23,7 @@ export function AutoscaledUsage({ service: { ID, Version, DesiredTasks } }: { se
   const targets = Targets.map(({ Resource, Percent }) => `${Percent}% ${Resource === 'cpu' ? 'CPU' : Resource}`);
   return (
     <>
-      <Usage path={path} serviceId={ID} replicasAt={replicasAt} />
+      <Usage kind="service" id={ID} replicasAt={replicasAt} />
       <Card title="Autoscaling" aside={`${Min} to ${Max} replicas at ${targets.join(' and ')}`}>
         {Obstacle && <Notice tone="warn">{Obstacle}</Notice>}
         <Table

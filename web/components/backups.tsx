@@ -1,4 +1,4 @@
-import { useApi, V1 } from '../data/api.ts';
+import { useApi, v1 } from '../data/api.ts';
 import { bytes, sentence } from '../data/format.ts';
 import type { State } from '../data/states.ts';
 import type { BackupStatus } from '../data/types.ts';
@@ -14,7 +14,7 @@ const states: Readonly<Record<BackupStatus['State'], State>> = {
   'no-repository': { tone: 'bad', label: 'No repository' },
 };
 
-export const useBackups = () => useApi<BackupStatus[]>(`${V1}/backups`, { everyMs: REFRESH_MS });
+export const useBackups = () => useApi(v1('GET /backups'), { everyMs: REFRESH_MS });
 
 /** Returns when the newest snapshot of a volume, or the newest dump of a task that mounts it, was taken. */
 export function lastBackupOf(backups: readonly BackupStatus[], nodeId: string, volume: string): string | undefined {

@@ -1,7 +1,7 @@
-import { post, USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { send, USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { bytes, cores, shortImage, sum } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import type { RolloutStatus, ServiceSummary, WorkloadUsage } from '../data/types.ts';
+import type { RolloutStatus, ServiceSummary } from '../data/types.ts';
 import { Action, Confirm } from './action.tsx';
 import { Card, Loading, Table } from './basics.tsx';
 
@@ -9,9 +9,11 @@ const REFRESH_MS = 2_000;
 
 /** Compares a service's canary with its stable version, and offers to promote or abort it. */
 export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service: ServiceSummary }) {
-  const path = `${V1}/services/${ID}`;
-  const { data, error } = useApi<RolloutStatus>(`${path}/rollout`, { everyMs: REFRESH_MS, version: Version });
-  const usage = useApi<WorkloadUsage>(`${path}/usage?window=60`, { everyMs: USAGE_MS }).data;
+  const { data, error } = useApi(v1('GET /services/{id}/rollout', { id: ID }), {
+    everyMs: REFRESH_MS,
+    version: Version,
+  });
+  const usage = useApi(v1('GET /services/{id}/usage', { id: ID, query: { window: 60 } }), { everyMs: USAGE_MS }).data;
   if (data === undefined) return <Loading error={error} />;
   const rows = [{ ID: 'Canary', ...data.Current }, ...(data.Previous ? [{ ID: 'Stable', ...data.Previous }] : [])];
   const perTask = (field: 'NanoCPUs' | 'MemoryBytes', format: typeof bytes) => (row: RolloutStatus['Current']) => {
@@ -19,7 +21,8 @@ export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service:
     return samples.length === 0 ? '–' : format(sum(samples, ({ Sample }) => Sample[field]) / samples.length);
   };
   // A dialog that is open while the service changes is closed by its key, so that a user never decides on an unseen version.
-  const decide = (decision: string) => () => post(`${path}/rollout/${decision}?version=${data.Version}`);
+  const decide = (decision: 'promote' | 'abort') => () =>
+    send(v1(`POST /services/{id}/rollout/${decision}`, { id: ID, query: { version: data.Version } }));
   const isPaused = data.Rollout?.State === 'paused';
   const actions = (
     <span className="row" key={data.Version}>

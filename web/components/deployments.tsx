@@ -8,7 +8,7 @@ import {
   planRisks,
   progressRow,
 } from '../../src/contract/wording/stacks.ts';
-import { post, refresh, useApi } from '../data/api.ts';
+import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import {
@@ -19,9 +19,8 @@ import {
   revisionState,
   STACKS,
   type StackChange,
-  stackPath,
 } from '../data/stacks.ts';
-import type { DeploymentStatus, RevisionChanges, RevisionInfo, StackInfo } from '../data/types.ts';
+import type { DeploymentStatus, RevisionInfo } from '../data/types.ts';
 import { Action, Confirm } from './action.tsx';
 import { Ago, Badge, Card, Failure, Loading, Notice, Table } from './basics.tsx';
 import { Checkbox } from './fields.tsx';
@@ -32,7 +31,7 @@ const HISTORY_MS = 5_000;
 
 /** Shows the newest deployment of a stack, and the revisions that it keeps. */
 export function Deployments({ name, latest }: { name: string; latest: RevisionInfo }) {
-  const { data, error } = useApi<DeploymentStatus>(`${stackPath(name)}/deployment?revision=${latest.Number}`, {
+  const { data, error } = useApi(v1('GET /stacks/{name}/deployment', { name, query: { revision: latest.Number } }), {
     version: latest.State,
     ...(isInProgress(latest) && { everyMs: PROGRESS_MS }),
   });
@@ -156,7 +155,7 @@ function Cancel({ name, revision: { State, RollbackTo } }: { name: string; revis
         verb={State === 'rolling-back' ? 'Stop the rollback' : 'End the deployment'}
         isDestructive
         command={`ruche stack cancel ${quote(name)}`}
-        run={() => post(`${stackPath(name)}/cancel`).then(refresh(STACKS))}
+        run={() => send(v1('POST /stacks/{name}/cancel', { name })).then(refresh(STACKS))}
       >
         {State === 'rolling-back' ? 'The stack may then match no revision.' : `The deployment fails. ${effect}`}
       </Confirm>
@@ -166,7 +165,7 @@ function Cancel({ name, revision: { State, RollbackTo } }: { name: string; revis
 
 function History({ name, latest }: { name: string; latest: RevisionInfo }) {
   const version = `${latest.Number} ${latest.State}`;
-  const { data, error } = useApi<StackInfo>(stackPath(name), { version, everyMs: HISTORY_MS });
+  const { data, error } = useApi(v1('GET /stacks/{name}', { name }), { version, everyMs: HISTORY_MS });
   if (data === undefined) return <Loading error={error} />;
   const isBusy = isInProgress(latest);
   const rollbackDenial = ({ Number: number }: RevisionInfo) => {
@@ -212,9 +211,10 @@ function History({ name, latest }: { name: string; latest: RevisionInfo }) {
 
 function Changes({ name, number }: { name: string; number: number }) {
   const [showsValues, setShowsValues] = useState(false);
-  const path = `${stackPath(name)}/revisions/${number}/changes?show-values=${showsValues}`;
+  const query = { 'show-values': showsValues };
+  const request = v1('GET /stacks/{name}/revisions/{number}/changes', { name, number, query });
   // With a version, the values are not cached after the dialog closes.
-  const { data, error } = useApi<RevisionChanges>(path, { version: 'dialog' });
+  const { data, error } = useApi(request, { version: 'dialog' });
   const base = data?.From === undefined ? 'No earlier revision is kept.' : `Compared with revision ${data.From}.`;
   return (
     <div className="stack">

@@ -1,10 +1,10 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { describeCircumstances, describeIncomplete, describeLog } from '../../src/contract/wording/history.ts';
-import { useApi, V1 } from '../data/api.ts';
+import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { clock, dateTime, number, quote, sentence } from '../data/format.ts';
-import type { HistoryEntry, HistoryReport } from '../data/types.ts';
+import type { HistoryEntry, QueryOf } from '../data/types.ts';
 import { Badge, Card, Command, Failure, Loading, Notice, useNow, useParam } from './basics.tsx';
 import { Select } from './fields.tsx';
 
@@ -26,7 +26,7 @@ const tones = { info: 'idle', warning: 'warn', error: 'bad' } as const;
 
 interface Scope {
   /** The query parameters that select the entries. */
-  readonly filter?: Readonly<Record<string, string>>;
+  readonly filter?: QueryOf<'GET /history'>;
   /** The arguments of `ruche history` that do the same. */
   readonly args?: readonly string[];
 }
@@ -40,8 +40,8 @@ export function Timeline({ filter = {}, args = [] }: Scope) {
   // Each new start of the period is a new query, so it moves only now and then.
   const now = useNow(HOUR_MS / 4);
   const since = period && new Date(now - Number.parseInt(period, 10) * HOUR_MS).toISOString();
-  const query = new URLSearchParams({ ...filter, kind, since, limit: String(limit) });
-  const { data, error } = useApi<HistoryReport>(`${V1}/history?${query}`, { everyMs: REFRESH_MS });
+  const query = { ...filter, kind, since, limit };
+  const { data, error } = useApi(v1('GET /history', { query }), { everyMs: REFRESH_MS });
   const days = Map.groupBy(data?.Entries.toReversed() ?? [], ({ Time }) => dateTime(Time).slice(0, 10));
   const flags = [...args, ...(kind ? ['--kind', kind] : []), ...(period ? ['--since', period] : [])];
   return (

@@ -1,6 +1,6 @@
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
-import { post, refresh, useApi, V1 } from '../data/api.ts';
+import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { bytes, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -9,7 +9,7 @@ import type { DataReplica, MoveInfo, MovePlanInfo, MoveRequest, NodeSummary } fr
 import { Ago, Badge, Card, Command, Failure, Notice, Table } from './basics.tsx';
 import { Select } from './fields.tsx';
 
-const MOVES = `${V1}/moves`;
+const MOVES = v1('GET /moves');
 const ACTIVE_REFRESH_MS = 1_000;
 const REFRESH_MS = 5_000;
 
@@ -27,7 +27,10 @@ const hasEnded = ({ Phase }: MoveInfo) => Phase === 'complete' || Phase === 'fai
 const isCancelable = (move: MoveInfo) => !hasEnded(move) && move.Phase !== 'starting';
 
 function MoveTable({ moves }: { moves: MoveInfo[] }) {
-  const cancel = useMutation({ mutationFn: (id: string) => post(`${MOVES}/${id}/cancel`), onSuccess: refresh(MOVES) });
+  const cancel = useMutation({
+    mutationFn: (id: string) => send(v1('POST /moves/{id}/cancel', { id })),
+    onSuccess: refresh(MOVES),
+  });
   const detailsOf = ({ Phase, Error: problem, SentBytes, TotalBytes }: MoveInfo) => {
     if (problem !== undefined) return sentence(problem);
     return Phase === 'copying' && SentBytes > 0 ? `Sent ${bytes(SentBytes)} of about ${bytes(TotalBytes)}.` : '';
@@ -59,7 +62,7 @@ function MoveTable({ moves }: { moves: MoveInfo[] }) {
 
 /** The moves of the last day. It renders nothing if there are none. */
 export function Moves() {
-  const { data = [] } = useApi<MoveInfo[]>(MOVES, { everyMs: REFRESH_MS });
+  const { data = [] } = useApi(MOVES, { everyMs: REFRESH_MS });
   if (data.length === 0) return null;
   return (
     <Card title="Moves">
@@ -70,12 +73,12 @@ export function Moves() {
 
 /** Offers to move the data that a drain would leave behind. */
 export function MoveOffer({ node }: { node: NodeSummary }) {
-  const { data: all } = useApi<MoveInfo[]>(MOVES, { everyMs: ACTIVE_REFRESH_MS });
+  const { data: all } = useApi(MOVES, { everyMs: ACTIVE_REFRESH_MS });
   // The moves that had ended before the dialog was opened are on the page of the volumes.
   const [earlier, setEarlier] = useState<readonly string[]>();
   if (all !== undefined && earlier === undefined) setEarlier(all.filter(hasEnded).map(({ ID }) => ID));
   const moves = (all ?? []).filter(({ ID, Source }) => Source === node.Name && !earlier?.includes(ID));
-  const { data: replicas = [], error } = useApi<DataReplica[]>(`${V1}/nodes/${node.ID}/data-replicas`, {
+  const { data: replicas = [], error } = useApi(v1('GET /nodes/{id}/data-replicas', { id: node.ID }), {
     everyMs: REFRESH_MS,
     version: moves.map(({ Phase }) => Phase).join(),
   });
@@ -103,7 +106,7 @@ function MoveForm({ source, replicas }: { source: NodeSummary; replicas: readonl
   const [replicaName, setReplicaName] = useState('');
   const [targetId, setTargetId] = useState('');
   const start = useMutation({
-    mutationFn: (request: MoveRequest) => post<MovePlanInfo>(MOVES, request),
+    mutationFn: (request: MoveRequest) => send(v1('POST /moves', { body: request })),
     onSuccess: refresh(MOVES),
   });
   const replica = replicas.find(({ Name }) => Name === replicaName) ?? replicas[0];

@@ -1,11 +1,11 @@
 // The parts that several pages use to show services, tasks and nodes.
 import { lazy } from 'react';
 import { Link } from 'wouter';
-import { useApi, V1 } from '../data/api.ts';
+import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { compare, count, sentence } from '../data/format.ts';
 import { acceptsTerminal, isActive, rolloutStates, serviceColor, taskName, taskState } from '../data/states.ts';
-import type { ClusterStatus, Explanation, ServiceSummary, TaskSummary } from '../data/types.ts';
+import type { ClusterStatus, ServiceSummary, TaskSummary } from '../data/types.ts';
 import { Ago, Badge, Bar, Card, Failure, Table, useParam } from './basics.tsx';
 
 export const Logs = lazy(() => import('./logs.tsx'));
@@ -114,9 +114,9 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
   );
 }
 
-/** Explains why the tasks of `/services/ID` or `/tasks/ID` do not run. It shows nothing if all is well. */
-export function Problems({ path, version }: { path: string; version: unknown }) {
-  const { data, error } = useApi<Explanation>(`${V1}${path}/explanation`, { everyMs: 5_000, version });
+/** Explains why a task or the tasks of a service do not run. It shows nothing if all is well. */
+export function Problems({ kind, id, version }: { kind: 'service' | 'task'; id: string; version: unknown }) {
+  const { data, error } = useApi(v1(`GET /${kind}s/{id}/explanation`, { id }), { everyMs: 5_000, version });
   const problems = data?.Problems.filter(({ Reason }) => Reason !== 'waiting') ?? [];
   if (problems.length === 0) return <Failure error={error} />;
   const current = problems.filter(({ Current }) => Current);

@@ -1,4 +1,4 @@
-import { post, useApi, V1 } from '../data/api.ts';
+import { send, useApi, v1 } from '../data/api.ts';
 import { count } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { RebalancePlan, ServiceSummary } from '../data/types.ts';
@@ -16,7 +16,7 @@ export const RebalanceAction = () => (
 
 function PlanForm() {
   // With a version, the plan is not cached after the dialog closes.
-  const { data, error } = useApi<RebalancePlan>(`${V1}/rebalance/plan`, { version: 'dialog' });
+  const { data, error } = useApi(v1('GET /rebalance/plan'), { version: 'dialog' });
   if (data === undefined) return <Loading error={error} />;
   const rows = data.Services.flatMap(({ Name, Moves }) => Moves.map((move) => ({ ...move, ID: move.Task, Name })));
   return (
@@ -60,7 +60,7 @@ async function startMoves(services: RebalancePlan['Services']): Promise<{ Warnin
   const Warnings: string[] = [];
   for (const { ID, Name, Moves } of services) {
     const body = { Moves: Moves.map(({ Task, To }) => ({ Task, To })) };
-    await post(`${V1}/services/${ID}/rebalance`, body).catch((error: Error) =>
+    await send(v1('POST /services/{id}/rebalance', { id: ID, body })).catch((error: Error) =>
       Warnings.push(`the tasks of ${Name} do not move: ${error.message}`),
     );
   }
@@ -82,7 +82,7 @@ export function RebalanceNotice({ service }: { service: ServiceSummary }) {
           <Confirm
             verb="Stop"
             command={`ruche rebalance --cancel ${Name}`}
-            run={() => post(`${V1}/services/${ID}/rebalance/cancel`)}
+            run={() => send(v1('POST /services/{id}/rebalance/cancel', { id: ID }))}
           >
             The tasks that have moved stay on their new nodes.
           </Confirm>

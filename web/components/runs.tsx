@@ -1,10 +1,10 @@
 import { Link } from 'wouter';
 import { formatMs } from '../../src/base/index.ts';
-import { post, refresh, useApi, V1 } from '../data/api.ts';
+import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { runTones } from '../data/states.ts';
-import type { RunInfo, ScheduledJobInfo, ServiceSummary } from '../data/types.ts';
+import type { RunInfo, ServiceSummary } from '../data/types.ts';
 import { Action, Confirm } from './action.tsx';
 import { Badge, Card, Loading, Table } from './basics.tsx';
 
@@ -12,8 +12,8 @@ const REFRESH_MS = 2_000;
 
 /** Shows the schedule of a job and its recent runs, and offers to start or stop one. */
 export function RunsCard({ service: { ID, Name, Stack, Version } }: { service: ServiceSummary }) {
-  const path = `${V1}/services/${ID}/runs`;
-  const { data, error } = useApi<ScheduledJobInfo>(path, { everyMs: REFRESH_MS, version: Version });
+  const runs = v1('GET /services/{id}/runs', { id: ID });
+  const { data, error } = useApi(runs, { everyMs: REFRESH_MS, version: Version });
   if (data === undefined) return <Loading error={error} />;
   const isActive = data.Runs.some(({ State }) => State === 'running');
   const isBlocked = isActive && data.Concurrency === 'skip';
@@ -22,7 +22,11 @@ export function RunsCard({ service: { ID, Name, Stack, Version } }: { service: S
   const actions = (
     <>
       <Action label="Run" subject={Name} denied={denial.operate(Stack) ?? (isBlocked ? 'A run is active.' : undefined)}>
-        <Confirm verb="Run now" command={`ruche cron run ${Name}`} run={() => post(path).then(refresh(path))}>
+        <Confirm
+          verb="Run now"
+          command={`ruche cron run ${Name}`}
+          run={() => send(v1('POST /services/{id}/runs', { id: ID })).then(refresh(runs))}
+        >
           {isActive && data.Concurrency === 'replace'
             ? 'The new run replaces the active one.'
             : 'The schedule does not change.'}
@@ -37,7 +41,7 @@ export function RunsCard({ service: { ID, Name, Stack, Version } }: { service: S
           verb="Stop"
           isDestructive
           command={`ruche cron stop ${Name}`}
-          run={() => post(`${path}/stop`).then(refresh(path))}
+          run={() => send(v1('POST /services/{id}/runs/stop', { id: ID })).then(refresh(runs))}
         >
           The tasks of the active runs stop. The schedule continues.
         </Confirm>

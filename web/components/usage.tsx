@@ -1,7 +1,6 @@
 import { lazy, useMemo } from 'react';
-import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { bytes, cores, count } from '../data/format.ts';
-import type { HistoryReport, NodeUsage, WorkloadUsage } from '../data/types.ts';
 import { Boundary, Card, Loading, useNow, useParam } from './basics.tsx';
 import type { Mark } from './chart.tsx';
 
@@ -20,19 +19,20 @@ const SINCE_STEP_MS = 3_600_000;
 const MARKED_ACTIONS = ['created', 'updated', 'rollback', 'promoted'];
 
 interface UsageProps {
-  /** The object, such as `/services/ID`. */
-  path: string;
+  kind: 'node' | 'service' | 'task';
+  id: string;
   /** Adds the replica count at the time of each sample to the charts. It is null where it is unknown. */
   replicasAt?: (time: string) => number | null;
 }
 
 /** Shows the CPU and memory charts of a task in the last hour. */
-export function TaskUsage({ path }: { path: string }) {
-  return <Charts path={path} range={ranges[0]} />;
+export function TaskUsage({ id }: { id: string }) {
+  return <Charts kind="task" id={id} range={ranges[0]} />;
 }
 
 /** Shows the CPU and memory charts of a node or a service, with the deployments of that service or of the cluster. */
-export function Usage({ path, replicasAt, serviceId }: UsageProps & { serviceId?: string }) {
+export function Usage({ kind, id, replicasAt }: UsageProps) {
+  const serviceId = kind === 'service' ? id : undefined;
   const [name, setName] = useParam('range');
   const range = ranges.find((each) => each.name === name) ?? ranges[0];
   const { marks, note } = useDeployments(range, serviceId);
@@ -54,20 +54,20 @@ export function Usage({ path, replicasAt, serviceId }: UsageProps & { serviceId?
         </fieldset>
         <small>{note}</small>
       </div>
-      <Charts path={path} range={range} marks={marks} {...(replicasAt && { replicasAt })} />
+      <Charts kind={kind} id={id} range={range} marks={marks} {...(replicasAt && { replicasAt })} />
     </>
   );
 }
 
 function useDeployments({ seconds }: Range, serviceId: string | undefined): { marks: Mark[]; note: string } {
   const sinceMs = Math.floor((useNow(60_000) - seconds * 1_000) / SINCE_STEP_MS) * SINCE_STEP_MS;
-  const query = new URLSearchParams({
+  const query = {
     kind: 'deployment',
     since: new Date(sinceMs).toISOString(),
     limit: '500',
     ...(serviceId && { service: serviceId }),
-  });
-  const { data, error } = useApi<HistoryReport>(`${V1}/history?${query}`, { everyMs: 30_000 });
+  };
+  const { data, error } = useApi(v1('GET /history', { query }), { everyMs: 30_000 });
   const marks = useMemo(
     () =>
       (data?.Entries ?? []).flatMap(({ Time, Service, Action, Message }) =>
@@ -84,9 +84,9 @@ function useDeployments({ seconds }: Range, serviceId: string | undefined): { ma
   return { marks, note: `Vertical lines mark ${subject}.${isComplete ? '' : ' Some may be missing.'}` };
 }
 
-function Charts({ path, range, marks, replicasAt }: UsageProps & { range: Range; marks?: readonly Mark[] }) {
+function Charts({ kind, id, range, marks, replicasAt }: UsageProps & { range: Range; marks?: readonly Mark[] }) {
   const { name, seconds, everyMs } = range;
-  const { data, error } = useApi<NodeUsage | WorkloadUsage>(`${V1}${path}/usage?window=${seconds}`, { everyMs });
+  const { data, error } = useApi(v1(`GET /${kind}s/{id}/usage`, { id, query: { window: seconds } }), { everyMs });
   // In the longer ranges, the last sample is a mean and not the current value.
   const last = name === 'hour' ? data?.Samples.at(-1) : undefined;
   const chart = (field: 'NanoCPUs' | 'MemoryBytes') => {

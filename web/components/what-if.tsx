@@ -1,8 +1,8 @@
 import { Link } from 'wouter';
-import { useApi, V1 } from '../data/api.ts';
+import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, sentence } from '../data/format.ts';
-import type { Resilience, Risk, WhatIf } from '../data/types.ts';
+import type { Risk } from '../data/types.ts';
 import { Badge, Card, Command, Loading, Notice, Table } from './basics.tsx';
 import { NodeLink, ServiceLink } from './objects.tsx';
 
@@ -57,7 +57,7 @@ export function ResilienceCard() {
 function WeakNodes() {
   const { nodes, services } = useCluster();
   const readyNodes = nodes.filter(({ State }) => State === 'ready').length;
-  const { data, error } = useApi<Resilience>(`${V1}/resilience`, {
+  const { data, error } = useApi(v1('GET /resilience'), {
     everyMs: RESILIENCE_MS,
     version: `${readyNodes} ${services.length}`,
   });
@@ -84,7 +84,7 @@ function WeakNodes() {
 }
 
 function useFailurePreview(nodeId: string) {
-  return useApi<WhatIf>(`${V1}/what-if?lose=${encodeURIComponent(nodeId)}`, { everyMs: PREVIEW_MS });
+  return useApi(v1('GET /what-if', { query: { lose: [nodeId] } }), { everyMs: PREVIEW_MS });
 }
 
 /** Shows what the failure of one node would do. */

@@ -1,9 +1,11 @@
 import { QueryClient, useQuery } from '@tanstack/react-query';
 import type { StreamTransport } from '../../src/client/live/transport.ts';
+import { type V1Request, v1 } from '../../src/contract/request.ts';
 
-export const V1 = '/ruche/v1';
-export const USERS = `${V1}/users`;
-export const CREDENTIALS = `${V1}/credentials`;
+export { v1 };
+
+export const USERS = v1('GET /users');
+export const CREDENTIALS = v1('GET /credentials');
 export const RETRY_MS = 1_000;
 /** Nodes sample their usage at this interval. */
 export const USAGE_MS = 10_000;
@@ -36,11 +38,16 @@ export async function request(path: string, init?: RequestInit): Promise<Respons
   if (response.ok) return response;
   if (response.status === 401 && queries.getQueryData(['session'])) {
     // Reloading discards all data of the previous user. On other paths, the status can also mean a wrong password.
-    if (path === `${V1}/session`) location.reload();
+    if (path === v1('GET /session').path) location.reload();
     else void queries.invalidateQueries({ queryKey: ['session'] }, { cancelRefetch: false });
   }
   const isJson = response.headers.get('content-type')?.includes('json');
   throw new ApiError(response.status, isJson ? (await response.json()).message : `HTTP status ${response.status}`);
+}
+
+/** Sends a request for Ruche's own API. `get`, `post` and `remove` are for the Docker API. */
+export async function send<T>({ method, path, body }: V1Request<T>): Promise<T> {
+  return method === 'POST' ? post(path, body) : (await request(path, { method })).json();
 }
 
 export async function get<T>(path: string, signal: AbortSignal | null = null): Promise<T> {
@@ -55,11 +62,17 @@ export async function post<T = unknown>(path: string, body: object = {}): Promis
 
 export const remove = (path: string) => request(path, { method: 'DELETE' });
 
+/** A `GET` request from `v1`, or a path of the Docker API. */
+type Source<T> = V1Request<T> | string;
+const pathOf = (source: Source<unknown>) => (typeof source === 'string' ? source : source.path);
+
 /** Returns a function that reads a document again. Objects that the feed does not have need this after a change. */
-export const refresh = (path: string) => () => void queries.invalidateQueries({ queryKey: [path] });
+export const refresh = (source: Source<unknown>) => () =>
+  void queries.invalidateQueries({ queryKey: [pathOf(source)] });
 
 /** Reads a document. It is read again every `everyMs`, after a failure, and whenever `version` changes. */
-export function useApi<T>(path: string, { everyMs, version }: { everyMs?: number; version?: unknown } = {}) {
+export function useApi<T>(source: Source<T>, { everyMs, version }: { everyMs?: number; version?: unknown } = {}) {
+  const path = pathOf(source);
   return useQuery<T>({
     queryKey: [path, version],
     queryFn: ({ signal }) => get<T>(path, signal),

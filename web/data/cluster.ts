@@ -1,17 +1,9 @@
 // The browser's copy of the cluster, which follows the feed. See docs/reference/api.md.
 import { useSyncExternalStore } from 'react';
 import { followFeed } from '../../src/client/live/feed.ts';
-import { messageOf, queries, streams, useApi, V1 } from './api.ts';
+import { messageOf, queries, streams, useApi, v1 } from './api.ts';
 import { byName } from './format.ts';
-import type {
-  ClusterStatus,
-  FeedMessage,
-  FeedObject,
-  NamedSummary,
-  NodeSummary,
-  ServiceSummary,
-  TaskSummary,
-} from './types.ts';
+import type { FeedMessage, FeedObject, NamedSummary, NodeSummary, ServiceSummary, TaskSummary } from './types.ts';
 
 const STATUS_DELAY_MS = 500;
 
@@ -53,7 +45,7 @@ function publish(change: Partial<Cluster>): void {
   if (statusTimer !== undefined) return;
   statusTimer = window.setTimeout(() => {
     statusTimer = undefined;
-    void queries.invalidateQueries({ queryKey: [`${V1}/status`] }, { cancelRefetch: false });
+    void queries.invalidateQueries({ queryKey: [v1('GET /status').path] }, { cancelRefetch: false });
   }, STATUS_DELAY_MS);
 }
 
@@ -63,7 +55,7 @@ function subscribe(listener: () => void): () => void {
 }
 
 export const useCluster = () => useSyncExternalStore(subscribe, () => cluster);
-export const useStatus = () => useApi<ClusterStatus>(`${V1}/status`, { everyMs: 5_000 });
+export const useStatus = () => useApi(v1('GET /status'), { everyMs: 5_000 });
 
 export function findTask(id: string): TaskSummary | undefined {
   const object = objects.get(id);

@@ -1,7 +1,7 @@
 import { type LogLine, type LogOptions, readLog } from '../../src/client/live/logs.ts';
 import { linesOf } from '../../src/client/live/transport.ts';
 import type { LogMessage } from '../../src/contract/logs.ts';
-import { messageOf, streams, V1 } from './api.ts';
+import { messageOf, streams, v1 } from './api.ts';
 
 export { type LogLine, mergeLogLines } from '../../src/client/live/logs.ts';
 
@@ -44,12 +44,11 @@ export const toPattern = (text: string) => text.replace(/[\\^$.*+?()[\]{}|]/g, '
 
 /** Has the nodes search their logs for a text, in any case, and returns the newest matches. */
 export async function searchLogs(scope: SearchScope, text: string, signal: AbortSignal): Promise<SearchResult> {
-  const query = new URLSearchParams({ grep: toPattern(text), ignoreCase: 'true', tail: String(MAX_SEARCH_LINES) });
-  for (const service of scope.services) query.append('service', service);
-  if (scope.task !== undefined) query.set('task', scope.task);
+  const { services: service, task } = scope;
+  const query = { service, task, grep: toPattern(text), ignoreCase: true, tail: MAX_SEARCH_LINES };
   const lines: FoundLine[] = [];
   const problems: string[] = [];
-  for await (const records of linesOf((await streams.open(`${V1}/logs?${query}`, signal)).chunks)) {
+  for await (const records of linesOf((await streams.open(v1('GET /logs', { query }).path, signal)).chunks)) {
     for (const message of records.map((record): LogMessage => JSON.parse(record))) {
       if (message.Type === 'end') return { lines, problems };
       if (message.Type === 'missing')

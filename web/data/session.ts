@@ -1,5 +1,5 @@
 import { Permissions } from '../../src/model/access/permissions.ts';
-import { ApiError, get, isLab, post, queries, request, SESSION_KEY, V1 } from './api.ts';
+import { ApiError, isLab, queries, request, SESSION_KEY, send, v1 } from './api.ts';
 import type { LoginRequest, SessionInfo } from './types.ts';
 
 const SSO_PATH = '/ui/callback';
@@ -8,7 +8,7 @@ const SSO_PATH = '/ui/callback';
 export async function fetchSession(): Promise<SessionInfo | null> {
   // A request without a key would only add a denial to the audit log.
   if (!localStorage.getItem(SESSION_KEY) && !currentSession()) return null;
-  return get<SessionInfo>(`${V1}/session`).catch((error: unknown) => {
+  return send(v1('GET /session')).catch((error: unknown) => {
     if (error instanceof ApiError && error.status === 401) return null;
     throw error;
   });
@@ -19,10 +19,10 @@ function startSession({ SessionKey = '', ...session }: SessionInfo): void {
   queries.setQueryData(['session'], session);
 }
 
-export const logIn = async (body: LoginRequest) => startSession(await post<SessionInfo>(`${V1}/login`, body));
+export const logIn = async (body: LoginRequest) => startSession(await send(v1('POST /login', { body })));
 
 export async function logOut(): Promise<void> {
-  await request(`${V1}/session`, { method: 'DELETE' });
+  await send(v1('DELETE /session'));
   localStorage.removeItem(SESSION_KEY);
   location.assign('/ui/');
 }
@@ -52,13 +52,13 @@ export async function startSso(): Promise<void> {
     .replaceAll('+', '-')
     .replaceAll('/', '_')
     .replace('=', '');
-  const query = new URLSearchParams({
+  const query = {
     redirect_uri: location.origin + SSO_PATH,
     state: State,
     code_challenge: challenge,
-  });
+  };
   sessionStorage.setItem('sso', JSON.stringify({ State, CodeVerifier, returnTo: location.pathname + location.search }));
-  location.assign((await get<{ URL: string }>(`${V1}/login/sso?${query}`)).URL);
+  location.assign((await send(v1('GET /login/sso', { query }))).URL);
 }
 
 export const currentSession = () => queries.getQueryData<SessionInfo>(['session']);

@@ -6,6 +6,8 @@ export type * from '../../src/contract/cron.ts';
 export type { HistoryEntry, HistoryReport } from '../../src/contract/history.ts';
 export type * from '../../src/contract/images.ts';
 export type * from '../../src/contract/notifications.ts';
+export type { Encodable, RequestOf } from '../../src/contract/operations.ts';
+export type { QueryOf } from '../../src/contract/request.ts';
 export type * from '../../src/contract/stacks.ts';
 export type * from '../../src/contract/volumes.ts';
 export type * from '../../src/lab/dashboard/lab-info.ts';

@@ -2,14 +2,14 @@ import { useEffect, useState } from 'react';
 import { useSearchParams } from 'wouter';
 import { Badge, Card, Command, Failure, Loading, Notice, Page, Table, useParam } from '../components/basics.tsx';
 import { Field, Select } from '../components/fields.tsx';
-import { useApi, V1 } from '../data/api.ts';
+import { useApi, v1 } from '../data/api.ts';
 import { count, dateTime, quote, sentence } from '../data/format.ts';
-import type { AuditReport } from '../data/types.ts';
+import type { QueryOf } from '../data/types.ts';
 
 const PAGE_RECORDS = 200;
 /** Each query reads the logs of all managers, so it waits until the user stops typing. */
 const TYPING_MS = 300;
-const FILTERS = ['user', 'action', 'object', 'result', 'until'];
+const FILTERS = ['user', 'action', 'object', 'result', 'until'] satisfies Array<keyof QueryOf<'GET /audit'>>;
 const ACTIONS = [
   'login',
   'exec',
@@ -34,14 +34,15 @@ function useFilter(name: string) {
 
 export function Audit() {
   const [until, setUntil] = useParam('until');
-  const filters = [...useSearchParams()[0]].filter(([name]) => FILTERS.includes(name));
+  const filters = [...useSearchParams()[0]].filter(([name]) => FILTERS.some((filter) => filter === name));
   const typed = String(new URLSearchParams(filters));
   const [query, setQuery] = useState(typed);
   useEffect(() => {
     const timer = setTimeout(() => setQuery(typed), TYPING_MS);
     return () => clearTimeout(timer);
   }, [typed]);
-  const { data, error, refetch } = useApi<AuditReport>(`${V1}/audit?limit=${PAGE_RECORDS}&${query}`);
+  const selection = { ...Object.fromEntries(new URLSearchParams(query)), limit: PAGE_RECORDS };
+  const { data, error, refetch } = useApi(v1('GET /audit', { query: selection }));
   const rows = data?.Records.map((record, at) => ({ ...record, ID: String(at) })).reverse();
   return (
     <Page

@@ -10,17 +10,16 @@ import {
   Table,
   useMatcher,
 } from '../components/basics.tsx';
-import { useApi, V1 } from '../data/api.ts';
+import { useApi, v1 } from '../data/api.ts';
 import { bytes, count, sentence } from '../data/format.ts';
-import type { CatalogImage, RegistryLoginInfo } from '../data/types.ts';
 import { StackLink } from './services.tsx';
 
 const REFRESH_MS = 5_000;
 const MAX_NOTICES = 5;
 
 export function Images() {
-  const images = useApi<CatalogImage[]>(`${V1}/images`, { everyMs: REFRESH_MS });
-  const logins = useApi<RegistryLoginInfo[]>(`${V1}/registries`, { everyMs: REFRESH_MS });
+  const images = useApi(v1('GET /images'), { everyMs: REFRESH_MS });
+  const logins = useApi(v1('GET /registries'), { everyMs: REFRESH_MS });
   const matches = useMatcher();
   const error = images.error ?? logins.error;
   if (images.data === undefined || logins.data === undefined) return <Loading error={error} />;

@@ -13,7 +13,7 @@ import {
   useMatcher,
 } from '../components/basics.tsx';
 import { ServiceLink } from '../components/objects.tsx';
-import { post, useApi, V1 } from '../data/api.ts';
+import { send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, dateTime, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -39,7 +39,7 @@ const proxyTones: Record<IngressStatus['Nodes'][number]['State'], Tone> = {
 };
 
 export function Ingress() {
-  const { data, error } = useApi<IngressStatus>(`${V1}/ingress`, { everyMs: REFRESH_MS });
+  const { data, error } = useApi(v1('GET /ingress'), { everyMs: REFRESH_MS });
   if (data === undefined) return <Loading error={error} />;
   const isUnused = !data.Enabled && data.Routes.length === 0;
   return (
@@ -180,7 +180,7 @@ function CertificateNotice({
           <Confirm
             verb="Retry"
             command={`ruche ingress renew ${quote(Host)}`}
-            run={() => post(`${V1}/ingress/certificates/${encodeURIComponent(Host)}/renew`, {})}
+            run={() => send(v1('POST /ingress/certificates/{id}/renew', { id: Host }))}
           >
             This orders the certificate now. Each attempt counts toward the rate limits of the CA, so fix the cause
             first.

@@ -1,11 +1,10 @@
 import { useMutation } from '@tanstack/react-query';
 import { Failure } from '../components/basics.tsx';
-import { isLab, useApi, V1 } from '../data/api.ts';
+import { isLab, useApi, v1 } from '../data/api.ts';
 import { logIn, startSso } from '../data/session.ts';
-import type { LoginOptions } from '../data/types.ts';
 
 export function Login({ error }: { error: Error | undefined }) {
-  const options = useApi<LoginOptions>(`${V1}/login`);
+  const options = useApi(v1('GET /login'));
   const sso = useMutation({ mutationFn: startSso });
   const login = useMutation({
     mutationFn: (form: FormData) => logIn(Object.fromEntries(form)),

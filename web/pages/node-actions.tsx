@@ -4,7 +4,7 @@ import { Badge, Command, Loading, Table } from '../components/basics.tsx';
 import { Entries } from '../components/entries.tsx';
 import { MoveOffer } from '../components/moves.tsx';
 import { ServiceLink } from '../components/objects.tsx';
-import { get, post, useApi, V1 } from '../data/api.ts';
+import { get, post, useApi, v1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { changeFlags, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -108,7 +108,7 @@ const outcomes: Record<DrainEffect['Outcome'], State> = {
 
 function DrainPreview({ node }: NodeProps) {
   const { serviceById, tasksByNode } = useCluster();
-  const { data, error } = useApi<DrainEffect[]>(`${V1}/nodes/${node.ID}/drain-preview`, {
+  const { data, error } = useApi(v1('GET /nodes/{id}/drain-preview', { id: node.ID }), {
     everyMs: 5_000,
     version: `${node.Version} ${tasksByNode.get(node.ID)?.filter(isActive).length}`,
   });

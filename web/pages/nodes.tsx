@@ -5,12 +5,12 @@ import { HostControls } from '../components/lab.tsx';
 import { Managers, NodeLink, Tasks } from '../components/objects.tsx';
 import { RebalanceAction } from '../components/rebalance.tsx';
 import { Usage } from '../components/usage.tsx';
-import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { bytes, cores, count, sentence, sum } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { isActive, nodeState, roleOf } from '../data/states.ts';
-import type { ClusterUsage, NodeSummary } from '../data/types.ts';
+import type { NodeSummary } from '../data/types.ts';
 import { JoinCommands, labelsOf, NodeActions } from './node-actions.tsx';
 
 const Labels = ({ node }: { node: NodeSummary }) => (
@@ -27,7 +27,7 @@ export function Nodes() {
   const cluster = useCluster();
   const matches = useMatcher();
   const quorum = useStatus().data?.Quorum;
-  const { data } = useApi<ClusterUsage>(`${V1}/usage`, { everyMs: USAGE_MS });
+  const { data } = useApi(v1('GET /usage'), { everyMs: USAGE_MS });
   const samples = new Map(data?.Nodes.map(({ ID, Sample }) => [ID, Sample]));
   const gauge =
     (field: 'NanoCPUs' | 'MemoryBytes' | 'DiskBytes') =>
@@ -119,7 +119,7 @@ export function NodePage({ id }: { id: string }) {
         <Stat label="CPU reserved" value={reserved('NanoCPUs', cores)} />
         <Stat label="Memory reserved" value={reserved('MemoryBytes', bytes)} />
       </div>
-      <Usage path={`/nodes/${node.ID}`} />
+      <Usage kind="node" id={node.ID} />
       <Tasks tasks={tasks} />
       <Timeline filter={{ node: node.ID }} args={['--node', node.Name]} />
     </Page>

@@ -2,12 +2,12 @@ import { useState } from 'react';
 import { Action, Confirm } from '../components/action.tsx';
 import { Ago, Badge, Card, Loading, Notice, Page, Table } from '../components/basics.tsx';
 import { Field, Select } from '../components/fields.tsx';
-import { post, refresh, remove, useApi, V1 } from '../data/api.ts';
+import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { count, dateTime, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import type { DestinationInfo, DestinationTest } from '../data/types.ts';
+import type { DestinationInfo } from '../data/types.ts';
 
-const PATH = `${V1}/destinations`;
+const DESTINATIONS = v1('GET /destinations');
 
 const formats = { slack: 'Slack', discord: 'Discord', ntfy: 'ntfy', json: 'JSON', heartbeat: 'Heartbeat' };
 const states = {
@@ -17,7 +17,7 @@ const states = {
 } as const;
 
 export function Notifications() {
-  const { data, error } = useApi<DestinationInfo[]>(PATH, { everyMs: 5_000 });
+  const { data, error } = useApi(DESTINATIONS, { everyMs: 5_000 });
   return (
     <Page
       title="Notifications"
@@ -72,7 +72,7 @@ function Actions({ name }: { name: string }) {
         <Confirm
           verb="Send"
           command={`ruche notify test ${name}`}
-          run={() => post<DestinationTest>(`${PATH}/${name}/test`)}
+          run={() => send(v1('POST /destinations/{id}/test', { id: name }))}
           result={({ Node }) => (
             <Notice tone="good">
               {name} accepted a test from {Node}.
@@ -87,7 +87,7 @@ function Actions({ name }: { name: string }) {
           verb="Remove"
           isDestructive
           command={`ruche notify rm ${name}`}
-          run={() => remove(`${PATH}/${name}`).then(refresh(PATH))}
+          run={() => send(v1('DELETE /destinations/{id}', { id: name })).then(refresh(DESTINATIONS))}
         >
           {name} gets no further requests, and its unsent messages are discarded.
         </Confirm>
@@ -99,7 +99,7 @@ function Actions({ name }: { name: string }) {
 function AddDestination() {
   const [Name, setName] = useState('');
   const [URL, setUrl] = useState('');
-  const [Format, setFormat] = useState('slack');
+  const [Format, setFormat] = useState<keyof typeof formats>('slack');
   const [stacks, setStacks] = useState('');
   const [clusterName, setClusterName] = useState('');
   const hasContent = Format !== 'heartbeat';
@@ -114,11 +114,15 @@ function AddDestination() {
     <Confirm
       verb="Add"
       command={`ruche notify add ${quote(Name || 'NAME')} ${flags.join(' ')}`}
-      run={() => post(PATH, { Name, URL: URL.trim(), Format, Stacks, ClusterName }).then(refresh(PATH))}
+      run={() =>
+        send(v1('POST /destinations', { body: { Name, URL: URL.trim(), Format, Stacks, ClusterName } })).then(
+          refresh(DESTINATIONS),
+        )
+      }
     >
       <div className="fields">
         <Field label="Name" required value={Name} onChange={setName} />
-        <Select label="Format" value={Format} options={formats} onChange={setFormat} />
+        <Select label="Format" value={Format} options={formats} onChange={(key) => setFormat(key as typeof Format)} />
       </div>
       <Field label="URL" type="url" required hint="It cannot be shown again." value={URL} onChange={setUrl} />
       {hasContent && (

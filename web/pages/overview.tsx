@@ -3,11 +3,10 @@ import { Ago, Badge, Card, Loading, Meter, Notice, Page, Stat, Table } from '../
 import { Icon } from '../components/icon.tsx';
 import { Managers, NodeLink, RolloutProgress, ServiceLink, TaskLink, tolerance } from '../components/objects.tsx';
 import { ResilienceCard } from '../components/what-if.tsx';
-import { isLab, USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { isLab, USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { bytes, cores, count, sentence, sum } from '../data/format.ts';
 import { hasFailed, isActive, nodeState, serviceState } from '../data/states.ts';
-import type { ClusterUsage } from '../data/types.ts';
 import { NoServices } from './services.tsx';
 
 const RECENT_ITEMS = 5;
@@ -139,7 +138,7 @@ export function Overview() {
 
 function Capacity() {
   const { nodes, tasksByNode } = useCluster();
-  const { data, error } = useApi<ClusterUsage>(`${V1}/usage`, { everyMs: USAGE_MS });
+  const { data, error } = useApi(v1('GET /usage'), { everyMs: USAGE_MS });
   const samples = data?.Nodes.map(({ Sample }) => Sample) ?? [];
   const usable = nodes.filter(({ State, Availability }) => State === 'ready' && Availability !== 'drain');
   const placed = usable.flatMap(({ ID }) => tasksByNode.get(ID) ?? []).filter(isActive);

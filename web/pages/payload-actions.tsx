@@ -1,10 +1,9 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
-import type { RotationResult } from '../../src/contract/rotation.ts';
 import { Confirm } from '../components/action.tsx';
 import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';
-import { post } from '../data/api.ts';
+import { post, send, v1 } from '../data/api.ts';
 import { quote } from '../data/format.ts';
 import { decode, encode, type PayloadKind, referencesTo } from '../data/payloads.ts';
 import type { Config, NamedSummary, Service } from '../data/types.ts';
@@ -81,7 +80,7 @@ export function RotatePayload({
   const content = useContent(kind, decode(spec.Data ?? ''));
   const run = async () => {
     const body = { Data: await content.data() };
-    const result = await post<RotationResult>(`/ruche/v1/${kind}s/${old.ID}/rotate`, body);
+    const result = await send(v1(`POST /${kind}s/{id}/rotate`, { id: old.ID, body }));
     // Leaving the page would close the dialog, which shows the warnings.
     if (result.Warnings.length === 0) navigate(`/${kind}s`);
     return result;

@@ -26,7 +26,6 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
   const service = cluster.services.find(({ Name, ID }) => Name === name || ID === name);
   if (service === undefined) return <NotFound what="service" />;
   const { ID, Name, Stack, Mode, Rollout } = service;
-  const path = `/services/${ID}`;
   const state = serviceState(service);
   const tasks = cluster.tasks.filter(({ ServiceID }) => ServiceID === ID);
   return (
@@ -75,8 +74,8 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
               {Rollout?.Canary && <CanaryCard service={service} />}
               <RebalanceNotice service={service} />
               {service.Run && <RunsCard service={service} />}
-              <Problems path={path} version={state.label} />
-              {service.Autoscaled ? <AutoscaledUsage service={service} /> : <Usage path={path} serviceId={ID} />}
+              <Problems kind="service" id={ID} version={state.label} />
+              {service.Autoscaled ? <AutoscaledUsage service={service} /> : <Usage kind="service" id={ID} />}
               <Tasks tasks={tasks} />
             </>
           ),
@@ -192,8 +191,8 @@ export function TaskPage({ id, tab }: { id: string; tab: string | undefined }) {
         views={{
           summary: (
             <>
-              <Problems path={path} version={task.State} />
-              <TaskUsage path={path} />
+              <Problems kind="task" id={id} version={task.State} />
+              <TaskUsage id={id} />
               <Tasks tasks={replicas} />
             </>
           ),

@@ -1,11 +1,11 @@
 import { Link } from 'wouter';
 import { Badge, Bar, Blank, Card, Page, Search, Table, useMatcher } from '../components/basics.tsx';
 import { ServiceLink } from '../components/objects.tsx';
-import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { bytes, cores, count, shortImage } from '../data/format.ts';
 import { serviceState } from '../data/states.ts';
-import type { ClusterUsage, ServiceSummary } from '../data/types.ts';
+import type { ServiceSummary } from '../data/types.ts';
 
 export const portsOf = ({ Ports }: ServiceSummary) =>
   Ports.flatMap(({ Addresses, PublishedPort, TargetPort, Protocol }) => {
@@ -48,7 +48,7 @@ export function Services() {
 }
 
 export function ServiceTable({ services }: { services: readonly ServiceSummary[] }) {
-  const { data } = useApi<ClusterUsage>(`${V1}/usage`, { everyMs: USAGE_MS });
+  const { data } = useApi(v1('GET /usage'), { everyMs: USAGE_MS });
   const samples = new Map(data?.Services.map(({ ID, Sample }) => [ID, Sample]));
   return (
     <Card title={count(services.length, 'service')}>

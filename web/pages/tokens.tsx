@@ -15,7 +15,7 @@ import {
   useMatcher,
 } from '../components/basics.tsx';
 import { Checkbox, Field, Select } from '../components/fields.tsx';
-import { CREDENTIALS, post, refresh, remove, USERS, useApi } from '../data/api.ts';
+import { CREDENTIALS, refresh, send, USERS, useApi, v1 } from '../data/api.ts';
 import { byName, count, dateTime, quote, sentence } from '../data/format.ts';
 import { currentSession } from '../data/session.ts';
 import type { CredentialInfo, UserInfo } from '../data/types.ts';
@@ -34,7 +34,7 @@ export function Tokens() {
 
 /** Shows the tokens and logins of one user, or of all users. */
 export function Credentials({ owner }: { owner?: UserInfo }) {
-  const { data, error } = useApi<CredentialInfo[]>(CREDENTIALS, { everyMs: 10_000 });
+  const { data, error } = useApi(CREDENTIALS, { everyMs: 10_000 });
   const matches = useMatcher();
   if (data === undefined) return <Loading error={error} />;
   const visible = data
@@ -72,7 +72,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
               verb="Revoke"
               isDestructive
               command={`ruche token rm ${ID}`}
-              run={() => remove(`${CREDENTIALS}/${ID}`).then(refresh(CREDENTIALS))}
+              run={() => send(v1('DELETE /credentials/{id}', { id: ID })).then(refresh(CREDENTIALS))}
             >
               This {Type} of {User} stops working at once.{' '}
               {Type === 'token' && 'So do the logins that were made with it.'}
@@ -104,7 +104,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
 }
 
 function OwnerField(props: { value: string; onChange: (name: string) => void }) {
-  const { data = [], error } = useApi<UserInfo[]>(USERS);
+  const { data = [], error } = useApi(USERS);
   const owners = data
     .filter(({ Login }) => Login !== 'sso')
     .sort(byName)
@@ -131,7 +131,7 @@ function CreateToken({ owner }: { owner: UserInfo | undefined }) {
       isDisabled={User === ''}
       command={`ruche token create ${quote(Name || 'NAME')} --user ${User || 'USER'} --ttl ${days}d${limitFlags}`}
       run={() =>
-        post<CredentialInfo>(CREDENTIALS, { Name, User, TTLSeconds: Number(days) * 86_400, Scope }).finally(
+        send(v1('POST /credentials', { body: { Name, User, TTLSeconds: Number(days) * 86_400, Scope } })).finally(
           refresh(CREDENTIALS),
         )
       }

@@ -3,11 +3,11 @@ import { useLocation } from 'wouter';
 import { Action, Confirm } from '../components/action.tsx';
 import { Field, Select } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';
-import { CREDENTIALS, post, refresh, remove, USERS, V1 } from '../data/api.ts';
+import { CREDENTIALS, refresh, send, USERS, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { quote } from '../data/format.ts';
 import { currentSession } from '../data/session.ts';
-import type { UserInfo } from '../data/types.ts';
+import type { Encodable, RequestOf, UserInfo } from '../data/types.ts';
 
 type Grant = UserInfo['Grants'][number];
 type UserProps = { user: UserInfo };
@@ -19,7 +19,8 @@ export const roleDescriptions: Record<Grant['Role'], string> = {
   admin: 'Has full access, which includes root on all nodes.',
 };
 
-const update = ({ ID }: UserInfo, change: object) => post(`${USERS}/${ID}`, change).then(refresh(USERS));
+const update = ({ ID }: UserInfo, body: Encodable<RequestOf<'POST /users/{id}'>>) =>
+  send(v1('POST /users/{id}', { id: ID, body })).then(refresh(USERS));
 const grantFlags = ({ Role, Stack, Allow = [] }: Grant) =>
   [
     `--role ${Role}`,
@@ -108,7 +109,9 @@ export function CreateUser() {
     <Confirm
       verb="Create"
       command={commands.join('\n')}
-      run={() => post(USERS, { Name, Grants, ...(Password && { Password }) }).then(refresh(USERS))}
+      run={() =>
+        send(v1('POST /users', { body: { Name, Grants, Password: Password || undefined } })).then(refresh(USERS))
+      }
     >
       <Field label="Name" required value={Name} onChange={setName} />
       <Field
@@ -145,9 +148,10 @@ export function SetPassword({ user, isOwn }: UserProps & { isOwn?: boolean }) {
   const [repeated, setRepeated] = useState('');
   const run = async () => {
     if (repeated !== Password) throw new Error('the new passwords do not match');
-    await (isOwn ? post(`${V1}/session/password`, { CurrentPassword, Password }) : update(user, { Password })).then(
-      refresh(CREDENTIALS),
-    );
+    await (isOwn
+      ? send(v1('POST /session/password', { body: { CurrentPassword, Password } }))
+      : update(user, { Password })
+    ).then(refresh(CREDENTIALS));
   };
   return (
     <Confirm verb="Save" command={isOwn ? 'ruche user passwd' : `ruche user passwd ${user.Name}`} run={run}>
@@ -208,7 +212,7 @@ export function UserActions({ user }: UserProps) {
           verb="Remove"
           isDestructive
           command={`ruche user rm ${Name}`}
-          run={() => remove(`${USERS}/${ID}`).then(() => navigate('/users'))}
+          run={() => send(v1('DELETE /users/{id}', { id: ID })).then(() => navigate('/users'))}
         >
           This deletes the user with all tokens and logins. Their services keep running.{' '}
           {user.Login === 'sso' && 'Single sign-on creates the user again. To block them, disable them instead.'}

@@ -21,7 +21,7 @@ import { Credentials } from './tokens.tsx';
 import { CreateUser, roleDescriptions, SetPassword, ssoDenial, UserActions } from './user-actions.tsx';
 
 const logins = { password: 'a password', sso: 'single sign-on', token: 'tokens only' };
-const useUsers = () => useApi<UserInfo[]>(USERS, { everyMs: 10_000 });
+const useUsers = () => useApi(USERS, { everyMs: 10_000 });
 const stateOf = ({ Disabled }: UserInfo): State =>
   Disabled ? { tone: 'idle', label: 'Disabled' } : { tone: 'good', label: 'Enabled' };
 const rolesOf = ({ Grants }: UserInfo) => [

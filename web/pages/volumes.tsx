@@ -5,13 +5,13 @@ import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, use
 import { Icon } from '../components/icon.tsx';
 import { Moves } from '../components/moves.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
-import { get, messageOf, post, refresh, remove, useApi, V1 } from '../data/api.ts';
+import { get, messageOf, refresh, remove, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { byName, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs } from '../data/specs.ts';
 import { isActive } from '../data/states.ts';
-import type { DiscardPlan, NodeSummary, Service, TaskSummary, VolumeRecordInfo } from '../data/types.ts';
+import type { NodeSummary, Service, TaskSummary, VolumeRecordInfo } from '../data/types.ts';
 
 /** Each node lists its own volumes, so a larger cluster is shown one node at a time. */
 const MAX_NODES = 48;
@@ -19,7 +19,7 @@ const MAX_NODES = 48;
 const PARALLELISM = 3;
 const NODE_TIMEOUT_MS = 10_000;
 const REFRESH_MS = 15_000;
-const RECORDS = `${V1}/volume-records`;
+const RECORDS = v1('GET /volume-records');
 const ANONYMOUS = /^([0-9a-f]{12})[0-9a-f]{52}$/;
 
 interface Volume {
@@ -116,7 +116,7 @@ export function Volumes() {
     queryFn: ({ signal }) => readNodes(only ? [only] : nodes, signal),
     refetchInterval: REFRESH_MS,
   });
-  const records = useApi<VolumeRecordInfo[]>(RECORDS, { everyMs: REFRESH_MS });
+  const records = useApi(RECORDS, { everyMs: REFRESH_MS });
   const visibleRecords = records.data?.filter(({ NodeID }) => only === undefined || NodeID === only.ID) ?? [];
   const volumes = withRecords(data?.volumes ?? [], visibleRecords);
   const rows = volumes.filter(({ Name, node }) => [Name, node.Name].some(matches));
@@ -228,8 +228,8 @@ function RemoveRecord({ record }: { record: VolumeRecordInfo }) {
 }
 
 function ConfirmRemoval({ record: { ID, Name, NodeID, Hostname } }: { record: VolumeRecordInfo }) {
-  const submit = (Plan?: string) => post<DiscardPlan>(`${RECORDS}/remove`, { Name, Node: NodeID, Plan });
-  const { data: plan, error } = useQuery({ queryKey: [`${RECORDS}/remove`, ID], queryFn: () => submit(), gcTime: 0 });
+  const submit = (Plan?: string) => send(v1('POST /volume-records/remove', { body: { Name, Node: NodeID, Plan } }));
+  const { data: plan, error } = useQuery({ queryKey: ['volume removal plan', ID], queryFn: () => submit(), gcTime: 0 });
   if (plan === undefined) return <Loading error={error} />;
   return (
     <Confirm

@@ -16,17 +16,17 @@ import {
 import type { View } from '../../store/index.ts';
 import { MAX_SPEC_BYTES } from '../http/body.ts';
 import { denied } from '../http/errors.ts';
-import type { Rule } from './rule-context.ts';
+import type { Guard } from './rule-context.ts';
 import { check, checkService, operateService, requireOperator } from './write-rules.ts';
 
 /** The gate checks the grants again after a rule, so a rule reads the body. A slow one then cannot outlast a revocation. */
-export const startRestore: Rule = async (context) => {
+export const startRestore: Guard = async (context) => {
   requireOperator(context);
   await context.exchange.readBody(MAX_SPEC_BYTES);
   return undefined;
 };
 
-export const startBackup: Rule = async (context) => {
+export const startBackup: Guard = async (context) => {
   await startRestore(context);
   return operateService(context);
 };

@@ -1,6 +1,5 @@
 /** The rules for uploaded images and for registry logins. Both belong either to one stack or to the whole cluster. */
 import { formatList } from '../../base/index.ts';
-import { registryLoginRequestSchema } from '../../contract/index.ts';
 import { findUpload, lastPinOfTag, stackOf } from '../../control/index.ts';
 import {
   type ImagePin,
@@ -15,8 +14,8 @@ import {
 import type { View } from '../../store/index.ts';
 import { denied, invalid } from '../http/errors.ts';
 import { missingPrivileges } from './privileges.ts';
-import { readRequest, readUploadRequest, requestedStack } from './requests.ts';
-import type { Rule, RuleContext } from './rule-context.ts';
+import { readRequest, requestedStack } from './requests.ts';
+import type { Guard, RuleContext } from './rule-context.ts';
 import { requireOperator } from './write-rules.ts';
 
 function requireStack({ permissions }: RuleContext, stack: string): undefined {
@@ -41,25 +40,25 @@ function checkLoginScope(context: RuleContext, stack: string | undefined): undef
     throw denied('a registry login for all stacks requires the admin role; name a stack with --stack');
 }
 
-export const uploadImage: Rule = async (context) => {
+export const uploadImage: Guard = async (context) => {
   requireOperator(context);
-  return checkImageScope(context, (await readUploadRequest(context.exchange)).Stack);
+  return checkImageScope(context, (await readRequest(context.exchange, 'POST /images')).Stack);
 };
 
-export const changeUpload: Rule = (context) => {
+export const changeUpload: Guard = (context) => {
   requireOperator(context);
   return checkImageScope(context, requestedStack(context.exchange));
 };
 
-export const loginToRegistry: Rule = async (context) => {
+export const loginToRegistry: Guard = async (context) => {
   requireOperator(context);
-  const { Stack, Helper } = await readRequest(context.exchange, registryLoginRequestSchema);
+  const { Stack, Helper } = await readRequest(context.exchange, 'POST /registries');
   // A helper runs as root, and it returns the managers' own credentials.
   if (Helper !== undefined && !context.permissions.isAdmin) throw denied('a credential helper requires the admin role');
   return checkLoginScope(context, Stack);
 };
 
-export const logoutFromRegistry: Rule = (context) => {
+export const logoutFromRegistry: Guard = (context) => {
   requireOperator(context);
   return checkLoginScope(context, requestedStack(context.exchange));
 };

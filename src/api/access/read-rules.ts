@@ -3,7 +3,6 @@
  * same response as if it did not exist.
  */
 import { RucheError } from '../../base/index.ts';
-import type { ClusterStatus, ClusterUsage, NodeUsage } from '../../contract/index.ts';
 import { hasHiddenContainers, stackOf } from '../../control/index.ts';
 import {
   grantableNames,
@@ -22,7 +21,7 @@ import type { ContainerLocation } from '../lookup/location.ts';
 import { findNetwork } from '../lookup/networks.ts';
 import { findObject } from '../lookup/objects.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
-import type { Rule, RuleContext } from './rule-context.ts';
+import type { Rule, RuleContext, V1Rule } from './rule-context.ts';
 
 /** A network, a volume, or an entry of the container list. */
 interface Labeled {
@@ -292,23 +291,23 @@ function countContainers({ visible, nodeId }: RuleContext) {
 }
 
 /** The handler has already left out the services of other stacks. */
-export const status: Rule =
+export const status: V1Rule<'GET /status'> =
   ({ permissions }) =>
-  (document: ClusterStatus): ClusterStatus => ({
+  (document) => ({
     ...document,
     Warnings: document.Warnings.filter(({ Stack }) => permissions.views(Stack)),
   });
 
-export const clusterUsage: Rule =
+export const clusterUsage: V1Rule<'GET /usage'> =
   ({ permissions, view }) =>
-  (usage: ClusterUsage): ClusterUsage => ({
+  (usage) => ({
     ...usage,
     Services: usage.Services.filter(({ ID }) => permissions.views(stackOfServiceId(view(), ID))),
   });
 
-export const nodeUsage: Rule =
+export const nodeUsage: V1Rule<'GET /nodes/{id}/usage'> =
   ({ permissions, view }) =>
-  (usage: NodeUsage): NodeUsage => ({
+  (usage) => ({
     ...usage,
     Tasks: usage.Tasks.filter(({ ID }) => permissions.views(stackOfTaskId(view(), ID))),
   });

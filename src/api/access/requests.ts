@@ -1,5 +1,4 @@
-import type { Static, TSchema } from 'typebox';
-import { type UploadRequest, uploadRequestSchema } from '../../contract/index.ts';
+import { type Operation, operations, type RequestOf, type V1Endpoint } from '../../contract/index.ts';
 import {
   findViolation,
   type Grant,
@@ -11,7 +10,7 @@ import {
   zeroTimestamp,
 } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
-import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
+import { MAX_DATA_BODY_BYTES, MAX_SPEC_BYTES, MAX_STACK_BYTES, readDocument, readObject } from '../http/body.ts';
 import { invalid } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 
@@ -20,17 +19,29 @@ export const MAX_REQUEST_BYTES = 128 * 1024;
 /** The metadata of a new object. The store replaces it when it applies the write. */
 export const unsavedMeta: Meta = { Version: { Index: 0 }, CreatedAt: zeroTimestamp, UpdatedAt: zeroTimestamp };
 
-/** Reads a JSON body. Throws a 400 error, which quotes no value, if it does not match the schema. */
-export async function readRequest<T extends TSchema>(
-  exchange: Exchange,
-  schema: T,
-  limitBytes = MAX_REQUEST_BYTES,
-): Promise<Static<T>> {
+/** The bodies that have their own limit, or that contain Docker's specs and are therefore decoded with Go's rules. */
+const bodyFormats: Partial<Record<V1Endpoint, { readonly limitBytes: number; readonly isDocker?: true }>> = {
+  // Anyone can send a login, so its body is kept small.
+  'POST /login': { limitBytes: 16 * 1024 },
+  // Real image configurations have a few kilobytes.
+  'POST /images': { limitBytes: 2 * 1024 * 1024 },
+  'POST /stacks/{name}/deploy': { limitBytes: MAX_STACK_BYTES, isDocker: true },
+  'POST /secrets/{id}/rotate': { limitBytes: MAX_DATA_BODY_BYTES, isDocker: true },
+  'POST /configs/{id}/rotate': { limitBytes: MAX_DATA_BODY_BYTES, isDocker: true },
+};
+
+/** Reads the JSON body of an endpoint. Throws a 400 error if it does not match the contract. */
+export function readRequest<E extends V1Endpoint>(exchange: Exchange, endpoint: E): Promise<RequestOf<E>>;
+export async function readRequest(exchange: Exchange, endpoint: V1Endpoint): Promise<unknown> {
+  const { request: schema }: Operation = operations[endpoint];
+  if (schema === undefined) return undefined;
+  const { limitBytes = MAX_REQUEST_BYTES, isDocker } = bodyFormats[endpoint] ?? {};
+  if (isDocker) return readDocument(exchange, schema, limitBytes);
   const body = readObject(await exchange.readBody(limitBytes));
   const violation = findViolation(schema, body);
   if (violation !== undefined) throw invalid(`${violation.at.slice(1) || 'the request'} ${violation.problem}`);
   exchange.decodedBody = body;
-  return body as Static<T>;
+  return body;
 }
 
 /** Throws if a part of a grant would have no effect. */
@@ -57,15 +68,9 @@ export function registryCredentials(exchange: Exchange): PullCredentials | undef
   return header === undefined || header === '' ? undefined : { RegistryAuth: header };
 }
 
-/** Real configurations have a few kilobytes. */
-const MAX_UPLOAD_REQUEST_BYTES = 2 * 1024 * 1024;
 /** Returns the `stack` parameter of a request. Rules and handlers must agree on it. */
 export function requestedStack({ query }: Exchange): string | undefined {
   const stack = query.get('stack') ?? undefined;
   if (stack !== undefined && !STACK_NAME.test(stack)) throw invalid('stack must be a stack name');
   return stack;
-}
-
-export function readUploadRequest(exchange: Exchange): Promise<UploadRequest> {
-  return readRequest(exchange, uploadRequestSchema, MAX_UPLOAD_REQUEST_BYTES);
 }

@@ -7,12 +7,12 @@ import { denied } from '../http/errors.ts';
 import { findPayloadVersion } from '../lookup/objects.ts';
 import { payloadRequirements, serviceRequirements } from './privileges.ts';
 import { pin } from './read-rules.ts';
-import type { Rule } from './rule-context.ts';
+import type { Guard } from './rule-context.ts';
 import { authorityOf } from './stack-rules.ts';
 import { check, checkAutomaticRollback, checkNew, checkService } from './write-rules.ts';
 
 /** Checks only the role. The handler calls `authorizeRotation` in the step that commits. */
-export function rotatePayload(kind: PayloadKind): Rule {
+export function rotatePayload(kind: PayloadKind): Guard {
   return async (context) => {
     check(context, `the ${kind}`, pin(context, (view, id) => findPayloadVersion(view, kind, id)).Spec);
     // The gate checks the grants again after the rule, so that a slow body cannot outlast a revocation.

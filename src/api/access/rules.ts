@@ -1,23 +1,26 @@
 /** What viewers and operators may do. Administrators pass every rule. */
+
+import { type Operation, operations, type V1Endpoint } from '../../contract/index.ts';
 import type { Permissions, Privilege } from '../../model/index.ts';
 import { denied } from '../http/errors.ts';
+import { withV1Prefix } from '../http/route.ts';
 import type { Resource, RouteInfo, Verb } from '../http/route-info.ts';
 import * as backup from './backup-rules.ts';
 import * as image from './image-rules.ts';
 import * as read from './read-rules.ts';
 import { rotatePayload } from './rotation-rules.ts';
-import type { Rule } from './rule-context.ts';
+import type { Guard, Rule, V1Rule } from './rule-context.ts';
 import * as stack from './stack-rules.ts';
 import * as write from './write-rules.ts';
 
-function requiring(what: string, isMet: (permissions: Permissions) => boolean): Rule {
+function requiring(what: string, isMet: (permissions: Permissions) => boolean): Guard {
   return ({ permissions, exchange: { route } }) => {
     if (isMet(permissions)) return undefined;
     throw denied(`${route.method} ${route.path} requires ${what}`);
   };
 }
 
-const anyUser: Rule = () => undefined;
+const anyUser: Guard = () => undefined;
 export const adminOnly = requiring('the admin role', ({ isAdmin }) => isAdmin);
 const anyOperator = requiring('the operator role', ({ operatesAnyStack }) => operatesAnyStack);
 const allStacks = requiring('a role for all stacks', ({ viewsAllStacks }) => viewsAllStacks);
@@ -51,7 +54,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   node: { list: anyUser, read: anyUser, update: nodes, delete: nodes, export: adminOnly },
   service: { list: read.services, read: read.service, logs: read.service, delete: write.operateService },
   task: { list: read.tasks, read: read.task, logs: read.task },
-  stack: { list: stack.list, read: stack.read, update: stack.change, delete: stack.change },
+  stack: { read: stack.read, update: stack.change, delete: stack.change },
   secret: payloadRules('secret'),
   config: payloadRules('config'),
   network: {
@@ -114,47 +117,55 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   session: { read: anyUser, update: anyUser, delete: anyUser },
 };
 
+const v1Rules: { readonly [E in V1Endpoint]?: V1Rule<E> } = {
+  // These handlers filter their own responses.
+  'GET /feed': anyUser,
+  'GET /ingress': anyUser,
+  'GET /what-if': anyUser,
+  'GET /logs': anyUser,
+  'GET /resilience': anyUser,
+  'GET /cron': anyUser,
+  'GET /rebalance': anyUser,
+  'GET /rebalance/plan': anyUser,
+  'GET /nodes/{id}/drain-preview': anyUser,
+  'GET /status': read.status,
+  'GET /stacks': stack.list,
+  'GET /usage': read.clusterUsage,
+  'GET /nodes/{id}/usage': read.nodeUsage,
+  'POST /services/{id}/rebalance': write.operateService,
+  'POST /services/{id}/rebalance/cancel': write.operateService,
+  'POST /services/{id}/rollout/promote': write.decideCanary,
+  'POST /services/{id}/rollout/abort': write.decideCanary,
+  'POST /services/{id}/run': write.runService,
+  'POST /runs/{id}/start': write.operateService,
+  'POST /runs/{id}/renew': write.operateService,
+  'POST /secrets/{id}/rotate': rotatePayload('secret'),
+  'POST /configs/{id}/rotate': rotatePayload('config'),
+  'POST /services/{id}/backup': backup.startBackup,
+  'POST /services/{id}/backup/cancel': write.operateService,
+  'POST /services/{id}/runs': write.operateService,
+  'POST /services/{id}/runs/stop': write.operateService,
+};
+
+const publicRules = Object.entries<Operation>(operations)
+  .filter(([, { isPublic }]) => isPublic)
+  .map(([endpoint]) => [endpoint, 'public'] as const);
+
 /** The rules that depend on the format of one request or response. They take precedence. */
 export const byEndpoint: Rules<string> = {
+  ...withV1Prefix(v1Rules),
+  ...withV1Prefix(Object.fromEntries(publicRules)),
   'GET /': 'public',
   'GET /ui': 'public',
   'GET /ui/{path:.*}': 'public',
-  'GET /ruche/v1/login': 'public',
-  'POST /ruche/v1/login': 'public',
-  'GET /ruche/v1/login/sso': 'public',
-  // These handlers filter their own responses.
+  // This handler filters its own response.
   'GET /events': anyUser,
-  'GET /ruche/v1/feed': anyUser,
-  'GET /ruche/v1/ingress': anyUser,
-  'GET /ruche/v1/what-if': anyUser,
-  'GET /ruche/v1/logs': anyUser,
-  'GET /ruche/v1/resilience': anyUser,
-  'GET /ruche/v1/cron': anyUser,
-  'GET /ruche/v1/rebalance': anyUser,
-  'GET /ruche/v1/rebalance/plan': anyUser,
-  'GET /ruche/v1/nodes/{id}/drain-preview': anyUser,
   'GET /info': read.info,
   'GET /swarm': read.swarm,
-  'GET /ruche/v1/status': read.status,
-  'GET /ruche/v1/usage': read.clusterUsage,
-  'GET /ruche/v1/nodes/{id}/usage': read.nodeUsage,
   'GET /services/{id}': read.serviceDocument,
   'GET /tasks/{id}': read.taskDocument,
   'POST /services/create': write.createService,
   'POST /services/{id}/update': write.updateService,
-  'POST /ruche/v1/services/{id}/rebalance': write.operateService,
-  'POST /ruche/v1/services/{id}/rebalance/cancel': write.operateService,
-  'POST /ruche/v1/services/{id}/rollout/promote': write.decideCanary,
-  'POST /ruche/v1/services/{id}/rollout/abort': write.decideCanary,
-  'POST /ruche/v1/services/{id}/run': write.runService,
-  'POST /ruche/v1/runs/{id}/start': write.operateService,
-  'POST /ruche/v1/runs/{id}/renew': write.operateService,
-  'POST /ruche/v1/secrets/{id}/rotate': rotatePayload('secret'),
-  'POST /ruche/v1/configs/{id}/rotate': rotatePayload('config'),
-  'POST /ruche/v1/services/{id}/backup': backup.startBackup,
-  'POST /ruche/v1/services/{id}/backup/cancel': write.operateService,
-  'POST /ruche/v1/services/{id}/runs': write.operateService,
-  'POST /ruche/v1/services/{id}/runs/stop': write.operateService,
   'POST /networks/prune': adminOnly,
   'GET /containers/{id}/top': containersOr(read.processes),
   'POST /containers/{id}/exec': containersOr(write.createExec),

@@ -27,12 +27,12 @@ import { denied, invalid } from '../http/errors.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
-import type { Rule } from './rule-context.ts';
+import type { Rule, V1Rule } from './rule-context.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 
-export const list: Rule =
+export const list: V1Rule<'GET /stacks'> =
   ({ permissions }) =>
-  (stack: { readonly Name: string }) =>
+  (stack) =>
     permissions.views(stack.Name) ? stack : undefined;
 
 export const read: Rule = ({ permissions, exchange }) => {

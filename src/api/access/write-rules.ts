@@ -27,7 +27,7 @@ import { principalOf } from './identity.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 import { locateVisible, pin } from './read-rules.ts';
 import { MAX_REQUEST_BYTES, readServiceSpec, registryCredentials } from './requests.ts';
-import type { Rule, RuleContext } from './rule-context.ts';
+import type { Guard, RuleContext } from './rule-context.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
 
@@ -101,13 +101,13 @@ async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec>
   return canonicalServiceSpec(await readServiceSpec(exchange), exchange.apiMinor);
 }
 
-export const createService: Rule = async (context) => {
+export const createService: Guard = async (context) => {
   requireOperator(context);
   const spec = await submittedService(context);
   return checkNew(context, 'the service', spec, serviceRequirements(context, spec));
 };
 
-export const updateService: Rule = async (context) => {
+export const updateService: Guard = async (context) => {
   // The stored service is checked again after the body has arrived, because it may change in the meantime.
   check(context, 'the current spec of the service', findStored(context, 'service').Spec);
   const submitted = await submittedService(context);
@@ -154,7 +154,7 @@ function checkRegistry(
 }
 
 /** A promotion spreads the current spec of a service, and an abort restores its previous one. */
-export const decideCanary: Rule = (context) => {
+export const decideCanary: Guard = (context) => {
   const stored = findStored(context, 'service');
   checkService(context, 'the current spec of the service', stored.Spec);
   if (stored.PreviousSpec !== undefined) checkService(context, 'the previous spec of the service', stored.PreviousSpec);
@@ -162,24 +162,24 @@ export const decideCanary: Rule = (context) => {
 };
 
 /** Requires everything that creating the stored service would. */
-export const operateService: Rule = (context) =>
+export const operateService: Guard = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);
 
 /** The handler calls `authorizeRun`, because the service can change until the run is stored. */
-export const runService: Rule = async (context) => {
+export const runService: Guard = async (context) => {
   await operateService(context);
   // The gate checks the grants again after the rule, so that a slow body cannot outlast a revocation.
   await context.exchange.readBody(MAX_REQUEST_BYTES);
   return undefined;
 };
 
-export const createPayload: Rule = async (context) => {
+export const createPayload: Guard = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
   return checkNew(context, `the ${context.exchange.route.resource}`, spec, payloadRequirements(spec));
 };
 
-export function updatePayload(table: 'secret' | 'config'): Rule {
+export function updatePayload(table: 'secret' | 'config'): Guard {
   return async (context) => {
     check(context, `the ${table}`, findStored(context, table).Spec);
     const submitted = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
@@ -189,11 +189,11 @@ export function updatePayload(table: 'secret' | 'config'): Rule {
   };
 }
 
-export function removePayload(table: 'secret' | 'config'): Rule {
+export function removePayload(table: 'secret' | 'config'): Guard {
   return (context) => check(context, `the ${table}`, findStored(context, table).Spec);
 }
 
-export const createNetwork: Rule = async (context) => {
+export const createNetwork: Guard = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, networkCreateSchema, MAX_SPEC_BYTES);
   if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress)
@@ -202,7 +202,7 @@ export const createNetwork: Rule = async (context) => {
   throw denied('a local network requires the admin role or the privilege containers; use --driver overlay');
 };
 
-export const removeNetwork: Rule = (context) => {
+export const removeNetwork: Guard = (context) => {
   const { exchange, permissions, view, visible } = context;
   const network = findNetwork(visible(), exchange.param('id'));
   if (network === undefined) {
@@ -214,7 +214,7 @@ export const removeNetwork: Rule = (context) => {
   return check(context, 'the network', network.Spec, networkRequirements(network.Spec));
 };
 
-export const enterContainer: Rule = async (context) => {
+export const enterContainer: Guard = async (context) => {
   const { exchange } = context;
   const { location } = await locateVisible(context);
   if (location === undefined) throw hidden(exchange);
@@ -235,7 +235,7 @@ export const enterContainer: Rule = async (context) => {
   return undefined;
 };
 
-export const createExec: Rule = async (context) => {
+export const createExec: Guard = async (context) => {
   await enterContainer(context);
   const { Privileged } = await readDocument(context.exchange, execCreateSchema, MAX_SPEC_BYTES);
   if (Privileged) throw denied('--privileged requires the admin role or the privilege containers');

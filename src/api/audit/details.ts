@@ -5,15 +5,7 @@
 import { posix } from 'node:path';
 import type { Static } from 'typebox';
 import { RucheError } from '../../base/index.ts';
-import type {
-  DestinationRequest,
-  EndpointUpdate,
-  RegistryLoginRequest,
-  RepositoryRequest,
-  RestoreRequest,
-  RunRequestBody,
-  UploadRequest,
-} from '../../contract/index.ts';
+import type { RequestOf, V1Endpoint } from '../../contract/index.ts';
 import {
   containerCreateSchema,
   decodeJson,
@@ -28,9 +20,9 @@ import {
   parseWebhookUrl,
   type ServiceSpec,
   type SwarmSpec,
-  type TokenScope,
 } from '../../model/index.ts';
 import type { Exchange } from '../http/exchange.ts';
+import { withV1Prefix } from '../http/route.ts';
 
 /** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
 export const MAX_VALUE_LENGTH = 4_096;
@@ -38,7 +30,7 @@ export const MAX_VALUE_LENGTH = 4_096;
 type Details = Readonly<Record<string, string | number | bigint | boolean | null | undefined>>;
 
 /** The type of the first parameter is the decoded body of the route. It is empty if the body was not decoded. */
-type Describe = (body: never, exchange: Exchange) => Details;
+type Describe<Body = never> = (body: Body, exchange: Exchange) => Details;
 
 /** Handlers use the first value of these parameters. */
 const parameters =
@@ -60,7 +52,7 @@ const service = ({ TaskTemplate, Mode, Labels = {} }: ServiceSpec): Details => (
 });
 
 /** The handler reports the revision, because the body of a rollback does not say what it restores. */
-const stack: Describe = (_body, { subject, query }) => {
+const stack: Describe<unknown> = (_body, { subject, query }) => {
   const { number, copyOf, specs = [] } = subject?.revision ?? {};
   const services = specs.map(service);
   const distinct = (key: string) => [...new Set(services.flatMap((details) => details[key] || []))].join(',');
@@ -84,7 +76,7 @@ const swarm: Describe = (spec: SwarmSpec, exchange) => ({
     .join(';'),
 });
 
-const user = ({ Grants, Disabled, Password }: { Grants?: Grant[]; Disabled?: boolean; Password?: string }) => ({
+const user = ({ Grants, Disabled, Password }: RequestOf<'POST /users/{id}'>) => ({
   grants: Grants && formatGrants(Grants),
   disabled: Disabled,
   password: Password && 'set',
@@ -97,68 +89,58 @@ const connection: Describe = (_body, exchange) => ({
 /** Arguments often contain passwords, and so can a command line that was quoted by mistake. */
 const programOf = (word: string | undefined) => word?.replace(/[\s=].*/s, '...');
 
-const rotation: Describe = (_body, { subject }) => ({
+const rotation: Describe<unknown> = (_body, { subject }) => ({
   services: subject?.services?.map(({ Spec }) => Spec.Name).join(','),
 });
 
-const byEndpoint: Readonly<Record<string, Describe>> = {
-  'POST /services/create': service,
-  // A rollback ignores the body. Its handler reports the spec that it has restored.
-  'POST /services/{id}/update': (spec: ServiceSpec, { query, subject }) => {
-    if (query.get('rollback') !== 'previous') return service(spec);
-    return { rollback: 'previous', ...service(subject?.restoredSpec ?? {}) };
-  },
-  'POST /ruche/v1/stacks/{name}/deploy': stack,
-  'POST /ruche/v1/stacks/{name}/rollback': stack,
-  'DELETE /ruche/v1/stacks/{name}': stack,
-  'POST /ruche/v1/secrets/{id}/rotate': rotation,
-  'POST /ruche/v1/configs/{id}/rotate': rotation,
-  'POST /ruche/v1/services/{id}/run': ({ Command = [], Entrypoint, User, Node }: RunRequestBody, { subject }) => ({
+const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> } = {
+  'POST /stacks/{name}/deploy': stack,
+  'POST /stacks/{name}/rollback': stack,
+  'DELETE /stacks/{name}': stack,
+  'POST /secrets/{id}/rotate': rotation,
+  'POST /configs/{id}/rotate': rotation,
+  'POST /services/{id}/run': ({ Command = [], Entrypoint, User, Node }, { subject }) => ({
     run: subject?.run,
     user: User,
     node: Node,
     program: programOf(Entrypoint || Command[0]),
   }),
   // These share the action `service.update`, which alone would not say what was done.
-  'POST /ruche/v1/services/{id}/runs': () => ({ cron: 'run' }),
-  'POST /ruche/v1/services/{id}/runs/stop': () => ({ cron: 'stop' }),
-  'POST /ruche/v1/services/{id}/rollout/promote': () => ({ canary: 'promote' }),
-  'POST /ruche/v1/services/{id}/rollout/abort': () => ({ canary: 'abort' }),
-  'POST /ruche/v1/services/{id}/rebalance': () => ({ rebalance: 'start' }),
-  'POST /ruche/v1/services/{id}/rebalance/cancel': () => ({ rebalance: 'cancel' }),
-  'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
-  'POST /swarm/update': swarm,
-  'POST /networks/{id}/connect': connection,
-  'POST /networks/{id}/disconnect': connection,
-  'POST /ruche/v1/users': user,
-  'POST /ruche/v1/users/{id}': user,
-  'POST /ruche/v1/credentials': ({ User, Scope }: { User?: string; Scope?: TokenScope }) => ({
+  'POST /services/{id}/runs': () => ({ cron: 'run' }),
+  'POST /services/{id}/runs/stop': () => ({ cron: 'stop' }),
+  'POST /services/{id}/rollout/promote': () => ({ canary: 'promote' }),
+  'POST /services/{id}/rollout/abort': () => ({ canary: 'abort' }),
+  'POST /services/{id}/rebalance': () => ({ rebalance: 'start' }),
+  'POST /services/{id}/rebalance/cancel': () => ({ rebalance: 'cancel' }),
+  'POST /users': user,
+  'POST /users/{id}': user,
+  'POST /credentials': ({ User, Scope }) => ({
     user: User,
     scope: Scope && formatScope(Scope),
   }),
-  'POST /ruche/v1/endpoint': ({ Enabled, GroupGrants, Sso }: EndpointUpdate) => ({
+  'POST /endpoint': ({ Enabled, GroupGrants, Sso }) => ({
     enabled: Enabled,
     groups: GroupGrants && `[${GroupGrants.map(({ Group, Grants }) => `${quote(Group)}:${formatGrants(Grants)}`)}]`,
     sso: Sso === null ? 'none' : Sso?.Issuer,
   }),
-  'POST /ruche/v1/endpoint/rotate-ca': ({ GraceSeconds }: { GraceSeconds?: number }) => ({
+  'POST /endpoint/rotate-ca': ({ GraceSeconds }) => ({
     graceSeconds: GraceSeconds,
   }),
-  'POST /ruche/v1/images': ({ Stack }: UploadRequest) => ({ stack: Stack }),
-  'PUT /ruche/v1/layers/{id}': parameters('stack'),
-  'DELETE /ruche/v1/images': parameters('name', 'stack'),
-  'POST /ruche/v1/registries': ({ Stack, Username, Helper }: RegistryLoginRequest) => ({
+  'POST /images': ({ Stack }) => ({ stack: Stack }),
+  'PUT /layers/{id}': parameters('stack'),
+  'DELETE /images': parameters('name', 'stack'),
+  'POST /registries': ({ Stack, Username, Helper }) => ({
     stack: Stack,
     username: Username,
     helper: Helper,
   }),
-  'DELETE /ruche/v1/registries/{id}': parameters('stack'),
-  'POST /ruche/v1/destinations': ({ URL = '', Format, Stacks, Replace }: Partial<DestinationRequest>) => {
+  'DELETE /registries/{id}': parameters('stack'),
+  'POST /destinations': ({ URL = '', Format, Stacks, Replace }) => {
     const url = parseWebhookUrl(URL);
     return { url: url && maskUrl(url), format: Format, stacks: Stacks?.join(','), replace: Replace || undefined };
   },
-  'POST /ruche/v1/destinations/{id}/test': () => ({ test: true }),
-  'POST /ruche/v1/backup-repository': ({ Password, Retention, ClusterSchedule }: RepositoryRequest) => ({
+  'POST /destinations/{id}/test': () => ({ test: true }),
+  'POST /backup-repository': ({ Password, Retention, ClusterSchedule }) => ({
     password: Password && 'set',
     retention:
       Retention &&
@@ -167,15 +149,29 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
         .join(','),
     clusterSchedule: ClusterSchedule,
   }),
-  'POST /ruche/v1/services/{id}/backup': ({ CopiesFiles }: { CopiesFiles?: boolean }) => ({
+  'POST /services/{id}/backup': ({ CopiesFiles }) => ({
     files: CopiesFiles || undefined,
   }),
-  'POST /ruche/v1/restores': ({ Snapshots, DryRun }: Partial<RestoreRequest>) => ({
+  'POST /restores': ({ Snapshots, DryRun }) => ({
     snapshots: Snapshots?.join(','),
     dryRun: DryRun || undefined,
   }),
-  'POST /ruche/v1/restores/{id}/cancel': parameters('force'),
-  'POST /ruche/v1/moves': ({ DryRun }: { DryRun?: boolean }) => ({ dryRun: DryRun || undefined }),
+  'POST /restores/{id}/cancel': parameters('force'),
+  'POST /moves': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
+};
+
+const byEndpoint: Readonly<Record<string, Describe>> = {
+  ...withV1Prefix(v1Details),
+  'POST /services/create': service,
+  // A rollback ignores the body. Its handler reports the spec that it has restored.
+  'POST /services/{id}/update': (spec: ServiceSpec, { query, subject }) => {
+    if (query.get('rollback') !== 'previous') return service(spec);
+    return { rollback: 'previous', ...service(subject?.restoredSpec ?? {}) };
+  },
+  'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
+  'POST /swarm/update': swarm,
+  'POST /networks/{id}/connect': connection,
+  'POST /networks/{id}/disconnect': connection,
   'POST /containers/create': (_body, exchange) => {
     const body = decodeForwarded(exchange, (text) => decodeJson(containerCreateSchema, text));
     const { Binds = [], Mounts, VolumesFrom = [], Privileged } = body?.HostConfig ?? {};

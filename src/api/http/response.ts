@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream';
 
 /** The result of a handler. The server writes it, and handlers never access the socket. */
 export type ApiResponse =
-  | { readonly kind: 'json'; readonly status: number; readonly body: unknown; readonly headers?: ResponseHeaders }
+  | JsonResponse
   | { readonly kind: 'text'; readonly status: number; readonly text: string; readonly headers?: ResponseHeaders }
   /** A response with no body or content type, which Docker sends for updates and deletions. */
   | { readonly kind: 'empty'; readonly status: number; readonly headers?: ResponseHeaders }
@@ -10,21 +10,30 @@ export type ApiResponse =
   | { readonly kind: 'bytes'; readonly status: number; readonly body: Buffer; readonly headers: ResponseHeaders }
   | ListResponse
   | UpgradeResponse
-  | {
-      readonly kind: 'stream';
-      readonly status: number;
-      readonly contentType?: string;
-      readonly headers?: ResponseHeaders;
-      /** Chunks are pulled one at a time, only as fast as the client reads. */
-      readonly chunks: AsyncIterable<Uint8Array | string>;
-    };
+  | StreamResponse;
+
+export interface JsonResponse<Body = unknown> {
+  readonly kind: 'json';
+  readonly status: number;
+  readonly body: Body;
+  readonly headers?: ResponseHeaders;
+}
+
+export interface StreamResponse {
+  readonly kind: 'stream';
+  readonly status: number;
+  readonly contentType?: string;
+  readonly headers?: ResponseHeaders;
+  /** Chunks are pulled one at a time, only as fast as the client reads. */
+  readonly chunks: AsyncIterable<Uint8Array | string>;
+}
 
 /** A JSON array that is encoded in slices, so that a large one does not block the event loop. */
-export interface ListResponse {
+export interface ListResponse<Item = unknown> {
   readonly kind: 'list';
   readonly status: 200;
   /** The API representations, computed lazily. An element is `undefined` if its object was filtered out. */
-  readonly elements: Iterable<unknown>;
+  readonly elements: Iterable<Item | undefined>;
 }
 
 /** Switches the connection to a raw stream. */
@@ -41,17 +50,17 @@ export interface UpgradeResponse {
 
 export type ResponseHeaders = Readonly<Record<string, string | string[]>>;
 
-export const json = (body: unknown, status = 200): ApiResponse => ({ kind: 'json', status, body });
+export const json = <Body>(body: Body, status = 200): JsonResponse<Body> => ({ kind: 'json', status, body });
 export const empty = (status = 200): ApiResponse => ({ kind: 'empty', status });
 
 /** Returns a list response that maps each object with `toApi`. Objects that map to `undefined` are omitted. */
-export function list<T>(objects: Iterable<T>, toApi: (object: T) => unknown): ApiResponse {
+export function list<T, Item>(objects: Iterable<T>, toApi: (object: T) => Item | undefined): ListResponse<Item> {
   // Copy the references now, because the store's live indexes may change between slices.
   const copied = Array.from(objects);
   return { kind: 'list', status: 200, elements: mapLazily(copied, toApi) };
 }
 
-function* mapLazily<T>(objects: readonly T[], toApi: (object: T) => unknown): Generator<unknown> {
+function* mapLazily<T, Item>(objects: readonly T[], toApi: (object: T) => Item): Generator<Item> {
   for (const object of objects) yield toApi(object);
 }
 

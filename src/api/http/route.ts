@@ -1,3 +1,4 @@
+import { V1_PREFIX } from '../../contract/index.ts';
 import type { Exchange } from './exchange.ts';
 import type { ApiResponse } from './response.ts';
 import type { Resource, RouteInfo, Verb } from './route-info.ts';
@@ -36,4 +37,9 @@ export function failWith(createError: () => unknown): () => never {
   return () => {
     throw createError();
   };
+}
+
+/** Turns the keys of a table from those of the contract, such as `GET /status`, into full endpoints. */
+export function withV1Prefix<Table extends object>(table: Table): Record<string, Required<Table>[keyof Table]> {
+  return Object.fromEntries(Object.entries(table).map(([key, value]) => [key.replace(' ', ` ${V1_PREFIX}`), value]));
 }

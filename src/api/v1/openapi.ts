@@ -1,24 +1,22 @@
-import type { TSchema } from 'typebox';
-import { errorSchema } from '../../contract/index.ts';
-import type { Route } from '../http/route.ts';
+import type { TProperties, TSchema } from 'typebox';
+import { binary, errorSchema, type Operation, operations, parseV1Endpoint } from '../../contract/index.ts';
+import { SESSION_COOKIE, SESSION_KEY_HEADER } from '../access/identity.ts';
 
-/** A route of `/ruche/v1`, with what the OpenAPI description needs to know about it. */
-export interface Operation {
-  readonly id: string;
-  readonly summary: string;
-  readonly route: Route;
-  /** The description of each query parameter. */
-  readonly query?: Readonly<Record<string, string>>;
-  /** The schema of the JSON body. */
-  readonly request?: TSchema;
-  /** For a stream, this is the schema of one line. */
-  readonly response: TSchema;
-  /** Defaults to `application/json`. */
-  readonly contentType?: string;
-}
+const info = {
+  title: 'Ruche API',
+  version: '1',
+  description: "The security schemes apply to the HTTPS endpoint. A node's Unix socket needs no credentials.",
+};
+const securitySchemes = {
+  token: { type: 'http', scheme: 'bearer', description: 'A token from `ruche token create`.' },
+  certificate: { type: 'mutualTLS', description: 'The client certificate from `ruche login`.' },
+  sessionCookie: { type: 'apiKey', in: 'cookie', name: SESSION_COOKIE },
+  sessionKey: { type: 'apiKey', in: 'header', name: SESSION_KEY_HEADER, description: 'The `SessionKey` of the login.' },
+};
+const security = [{ token: [] }, { certificate: [] }, { sessionCookie: [], sessionKey: [] }];
 
 /** Returns an OpenAPI 3.1 document. Every schema that has a title becomes a component. */
-export function openApiDocument(operations: readonly Operation[]): object {
+export function openApiDocument() {
   const schemas: Record<string, unknown> = {};
   const withReferences = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(withReferences);
@@ -29,23 +27,35 @@ export function openApiDocument(operations: readonly Operation[]): object {
     return { $ref: `#/components/schemas/${copy.title}` };
   };
   const content = (schema: TSchema, type = 'application/json') => ({ [type]: { schema: withReferences(schema) } });
-  const schema = { type: 'string' };
-  const paths: Record<string, object> = {};
-  for (const { id, summary, route, query = {}, request, response, contentType } of operations) {
-    const operation = {
+  const paths: Record<string, Record<string, object>> = {};
+  for (const [endpoint, operation] of Object.entries<Operation>(operations)) {
+    const { id, summary, isPublic, requiredQuery, query, request, upload, response, contentType } = operation;
+    const { method, path } = parseV1Endpoint(endpoint);
+    paths[path] ??= {};
+    paths[path][method.toLowerCase()] = {
       operationId: id,
       summary,
-      parameters: [
-        ...Array.from(route.path.matchAll(/\{(\w+)\}/g), ([, name]) => ({ name, in: 'path', required: true, schema })),
-        ...Object.entries(query).map(([name, description]) => ({ name, in: 'query', description, schema })),
-      ],
-      ...(request && { requestBody: { required: true, content: content(request) } }),
+      ...(isPublic && { security: [] }),
+      parameters: [...pathParameters(path), ...queryParameters(true, requiredQuery), ...queryParameters(false, query)],
+      ...((request || upload) && { requestBody: { required: true, content: content(request ?? binary, upload) } }),
       responses: {
         200: { description: 'Success', content: content(response, contentType) },
-        default: { description: 'Failure', content: content(errorSchema) },
+        default: { $ref: '#/components/responses/Failure' },
       },
     };
-    paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operation };
   }
-  return { openapi: '3.1.0', info: { title: 'Ruche API', version: '1' }, paths, components: { schemas } };
+  const responses = { Failure: { description: 'Failure', content: content(errorSchema) } };
+  return { openapi: '3.1.0', info, security, paths, components: { securitySchemes, responses, schemas } };
+}
+
+function pathParameters(path: string): object[] {
+  return Array.from(path.matchAll(/\{(\w+)\}/g), ([, name]) => {
+    return { name, in: 'path', required: true, schema: { type: name === 'number' ? 'integer' : 'string' } };
+  });
+}
+
+function queryParameters(required: boolean, schemas: TProperties = {}): object[] {
+  return Object.entries<{ description?: string }>(schemas).map(([name, { description, ...schema }]) => {
+    return { name, in: 'query', required, description, schema };
+  });
 }

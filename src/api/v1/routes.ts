@@ -1,70 +1,81 @@
+import { operations, parseV1Endpoint, type V1Endpoint } from '../../contract/index.ts';
 import type { EndpointListener } from '../access/endpoint-listener.ts';
+import { readRequest } from '../access/requests.ts';
 import type { ChangeHistory } from '../docker/swarm/events/history.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { json } from '../http/response.ts';
-import { type Route, route } from '../http/route.ts';
+import type { Handler, Route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import { credentialOperations } from './access/credentials.ts';
-import { endpointOperations } from './access/endpoint.ts';
-import { loginOperations } from './access/login.ts';
-import { userOperations } from './access/users.ts';
-import { auditOperation } from './audit/routes.ts';
-import { feedOperation } from './feed/routes.ts';
-import { historyOperation } from './history/routes.ts';
-import { imageOperations } from './images/routes.ts';
-import { certificateRenewalOperation, ingressOperation } from './ingress/operations.ts';
-import { logSearchOperation } from './logs/routes.ts';
-import { notificationOperations } from './notifications/routes.ts';
-import { type Operation, openApiDocument } from './openapi.ts';
-import { rebalanceOperations } from './rebalance/routes.ts';
-import { registryOperations } from './registries/routes.ts';
-import { rotationOperations } from './rotation/routes.ts';
-import { runOperations } from './runs/routes.ts';
-import { autoscaleOperation } from './services/autoscale.ts';
-import { cronOperations } from './services/cron.ts';
-import { explainOperations } from './services/explain.ts';
-import { placementOperations } from './services/placement.ts';
-import { rolloutOperations } from './services/rollout.ts';
-import { stackOperations } from './stacks/routes.ts';
-import { statusOperation } from './status/routes.ts';
-import { usageOperations } from './usage/routes.ts';
-import { volumeOperations } from './volumes/routes.ts';
-import { whatIfOperations } from './what-if/routes.ts';
+import { credentialHandlers } from './access/credentials.ts';
+import { endpointHandlers } from './access/endpoint.ts';
+import { loginHandlers } from './access/login.ts';
+import { userHandlers } from './access/users.ts';
+import { auditHandlers } from './audit/routes.ts';
+import { feedHandlers } from './feed/routes.ts';
+import type { Handlers } from './handlers.ts';
+import { historyHandlers } from './history/routes.ts';
+import { imageHandlers } from './images/routes.ts';
+import { ingressHandlers } from './ingress/operations.ts';
+import { logSearchHandlers } from './logs/routes.ts';
+import { notificationHandlers } from './notifications/routes.ts';
+import { openApiDocument } from './openapi.ts';
+import { rebalanceHandlers } from './rebalance/routes.ts';
+import { registryHandlers } from './registries/routes.ts';
+import { rotationHandlers } from './rotation/routes.ts';
+import { runHandlers } from './runs/routes.ts';
+import { autoscaleHandlers } from './services/autoscale.ts';
+import { cronHandlers } from './services/cron.ts';
+import { explainHandlers } from './services/explain.ts';
+import { placementHandlers } from './services/placement.ts';
+import { rolloutHandlers } from './services/rollout.ts';
+import { stackHandlers } from './stacks/routes.ts';
+import { statusHandlers } from './status/routes.ts';
+import { usageHandlers } from './usage/routes.ts';
+import { volumeHandlers } from './volumes/routes.ts';
+import { whatIfHandlers } from './what-if/routes.ts';
 
 /** Returns the routes of Ruche's own API. */
 export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: EndpointListener): readonly Route[] {
-  const operations: readonly Operation[] = [
-    {
-      id: 'getOpenApi',
-      summary: 'Get this description',
-      route: route('GET /ruche/v1/openapi.json', 'system', 'read', () => json(openApiDocument(operations))),
-      response: { type: 'object' },
-    },
-    feedOperation(ports, history),
-    statusOperation(ports),
-    ingressOperation(ports),
-    certificateRenewalOperation(ports),
-    auditOperation(ports),
-    historyOperation(ports),
-    ...stackOperations(ports),
-    ...rotationOperations(ports),
-    ...runOperations(ports),
-    ...imageOperations(ports),
-    ...registryOperations(ports),
-    ...notificationOperations(ports),
-    ...volumeOperations(ports),
-    ...explainOperations(ports),
-    ...placementOperations(ports),
-    logSearchOperation(ports),
-    ...whatIfOperations(ports),
-    ...rebalanceOperations(ports),
-    ...rolloutOperations(ports),
-    ...cronOperations(ports),
-    autoscaleOperation(ports),
-    ...usageOperations(ports),
-    ...endpointOperations(ports, endpoint),
-    ...userOperations(ports),
-    ...credentialOperations(ports),
-    ...loginOperations(ports),
-  ];
-  return operations.map((operation) => operation.route);
+  const handlers: Required<Handlers> = {
+    'GET /openapi.json': () => json(openApiDocument()),
+    ...feedHandlers(ports, history),
+    ...statusHandlers(ports),
+    ...ingressHandlers(ports),
+    ...auditHandlers(ports),
+    ...historyHandlers(ports),
+    ...stackHandlers(ports),
+    ...rotationHandlers(ports),
+    ...runHandlers(ports),
+    ...imageHandlers(ports),
+    ...registryHandlers(ports),
+    ...notificationHandlers(ports),
+    ...volumeHandlers(ports),
+    ...explainHandlers(ports),
+    ...placementHandlers(ports),
+    ...logSearchHandlers(ports),
+    ...whatIfHandlers(ports),
+    ...rebalanceHandlers(ports),
+    ...rolloutHandlers(ports),
+    ...cronHandlers(ports),
+    ...autoscaleHandlers(ports),
+    ...usageHandlers(ports),
+    ...endpointHandlers(ports, endpoint),
+    ...userHandlers(ports),
+    ...credentialHandlers(ports),
+    ...loginHandlers(ports),
+  };
+  return (Object.keys(operations) as V1Endpoint[]).map((endpoint) => {
+    const operation = operations[endpoint];
+    const [resource, verb] = operation.permission;
+    // TypeScript cannot see that the handler and the body belong to the same endpoint.
+    const handler = handlers[endpoint] as (exchange: Exchange, body?: unknown) => ReturnType<Handler>;
+    const handleWithBody: Handler = async (exchange) => handler(exchange, await readRequest(exchange, endpoint));
+    return {
+      ...parseV1Endpoint(endpoint),
+      resource,
+      verb,
+      ...('deadline' in operation && { deadline: operation.deadline }),
+      handle: 'request' in operation ? handleWithBody : handler,
+    };
+  });
 }

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
 import { fetchApi, fingerprintOf } from '../../client/index.ts';
-import type { EndpointInfo, EndpointUpdate } from '../../contract/index.ts';
+import { type EndpointInfo, type EndpointUpdate, v1 } from '../../contract/index.ts';
 import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -18,8 +18,6 @@ import {
   withGrantOptions,
   withRevokeOptions,
 } from './flags.ts';
-
-const ENDPOINT = '/ruche/v1/endpoint';
 
 interface EnableFlags extends CommonFlags {
   readonly port?: string;
@@ -67,8 +65,7 @@ export function registerEndpoint(program: Command): void {
     .option('--grace <duration>', 'Time for which clients that trust the old CA can still connect', '30d')
     .action(async (flags: CommonFlags & { readonly grace: string }) => {
       const body = { GraceSeconds: parseSeconds('--grace', flags.grace) };
-      const info = await fetchApi<EndpointInfo>(await resolveDaemon(flags), `${ENDPOINT}/rotate-ca`, {
-        body,
+      const info = await fetchApi(await resolveDaemon(flags), v1('POST /endpoint/rotate-ca', { body }), {
         since: '0.3',
       });
       process.stderr.write(
@@ -78,7 +75,7 @@ export function registerEndpoint(program: Command): void {
       show(flags, info);
     });
   apiCommand(endpoint, 'show', 'Print the addresses, the single sign-on settings and the login command').action(
-    async (flags: CommonFlags) => show(flags, await fetchApi(await resolveDaemon(flags), ENDPOINT)),
+    async (flags: CommonFlags) => show(flags, await fetchApi(await resolveDaemon(flags), v1('GET /endpoint'))),
   );
 }
 
@@ -119,8 +116,8 @@ export function registerSso(program: Command): void {
 
 async function update(flags: CommonFlags, change: (current: EndpointInfo) => EndpointUpdate): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const current = await fetchApi<EndpointInfo>(daemon, ENDPOINT);
-  show(flags, await fetchApi(daemon, ENDPOINT, { body: { ...change(current), Version: current.Version } }));
+  const current = await fetchApi(daemon, v1('GET /endpoint'));
+  show(flags, await fetchApi(daemon, v1('POST /endpoint', { body: { ...change(current), Version: current.Version } })));
 }
 
 function show(flags: CommonFlags, info: EndpointInfo): void {

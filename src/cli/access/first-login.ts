@@ -2,14 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { CERTIFICATE_MS } from '../../api/index.ts';
 import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
-import type { CredentialInfo, EndpointInfo, LoginRequest, UserInfo } from '../../contract/index.ts';
+import { type LoginRequest, v1 } from '../../contract/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
 import { readSecret } from '../prompt.ts';
 import { saveLogin } from './login.ts';
 
-const ENDPOINT = '/ruche/v1/endpoint';
-const USERS = '/ruche/v1/users';
 const ENDPOINT_TIMEOUT_MS = 15_000;
 /** A login ends with the token that proves it, so the token must last as long as a login with a password. */
 const TOKEN_TTL_SECONDS = CERTIFICATE_MS / 1_000;
@@ -30,7 +28,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
   /** Rejects if the context belongs to another cluster. A cluster without a manager or an endpoint gets a new CA. */
   const checkContext = async (manager: Machine | undefined): Promise<void> => {
     if (knownCa === undefined) return;
-    const endpoint = await manager?.call<EndpointInfo>(ENDPOINT);
+    const endpoint = await manager?.call(v1('GET /endpoint'));
     const ca = endpoint?.CACertificate;
     const isSameCluster = ca === undefined ? endpoint?.Enabled === true : fingerprintOf(ca) === fingerprintOf(knownCa);
     if (!isSameCluster) throw cliError('context-of-other-cluster', { name });
@@ -39,15 +37,15 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     const [manager] = managers;
     manager.report('enabling the dashboard');
     const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
-    const { Version, Names } = await manager.call<EndpointInfo>(ENDPOINT);
+    const { Version, Names } = await manager.call(v1('GET /endpoint'));
     const update = { Version, Enabled: true, Names: [...new Set([...Names, ...hosts])] };
-    const { Port, CACertificate: ca } = await manager.call<EndpointInfo>(ENDPOINT, update);
+    const { Port, CACertificate: ca } = await manager.call(v1('POST /endpoint', { body: update }));
     const [host = ''] = hosts;
     const url = new URL(`tcp://${isIPv6(host) ? `[${host}]` : host}:${Port}`);
     const failure = `the cluster is running, but its dashboard at https://${url.host} is unreachable`;
     const timeoutMs = ENDPOINT_TIMEOUT_MS;
     await waitUntilClear({ failure, advice: `open ${Port}/tcp on the managers for this machine`, timeoutMs }, () =>
-      fetchApi({ url, tls: { ca } }, '/ruche/v1/login', { timeoutMs }).then(() => undefined),
+      fetchApi({ url, tls: { ca } }, v1('GET /login'), { timeoutMs }).then(() => undefined),
     );
     process.stdout.write(
       `\nThe cluster is ready.\n\n  Dashboard:  https://${url.host}/ui/\n  User:       ${username}\n`,
@@ -61,14 +59,16 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
 
 /** Creates the administrator and returns a way to log in. The password of an existing user is never replaced. */
 async function ensureUser(manager: Machine, Username: string, supplied: string | undefined): Promise<LoginRequest> {
-  const exists = (await manager.call<UserInfo[]>(USERS)).some(({ Name }) => Name === Username);
+  const exists = (await manager.call(v1('GET /users'))).some(({ Name }) => Name === Username);
   if (exists && supplied === undefined) {
     process.stdout.write(`  Password:   unchanged; to set a new one, run: ruche user passwd ${Username}\n`);
     const request = { Name: `setup-${Date.now()}`, User: Username, TTLSeconds: TOKEN_TTL_SECONDS };
-    return { Token: (await manager.call<Required<CredentialInfo>>('/ruche/v1/credentials', request)).Token };
+    const { Token = '' } = await manager.call(v1('POST /credentials', { body: request }));
+    return { Token };
   }
   const Password = supplied ?? randomBytes(18).toString('base64url');
-  if (!exists) await manager.call(USERS, { Name: Username, Grants: [{ Role: 'admin' }], Password });
+  if (!exists)
+    await manager.call(v1('POST /users', { body: { Name: Username, Grants: [{ Role: 'admin' }], Password } }));
   if (supplied === undefined) process.stdout.write(`  Password:   ${Password} (shown only once)\n`);
   return { Username, Password };
 }

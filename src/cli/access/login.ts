@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { type Command, Option } from 'commander';
+import { assert } from '../../base/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import {
   type DaemonAddress,
@@ -12,15 +13,13 @@ import {
   LoginContext,
   parseEndpoint,
 } from '../../client/index.ts';
-import type { LoginOptions, LoginRequest, SessionInfo } from '../../contract/index.ts';
+import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
 import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printable, printResult } from '../output.ts';
 import { prompt, readSecret } from '../prompt.ts';
 import { apiCommand, type CommonFlags, formatGrants } from './flags.ts';
 
-const LOGIN = '/ruche/v1/login';
-const SESSION = '/ruche/v1/session';
 /** Identity providers accept only registered addresses, so the port is fixed. */
 const CALLBACK = new URL('http://127.0.0.1:8250/callback');
 const SSO_TIMEOUT_MS = 300_000;
@@ -51,13 +50,13 @@ export function registerLogin(program: Command): void {
     .option('--name <name>', 'Name of the docker context', DEFAULT_CONTEXT)
     .action(login);
   apiCommand(program, 'whoami', 'Print your user and grants').action(async (flags: CommonFlags) => {
-    const session = await fetchApi<SessionInfo>(await resolveDaemon(flags), SESSION);
+    const session = await fetchApi(await resolveDaemon(flags), v1('GET /session'));
     printResult(flags, session, describeSession(session));
   });
   apiCommand(program, 'logout', 'Revoke the certificate of a docker context').action(async (flags: CommonFlags) => {
     const daemon = await resolveDaemon(flags);
     if (typeof daemon !== 'string' && daemon.token !== undefined) throw cliError('logout-with-token');
-    printResult(flags, await fetchApi(daemon, SESSION, { method: 'DELETE' }), 'You are logged out.');
+    printResult(flags, await fetchApi(daemon, v1('DELETE /session')), 'You are logged out.');
   });
 }
 
@@ -78,9 +77,8 @@ export async function saveLogin(
 ): Promise<void> {
   const daemon = { url, tls: { ca } };
   const { request: SigningRequest, privateKey: key } = await newSigningRequest();
-  const session = await fetchApi<SessionInfo & { Certificate: string }>(daemon, LOGIN, {
-    body: { ...proof, SigningRequest },
-  });
+  const session = await fetchApi(daemon, v1('POST /login', { body: { ...proof, SigningRequest } }));
+  assert(session.Certificate !== undefined, 'a login with a signing request returns a certificate');
   const managers = session.URLs?.flatMap((text) => parseEndpoint(text) ?? []);
   context.save({ ca, cert: session.Certificate, key }, managers);
   process.stdout.write(`${describeSession(session)}\nTo use the cluster, run: docker context use ${context.name}\n`);
@@ -122,7 +120,7 @@ async function collectProof(
   daemon: DaemonAddress,
   { tokenFile, username, passwordFile }: LoginFlags,
 ): Promise<LoginRequest> {
-  const { Sso } = await fetchApi<LoginOptions>(daemon, LOGIN).catch((error: Error) => {
+  const { Sso } = await fetchApi(daemon, v1('GET /login')).catch((error: Error) => {
     const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException;
     if (!/CERT|SIGNATURE/.test(code)) throw error;
     throw cliError(code.includes('ALTNAME') ? 'login-name-unverified' : 'login-ca-unverified', { cause: error.cause });
@@ -141,12 +139,12 @@ async function collectProof(
 async function signOn(daemon: DaemonAddress): Promise<LoginRequest> {
   const State = randomBytes(32).toString('base64url');
   const CodeVerifier = randomBytes(32).toString('base64url');
-  const query = new URLSearchParams({
+  const query = {
     redirect_uri: CALLBACK.href,
     state: State,
     code_challenge: hash('sha256', CodeVerifier, 'base64url'),
-  });
-  const start = await fetchApi<{ URL: string }>(daemon, `${LOGIN}/sso?${query}`);
+  };
+  const start = await fetchApi(daemon, v1('GET /login/sso', { query }));
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const server = createServer((request, response) => {
     const url = URL.parse(request.url ?? '', CALLBACK.href);

@@ -1,5 +1,5 @@
 import { callApi, type DaemonAddress } from '../../client/index.ts';
-import type { SessionInfo } from '../../contract/index.ts';
+import { v1 } from '../../contract/index.ts';
 import { Permissions } from '../../model/index.ts';
 
 /**
@@ -7,7 +7,6 @@ import { Permissions } from '../../model/index.ts';
  * session, and the manager checks every request anyway.
  */
 export async function lacksPrivilege(daemon: DaemonAddress, privilege: 'images' | 'containers'): Promise<boolean> {
-  const response = await callApi(daemon, '/ruche/v1/session');
-  // The cast follows the documented response format.
-  return response.ok && !new Permissions((response.body as SessionInfo).User.Grants).allows(privilege);
+  const response = await callApi(daemon, v1('GET /session'));
+  return response.ok && !new Permissions(response.body.User.Grants).allows(privilege);
 }

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { fetchApi } from '../../client/index.ts';
-import type { CredentialInfo, UserInfo } from '../../contract/index.ts';
+import { type Encodable, type RequestOf, type UserInfo, v1 } from '../../contract/index.ts';
 import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -18,9 +18,6 @@ import {
   withGrantOptions,
   withRevokeOptions,
 } from './flags.ts';
-
-const USERS = '/ruche/v1/users';
-const CREDENTIALS = '/ruche/v1/credentials';
 
 interface PasswordFlags extends CommonFlags {
   readonly passwordFile?: string;
@@ -43,10 +40,10 @@ export function registerUser(program: Command): void {
     .action(async (Name: string, flags: GrantFlags & PasswordFlags & { password: boolean }) => {
       const Password = flags.password ? await readNewPassword(flags.passwordFile) : undefined;
       const body = { Name, Grants: addGrants([], flags), Password };
-      printUsers(flags, await fetchApi<UserInfo>(await resolveDaemon(flags), USERS, { body }));
+      printUsers(flags, await fetchApi(await resolveDaemon(flags), v1('POST /users', { body })));
     });
   apiCommand(user, 'ls', 'List the users').action(async (flags: CommonFlags) => {
-    const users = await fetchApi<UserInfo[]>(await resolveDaemon(flags), USERS);
+    const users = await fetchApi(await resolveDaemon(flags), v1('GET /users'));
     printUsers(
       flags,
       users.sort((a, b) => a.Name.localeCompare(b.Name)),
@@ -70,7 +67,7 @@ export function registerUser(program: Command): void {
   apiCommand(user, 'enable <name>', 'Unblock a user').action((name: string, flags: CommonFlags) =>
     updateUser(name, flags, () => ({ Disabled: false })),
   );
-  apiCommand(user, 'rm <name>', 'Remove a user and their credentials').action(removeFrom(USERS));
+  apiCommand(user, 'rm <name>', 'Remove a user and their credentials').action(removeFrom('users'));
 }
 
 export function registerToken(program: Command): void {
@@ -88,7 +85,7 @@ export function registerToken(program: Command): void {
     .action(createToken);
   apiCommand(token, 'ls', 'List the valid tokens, client certificates and browser sessions').action(
     async (flags: CommonFlags) => {
-      const found = await fetchApi<CredentialInfo[]>(await resolveDaemon(flags), CREDENTIALS);
+      const found = await fetchApi(await resolveDaemon(flags), v1('GET /credentials'));
       const rows = found.map(({ ID, User, Type, Name, ExpiresAt, Scope }) => [
         ID,
         User,
@@ -100,7 +97,7 @@ export function registerToken(program: Command): void {
       printResult(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES', 'LIMITS'], ...rows]));
     },
   );
-  apiCommand(token, 'rm <id>', 'Revoke a credential and end its connections').action(removeFrom(CREDENTIALS));
+  apiCommand(token, 'rm <id>', 'Revoke a credential and end its connections').action(removeFrom('credentials'));
 }
 
 async function createToken(Name: string, flags: TokenFlags): Promise<void> {
@@ -110,33 +107,35 @@ async function createToken(Name: string, flags: TokenFlags): Promise<void> {
   const isNarrowed = Stack !== undefined || ReadOnly !== undefined || Allow !== undefined;
   const Scope = isNarrowed ? { Stack, ReadOnly, Allow } : undefined;
   const body = { Name, User: flags.user, TTLSeconds: parseSeconds('--ttl', flags.ttl), Scope };
-  const created = await fetchApi<Required<CredentialInfo>>(await resolveDaemon(flags), CREDENTIALS, { body });
-  printResult(flags, created, created.Token);
+  const created = await fetchApi(await resolveDaemon(flags), v1('POST /credentials', { body }));
+  printResult(flags, created, created.Token ?? '');
 }
 
-function removeFrom(collection: string) {
+function removeFrom(collection: 'users' | 'credentials') {
   return async (id: string, flags: CommonFlags) => {
-    await fetchApi(await resolveDaemon(flags), `${collection}/${encodeURIComponent(id)}`, { method: 'DELETE' });
+    await fetchApi(await resolveDaemon(flags), v1(`DELETE /${collection}/{id}`, { id }));
     printResult(flags, { Removed: id }, id);
   };
 }
 
 async function setPassword(name: string | undefined, flags: PasswordFlags): Promise<void> {
   const CurrentPassword =
-    name === undefined
-      ? await prompt('Current password: ', 'a terminal, or name a user', { isHidden: true })
-      : undefined;
+    name === undefined ? await prompt('Current password: ', 'a terminal, or name a user', { isHidden: true }) : '';
   const Password = await readNewPassword(flags.passwordFile);
   if (name !== undefined) return updateUser(name, flags, () => ({ Password }));
-  await fetchApi(await resolveDaemon(flags), '/ruche/v1/session/password', { body: { CurrentPassword, Password } });
+  await fetchApi(await resolveDaemon(flags), v1('POST /session/password', { body: { CurrentPassword, Password } }));
   printResult(flags, {}, 'Your password has changed, and your other logins have ended.');
 }
 
-async function updateUser(name: string, flags: CommonFlags, change: (user: UserInfo) => object): Promise<void> {
+async function updateUser(
+  name: string,
+  flags: CommonFlags,
+  change: (user: UserInfo) => Encodable<RequestOf<'POST /users/{id}'>>,
+): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const user = await fetchApi<UserInfo>(daemon, `${USERS}/${encodeURIComponent(name)}`);
+  const user = await fetchApi(daemon, v1('GET /users/{id}', { id: name }));
   const body = { ...change(user), Version: user.Version };
-  const updated = await fetchApi<UserInfo>(daemon, `${USERS}/${user.ID}`, { body });
+  const updated = await fetchApi(daemon, v1('POST /users/{id}', { id: user.ID, body }));
   printUsers(flags, updated);
   for (const line of describeLostPrivileges(user.Grants, updated.Grants)) process.stderr.write(`${printable(line)}\n`);
 }

@@ -9,13 +9,12 @@ import { statSync } from 'node:fs';
 import { formatBytes, formatList, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
-import type { CatalogImage, DeploymentStatus } from '../../contract/index.ts';
+import { v1 } from '../../contract/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
 import { imageReferenceOf, isInProgress, normalImageTag } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { uploadImage } from '../image-upload.ts';
 import { printable } from '../output.ts';
-import { stackPath } from '../stack/wait.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
@@ -84,8 +83,9 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
  * plan, because they can depend on the images.
  */
 async function checkDeployable(cluster: DaemonAddress, stack: Stack): Promise<void> {
-  const path = `${stackPath(stack.name)}/deploy?dry-run=true&check-only=true`;
-  const response = await callApi(cluster, path, { body: stackRequestOf(stack), isRepeatable: true });
+  const query = { 'dry-run': true, 'check-only': true };
+  const request = v1('POST /stacks/{name}/deploy', { name: stack.name, query, body: stackRequestOf(stack) });
+  const response = await callApi(cluster, request, { isRepeatable: true });
   if (response.ok) return;
   const isDenied = response.status === 403;
   const isBusy = response.status === 409 && (await hasDeploymentInProgress(cluster, stack.name));
@@ -93,9 +93,8 @@ async function checkDeployable(cluster: DaemonAddress, stack: Stack): Promise<vo
 }
 
 async function hasDeploymentInProgress(cluster: DaemonAddress, name: string): Promise<boolean> {
-  const response = await callApi(cluster, `${stackPath(name)}/deployment`);
-  // The cast follows the documented response format.
-  return response.ok && isInProgress((response.body as DeploymentStatus).Revision.State);
+  const response = await callApi(cluster, v1('GET /stacks/{name}/deployment', { name }));
+  return response.ok && isInProgress(response.body.Revision.State);
 }
 
 function problemsOf({ key, build, platforms }: Target, builder: Builder): string[] {
@@ -165,7 +164,7 @@ async function isDistributedByCluster({ builder, cluster, signal }: Session): Pr
  */
 async function isInUse(session: Session, names: readonly string[], ids: readonly string[]): Promise<boolean> {
   const { cluster, stack, signal } = session;
-  const catalog = await fetchApi<CatalogImage[]>(cluster, '/ruche/v1/images', { signal, since: '0.3' });
+  const catalog = await fetchApi(cluster, v1('GET /images'), { signal, since: '0.3' });
   return names.every((name) => {
     const entries = catalog.filter(
       ({ Name, Stack, Origin }) => Origin === 'upload' && Stack === stack && Name === normalImageTag(name),

@@ -2,12 +2,12 @@ import type { Command } from 'commander';
 import { formatTimestamp } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import {
-  type DeploymentStatus,
   describeRevisionDetails,
   describeRevisionState,
   describeRevisionUser,
   type StackInfo,
   type StackSummary,
+  v1,
 } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
@@ -15,7 +15,7 @@ import { cliError } from '../errors.ts';
 import { alignColumns, printable, printJson, printResult } from '../output.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
-import { describeResult, followDeployment, reportResult, stackPath, watchDeployment } from './wait.ts';
+import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
 
@@ -26,7 +26,7 @@ export function registerStack(program: Command): void {
     .description('List the stacks')
     .option('--json', 'Print the list as JSON')
     .action(async (options: JsonOptions) => {
-      const stacks = await fetchApi<StackSummary[]>(await resolveDaemon(options), '/ruche/v1/stacks', { since: '0.3' });
+      const stacks = await fetchApi(await resolveDaemon(options), v1('GET /stacks'), { since: '0.3' });
       printResult(options, stacks, ...formatStacks(stacks));
     });
 
@@ -35,7 +35,7 @@ export function registerStack(program: Command): void {
     .argument('<stack>', 'Name of the stack')
     .option('--json', 'Print the history as JSON')
     .action(async (name: string, options: JsonOptions) => {
-      const info = await fetchApi<StackInfo>(await resolveDaemon(options), stackPath(name));
+      const info = await fetchApi(await resolveDaemon(options), v1('GET /stacks/{name}', { name }));
       printResult(options, info, ...formatHistory(info));
     });
 
@@ -65,7 +65,7 @@ export function registerStack(program: Command): void {
     .argument('<stack>', 'Name of the stack')
     .action(async (name: string, options: ConnectionOptions) => {
       const daemon = await resolveDaemon(options);
-      const canceled = await fetchApi<DeploymentStatus>(daemon, `${stackPath(name)}/cancel`, { body: {} });
+      const canceled = await fetchApi(daemon, v1('POST /stacks/{name}/cancel', { name }));
       const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;
       const { Revision } = status;
       process.stdout.write(`\n${describeResult(name, status).join('\n')}\n`);

@@ -1,12 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
-import type { Plan, StackInfo } from '../../contract/index.ts';
+import { v1 } from '../../contract/index.ts';
 import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { confirm } from '../prompt.ts';
-import { describeResult, followDeployment, stackPath } from './wait.ts';
+import { describeResult, followDeployment } from './wait.ts';
 
 /** A node removes the containers of a stack a moment after their tasks have stopped. Their volumes are in use until then. */
 const IN_USE_ATTEMPTS = 30;
@@ -28,18 +28,18 @@ export async function removeStack(daemon: DaemonAddress, name: string, { volumes
   if (!exists && deleted === 0) throw responseError({ status: 404, message: `stack ${name} not found` });
   if (volumes) await runRemoval(daemon, name, true);
   process.stdout.write(`The stack ${name} is removed.\n`);
-  const rest = await callApi(daemon, stackPath(name));
-  // The cast follows the documented response format.
-  for (const { Name, Hostname } of rest.ok ? (rest.body as StackInfo).Volumes : [])
+  const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
+  for (const { Name, Hostname } of rest.ok ? rest.body.Volumes : [])
     process.stdout.write(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
 }
 
 /** Returns false if there is no such stack. */
 async function runRemoval(daemon: DaemonAddress, name: string, forgetsVolumes: boolean): Promise<boolean> {
-  const response = await callApi(daemon, `${stackPath(name)}?forget-volumes=${forgetsVolumes}`, { method: 'DELETE' });
+  const query = { 'forget-volumes': forgetsVolumes };
+  const response = await callApi(daemon, v1('DELETE /stacks/{name}', { name, query }));
   if (!response.ok && response.status === 404) return false;
   if (!response.ok) throw responseError(response);
-  const { Revision } = response.body as Plan; // The cast follows the documented response format.
+  const { Revision } = response.body;
   // A stack without volumes is deleted at the end, so there may be no final status.
   const status = await followDeployment(daemon, name, Revision);
   if (status !== undefined && status.Revision.State !== 'succeeded') {

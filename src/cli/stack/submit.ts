@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type Plan, planRisks } from '../../contract/index.ts';
+import { type Plan, type PlanQuery, planRisks, type StackChange, stackChangeRequest } from '../../contract/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
@@ -9,7 +9,7 @@ import { parseSeconds } from '../options.ts';
 import { printable, printJson } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
-import { reportResult, screenOf, stackPath, watchDeployment } from './wait.ts';
+import { reportResult, screenOf, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 for its forecast. */
 const REQUEST_TIMEOUT_MS = 90_000;
@@ -25,14 +25,11 @@ export interface SubmitFlags extends ConnectionOptions {
   readonly json?: true;
 }
 
-interface Request {
-  readonly name: string;
-  readonly action: 'deploy' | 'rollback';
-  readonly body: object;
+type Request = StackChange & {
   readonly isPartial?: boolean;
   /** Returns the notes about the Compose files that belong in this plan. */
   readonly notesFor?: (plan: Plan) => LocalNotes;
-}
+};
 
 export function withSubmitOptions(command: Command): Command {
   return command
@@ -59,7 +56,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(`${lines.join('\n')}\n`);
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
-  const plan = await send(daemon, request, { 'dry-run': 'true', 'show-values': String(flags.showValues === true) });
+  const plan = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
   // A manager of version 0.3 takes the selected services for the whole stack.
   if (request.isPartial && plan.Changes.some(({ Action }) => Action === 'remove'))
     throw cliError('stack-partial-unsupported');
@@ -108,19 +105,15 @@ async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: P
   }
 }
 
-async function send(
-  daemon: DaemonAddress,
-  { name, action, body }: Request,
-  query: Record<string, string>,
-): Promise<Plan> {
-  const isDeploy = action === 'deploy';
+async function send(daemon: DaemonAddress, change: StackChange, query: PlanQuery): Promise<Plan> {
+  const isDeploy = change.action === 'deploy';
   const waiting = isDeploy ? 'Waiting for the manager, which is resolving the image tags.' : 'Waiting for the manager.';
   const notice = setTimeout(() => process.stderr.write(`${waiting}\n`), SLOW_REQUEST_MS);
-  const isRepeatable = query['dry-run'] === 'true';
+  const isRepeatable = query['dry-run'] === true;
   // The status 404 of a rollback means that the stack or the revision is unknown.
-  const options = { body, isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };
+  const options = { isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };
   try {
-    return await fetchApi<Plan>(daemon, `${stackPath(name)}/${action}?${new URLSearchParams(query)}`, options);
+    return await fetchApi(daemon, stackChangeRequest(change, query), options);
   } finally {
     clearTimeout(notice);
   }

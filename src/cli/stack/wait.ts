@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatList, formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
-import { type DeploymentStatus, describeFailure } from '../../contract/index.ts';
+import { type DeploymentStatus, describeFailure, v1 } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -15,7 +15,11 @@ const RETRY_DELAY_MS = 1_000;
 /** How long after a deployment the command waits for certificates, in milliseconds. An ACME order takes a few seconds. */
 const CERTIFICATE_WAIT_MS = 20_000;
 
-export const stackPath = (name: string): string => `/ruche/v1/stacks/${encodeURIComponent(name)}`;
+/** The revision to follow, and the `Index` of the last step that was seen. */
+interface Position {
+  revision: number | undefined;
+  after?: number;
+}
 
 interface OutputFlags {
   readonly json?: true;
@@ -60,15 +64,15 @@ export async function followDeployment(
     ].join('\n');
   });
   try {
-    const query = new URLSearchParams(revision === undefined ? {} : { revision: String(revision) });
+    const query: Position = { revision };
     for (;;) {
       const status = await fetchStatus(daemon, name, query, display);
       if (status === undefined) return undefined;
       display.update(status);
-      query.set('revision', String(status.Revision.Number));
+      query.revision = status.Revision.Number;
       if (!isInProgress(status.Revision.State))
         return await waitForCertificates(status, () => fetchStatus(daemon, name, query, display), display);
-      query.set('after', String(status.Index));
+      query.after = status.Index;
     }
   } finally {
     stopListening();
@@ -96,17 +100,18 @@ async function waitForCertificates(
   return status;
 }
 
-async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearchParams, display: ProgressDisplay) {
+async function fetchStatus(daemon: DaemonAddress, name: string, query: Position, display: ProgressDisplay) {
   const giveUpAt = performance.now() + MAX_OUTAGE_MS;
+  const request = v1('GET /stacks/{name}/deployment', { name, query });
   for (let attempt = 1; ; attempt++) {
-    const response = await callApi(daemon, `${stackPath(name)}/deployment?${query}`).catch((error: unknown) => {
+    const response = await callApi(daemon, request).catch((error: unknown) => {
       // A manager that has never answered is more likely the wrong address than a restart.
-      if (!(error instanceof RucheError) || !query.has('revision')) throw error;
+      if (!(error instanceof RucheError) || query.revision === undefined) throw error;
       return { ok: false, status: 503, message: error.message } as const;
     });
-    if (response.ok) return response.body as DeploymentStatus; // The cast follows the documented response format.
+    if (response.ok) return response.body;
     if (response.status === 404) return undefined;
-    if (response.status < 500 || !query.has('revision')) throw responseError(response);
+    if (response.status < 500 || query.revision === undefined) throw responseError(response);
     if (performance.now() > giveUpAt) throw cliError('stack-watch-failed', { name, cause: responseError(response) });
     if (attempt === 1) display.announce(`Waiting for the manager: ${printable(response.message)}`);
     await delay(RETRY_DELAY_MS);

@@ -1,6 +1,14 @@
 import { messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, followFeed, responseError, streamTransport } from '../../client/index.ts';
-import type { ClusterUsage, FeedMessage, FeedObject, NodeUsage, WorkloadUsage } from '../../contract/index.ts';
+import {
+  type ClusterUsage,
+  type FeedMessage,
+  type FeedObject,
+  type NodeUsage,
+  type V1Request,
+  v1,
+  type WorkloadUsage,
+} from '../../contract/index.ts';
 
 export type Usage = Pick<NodeUsage['Samples'][number], 'NanoCPUs' | 'MemoryBytes'> &
   Partial<NodeUsage['Samples'][number]>;
@@ -49,23 +57,21 @@ export async function readUsage(
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, Usage>> {
   const usage = new Map<string, Usage>();
-  const read = async (path: string) => {
-    const response = await callApi(daemon, `/ruche/v1${path}`, { signal });
+  const read = async (request: V1Request<Partial<ClusterUsage & (NodeUsage | WorkloadUsage)>>) => {
+    const response = await callApi(daemon, request, { signal });
     if (!response.ok && response.status >= 500) throw responseError(response);
     // The object may have been removed, or the user may not read it.
     if (!response.ok) return undefined;
-    const {
-      Nodes = [],
-      Services = [],
-      Tasks = [],
-      Samples = [],
-    } = response.body as Partial<ClusterUsage & WorkloadUsage>;
+    const { Nodes = [], Services = [], Tasks = [], Samples = [] } = response.body;
     for (const { ID, Sample } of [...Nodes, ...Services, ...Tasks]) usage.set(ID, Sample);
     return Samples;
   };
-  if (source && (await read(source === 'cluster' ? '/usage' : `/nodes/${source.ID}/usage?window=20`))) return usage;
+  const query = { window: 20 };
+  const request =
+    source === 'cluster' ? v1('GET /usage') : source && v1('GET /nodes/{id}/usage', { id: source.ID, query });
+  if (request && (await read(request))) return usage;
   for (const id of serviceIds) {
-    const total = (await read(`/services/${id}/usage?window=20`))?.at(-1);
+    const total = (await read(v1('GET /services/{id}/usage', { id, query })))?.at(-1);
     if (total !== undefined) usage.set(id, total);
   }
   return usage;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import type { BackupStatus } from '../../contract/index.ts';
+import { type BackupStatus, v1 } from '../../contract/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -20,8 +20,6 @@ interface BackupFlags extends ConnectionOptions {
 /** A backup that has read nothing for this long gets an explanation. */
 const SILENCE_MS = 15_000;
 
-const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}/backup`;
-
 export async function backUp(service: string | undefined, flags: BackupFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   if (service === undefined) {
@@ -29,14 +27,13 @@ export async function backUp(service: string | undefined, flags: BackupFlags): P
     return await listBackups(daemon, flags);
   }
   const cancel = async () => {
-    await fetchApi(daemon, `${pathOf(service)}/cancel`, { body: {} });
+    await fetchApi(daemon, v1('POST /services/{id}/backup/cancel', { id: service }));
     return `The backup of ${service} is canceled.`;
   };
   if (flags.cancel) return printPlain(await cancel());
 
-  const started = await fetchApi<BackupStatus>(daemon, pathOf(service), {
-    body: { CopiesFiles: flags.files === true },
-  });
+  const body = { CopiesFiles: flags.files === true };
+  const started = await fetchApi(daemon, v1('POST /services/{id}/backup', { id: service, body }));
   // A backup that has already ended is reported as usual, because it may have failed.
   if (flags.detach && started.PendingRequest !== undefined) {
     const advice = `Started a backup of ${service}. To see its state, run: ruche volume backup`;
@@ -66,7 +63,9 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
     else if (performance.now() - startedAt < SILENCE_MS) report(`Backing up ${Name}`);
     else report('No data has arrived yet. The backup waits for other backups, for pruning, or for its command.');
     await sleep(POLL_MS);
-    status = await retryDuringOutage('backup', () => fetchApi<BackupStatus>(daemon, pathOf(ServiceID)));
+    status = await retryDuringOutage('backup', () =>
+      fetchApi(daemon, v1('GET /services/{id}/backup', { id: ServiceID })),
+    );
   }
   if (request === undefined || status.ServedRequest !== request)
     throw volumeCliError('volume-backup-failed', {
@@ -77,7 +76,7 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
 }
 
 async function listBackups(daemon: DaemonAddress, flags: BackupFlags): Promise<void> {
-  const statuses = await fetchApi<BackupStatus[]>(daemon, '/ruche/v1/backups', { since: '0.3' });
+  const statuses = await fetchApi(daemon, v1('GET /backups'), { since: '0.3' });
   if (flags.json) return printJson(statuses);
   const rows = statuses.map(({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt }) => [
     ServiceID === undefined ? '(cluster state)' : Name,

@@ -1,14 +1,14 @@
 import { formatBytes } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
-import type { ClusterVolumes } from '../../contract/index.ts';
+import { v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { formatUtcTime, printable, printJson, printTable } from '../output.ts';
 import { volumeCliError } from './errors.ts';
 
 /** Prints what the nodes have reported. It then fails if a node is missing, so that a script never takes a part for the whole. */
 export async function listVolumes(flags: ConnectionOptions & { readonly size: boolean; readonly json?: true }) {
-  const path = `/ruche/v1/volumes?sizes=${flags.size}`;
-  const listing = await fetchApi<ClusterVolumes>(await resolveDaemon(flags), path, { since: '0.3', timeoutMs: 0 });
+  const request = v1('GET /volumes', { query: { sizes: flags.size } });
+  const listing = await fetchApi(await resolveDaemon(flags), request, { since: '0.3', timeoutMs: 0 });
   const rows = listing.Volumes.map(({ Name, Hostname, SizeBytes, Services, LastBackup }) => [
     Name,
     Hostname,

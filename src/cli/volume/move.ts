@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes, formatList } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import type { MoveInfo, MovePlanInfo, MoveRequest } from '../../contract/index.ts';
+import { type MoveInfo, type MovePlanInfo, type MoveRequest, v1 } from '../../contract/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -10,8 +10,6 @@ import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
 import { usageError, volumeCliError } from './errors.ts';
 import { progressPrinter } from './output.ts';
-
-const MOVES = '/ruche/v1/moves';
 
 interface MoveOptions {
   readonly dryRun?: true;
@@ -44,7 +42,7 @@ export async function move(name: string | undefined, node: string | undefined, f
  * @throws {RucheError} `volume-move-failed`
  */
 export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, options: MoveOptions): Promise<void> {
-  const submit = (body: MoveRequest) => fetchApi<MovePlanInfo>(daemon, MOVES, { body, timeoutMs: 0 });
+  const submit = (body: MoveRequest) => fetchApi(daemon, v1('POST /moves', { body }), { timeoutMs: 0 });
   const plan = await submit({ ...request, DryRun: true });
   printPlain(...describePlan(plan));
   if (options.dryRun) return;
@@ -79,7 +77,7 @@ async function follow(daemon: DaemonAddress, id: string): Promise<MoveInfo> {
   const report = progressPrinter();
   report(`Started move ${id}`);
   for (;;) {
-    const status = await retryDuringOutage('move', () => fetchApi<MoveInfo>(daemon, `${MOVES}/${id}`));
+    const status = await retryDuringOutage('move', () => fetchApi(daemon, v1('GET /moves/{id}', { id })));
     const { Phase, SentBytes, TotalBytes, Target, Error: problem } = status;
     if (Phase === 'complete' || Phase === 'failed') return status;
     const steps = {
@@ -98,12 +96,11 @@ async function follow(daemon: DaemonAddress, id: string): Promise<MoveInfo> {
 }
 
 async function cancel(daemon: DaemonAddress, id: string): Promise<string> {
-  const path = `${MOVES}/${encodeURIComponent(id)}/cancel`;
-  return `Move ${id} has ended: ${(await fetchApi<MoveInfo>(daemon, path, { body: {} })).Error}.`;
+  return `Move ${id} has ended: ${(await fetchApi(daemon, v1('POST /moves/{id}/cancel', { id }))).Error}.`;
 }
 
 async function listMoves(daemon: DaemonAddress, flags: MoveFlags): Promise<void> {
-  const moves = await fetchApi<MoveInfo[]>(daemon, MOVES, { since: '0.3' });
+  const moves = await fetchApi(daemon, v1('GET /moves'), { since: '0.3' });
   if (flags.json) return printJson(moves);
   printTable(
     ['ID', 'STARTED (UTC)', 'REPLICA', 'FROM', 'TO', 'PHASE', 'ERROR'],

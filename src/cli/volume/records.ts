@@ -1,11 +1,9 @@
 import { fetchApi } from '../../client/index.ts';
-import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../contract/index.ts';
+import { type VolumeResetRequest, v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { printJson, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
-
-const RECORDS = '/ruche/v1/volume-records';
 
 interface DiscardFlags extends ConnectionOptions {
   readonly node?: string;
@@ -16,7 +14,7 @@ interface DiscardFlags extends ConnectionOptions {
 
 /** Prints the records with these names, or all of them, as JSON. */
 export async function inspectVolumes(names: readonly string[], flags: ConnectionOptions): Promise<void> {
-  const records = await fetchApi<VolumeRecordInfo[]>(await resolveDaemon(flags), RECORDS, { since: '0.4' });
+  const records = await fetchApi(await resolveDaemon(flags), v1('GET /volume-records'), { since: '0.4' });
   const unknown = names.find((name) => !records.some(({ Name }) => Name === name));
   if (unknown !== undefined)
     throw usageError(`the cluster has no record of a volume named ${unknown}; see: ruche volume ls`);
@@ -30,16 +28,14 @@ export async function discardVolumes(
   flags: DiscardFlags,
 ): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const nodes = {
-    ...(flags.node !== undefined && { Node: flags.node }),
-    ...(flags.to !== undefined && { To: flags.to }),
+  const submit = (volume: Pick<VolumeResetRequest, 'Name' | 'Plan'>) => {
+    const body = { ...volume, Node: flags.node };
+    const request =
+      action === 'remove'
+        ? v1('POST /volume-records/remove', { body })
+        : v1('POST /volume-records/reset', { body: { ...body, To: flags.to } });
+    return fetchApi(daemon, request, { since: '0.4', timeoutMs: 0 });
   };
-  const submit = (request: VolumeResetRequest) =>
-    fetchApi<DiscardPlan>(daemon, `${RECORDS}/${action}`, {
-      body: { ...request, ...nodes },
-      since: '0.4',
-      timeoutMs: 0,
-    });
   const plans = await Array.fromAsync(new Set(names), async (Name) => ({ Name, ...(await submit({ Name })) }));
   printPlain(...plans.flatMap(({ Steps }) => Steps));
   if (flags.dryRun) return;

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { fetchApi } from '../../client/index.ts';
-import type { RepositoryInfo, RepositoryRequest } from '../../contract/index.ts';
+import { type RepositoryInfo, type RepositoryRequest, v1 } from '../../contract/index.ts';
 import { DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { parseWholeNumber } from '../options.ts';
@@ -8,7 +8,6 @@ import { formatUtcTime, printJson, printPlain } from '../output.ts';
 import { readSecret } from '../prompt.ts';
 import { usageError } from './errors.ts';
 
-const PATH = '/ruche/v1/backup-repository';
 const PERIODS = Object.keys(DEFAULT_RETENTION) as ReadonlyArray<keyof Retention>;
 
 type SetFlags = ConnectionOptions & { readonly [Period in keyof Retention as `keep${Period}`]?: number } & {
@@ -49,7 +48,7 @@ export function registerRepository(backup: Command): void {
     .description('Show the location and the retention')
     .option('--json', 'Print the result as JSON')
     .action(async (flags: ConnectionOptions & { readonly json?: true }) => {
-      const info = await fetchApi<RepositoryInfo>(await resolveDaemon(flags), PATH, { since: '0.3' });
+      const info = await fetchApi(await resolveDaemon(flags), v1('GET /backup-repository'), { since: '0.3' });
       if (flags.json) return printJson(info);
       const maintenance = `Last pruned and checked (UTC): ${formatUtcTime(info.MaintainedAt)}`;
       const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
@@ -58,7 +57,7 @@ export function registerRepository(backup: Command): void {
   withConnection(repository.command('rm'))
     .description('Forget the repository and its credentials. Its snapshots remain')
     .action(async (flags: ConnectionOptions) => {
-      await fetchApi(await resolveDaemon(flags), PATH, { method: 'DELETE', since: '0.3' });
+      await fetchApi(await resolveDaemon(flags), v1('DELETE /backup-repository'), { since: '0.3' });
       printPlain('The cluster has no backup repository now. The snapshots were not deleted.');
     });
 }
@@ -76,7 +75,10 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
     Retention: Object.fromEntries(PERIODS.map((period) => [period, flags[`keep${period}`]])),
     ...(clusterSchedule !== undefined && { ClusterSchedule: clusterSchedule }),
   };
-  const info = await fetchApi<RepositoryInfo>(await resolveDaemon(flags), PATH, { body, since: '0.3', timeoutMs: 0 });
+  const info = await fetchApi(await resolveDaemon(flags), v1('POST /backup-repository', { body }), {
+    since: '0.3',
+    timeoutMs: 0,
+  });
   printPlain(
     `${info.IsNew ? 'Created a new' : 'Opened the'} repository at ${info.Location}.`,
     ...describeSettings(info),

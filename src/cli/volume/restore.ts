@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes, formatList } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
-import type { RestoreInfo, RestorePlanInfo, RestoreRequest } from '../../contract/index.ts';
+import { type RestoreInfo, type RestorePlanInfo, type RestoreRequest, v1 } from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -12,8 +12,6 @@ import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
 import { usageError, volumeCliError } from './errors.ts';
 import { progressPrinter, shortId } from './output.ts';
-
-const RESTORES = '/ruche/v1/restores';
 
 interface RestoreFlags extends ConnectionOptions {
   readonly snapshot?: readonly string[];
@@ -35,7 +33,7 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
-  const all = await fetchApi<BackupSnapshot[]>(daemon, '/ruche/v1/snapshots', { since: '0.3', timeoutMs: 0 });
+  const all = await fetchApi(daemon, v1('GET /snapshots'), { since: '0.3', timeoutMs: 0 });
   const matching = all.filter(({ Volume, Service }) => name === undefined || Volume === name || Service === name);
   if (flags.snapshot === undefined) return flags.json ? printJson(matching) : printSnapshots(matching);
   const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name));
@@ -44,7 +42,7 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   const [snapshot, other] = snapshots;
   if (snapshot === undefined || other !== undefined) throw usageError('--output needs exactly one snapshot');
   process.stderr.write(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
-  await downloadTo(flags.output, daemon, `/ruche/v1/snapshots/${snapshot.ID}/export`, {});
+  await downloadTo(flags.output, daemon, v1('POST /snapshots/{id}/export', { id: snapshot.ID }).path, {});
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }
 
@@ -120,7 +118,7 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
       ...(flags.as !== undefined && { Name: flags.as }),
       ...options,
     };
-    return fetchApi<RestorePlanInfo>(daemon, RESTORES, { body, timeoutMs: 0 });
+    return fetchApi(daemon, v1('POST /restores', { body }), { timeoutMs: 0 });
   };
   const plan = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
   printPlain(...describePlan(plan, snapshots));
@@ -168,7 +166,7 @@ function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[
 async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
   const report = progressPrinter();
   for (;;) {
-    const status = await retryDuringOutage('restore', () => fetchApi<RestoreInfo>(daemon, `${RESTORES}/${id}`));
+    const status = await retryDuringOutage('restore', () => fetchApi(daemon, v1('GET /restores/{id}', { id })));
     const { Phase, ProgressBytes, TotalBytes, Error: problem } = status;
     if (Phase === 'complete' || Phase === 'failed') return status;
     const steps = {
@@ -182,6 +180,6 @@ async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
 }
 
 async function cancel(daemon: DaemonAddress, id: string, isForced: boolean): Promise<string> {
-  const path = `${RESTORES}/${encodeURIComponent(id)}/cancel?force=${isForced}`;
-  return `Restore ${id} has ended: ${(await fetchApi<RestoreInfo>(daemon, path, { body: {} })).Error}.`;
+  const request = v1('POST /restores/{id}/cancel', { id, query: { force: isForced } });
+  return `Restore ${id} has ended: ${(await fetchApi(daemon, request)).Error}.`;
 }

@@ -1,6 +1,6 @@
 /** Implements `ruche volume import` and `ruche volume export`. */
 import { clientError, type DaemonAddress, fetchApi, openDownload, putBytes } from '../../client/index.ts';
-import type { RestoreInfo, TransferPlan } from '../../contract/index.ts';
+import { type RestoreInfo, type TransferPlan, type V1Request, v1 } from '../../contract/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -11,8 +11,7 @@ import { type ImportSource, openImportSource } from './import-source.ts';
 import { withByteProgress } from './output.ts';
 import { awaitRestore } from './restore.ts';
 
-const IMPORT = '/ruche/v1/volume-import';
-const EXPORT = '/ruche/v1/volume-export';
+const planOptions = { since: '0.4', timeoutMs: 0 };
 
 interface TransferFlags extends ConnectionOptions {
   readonly node?: string;
@@ -23,17 +22,22 @@ interface TransferFlags extends ConnectionOptions {
 
 export async function importVolume(name: string, path: string, flags: TransferFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const { plan, query } = await fetchPlan(daemon, IMPORT, name, flags);
+  const volume = { name, node: flags.node, stack: flags.stack };
+  const plan = await fetchApi(daemon, v1('GET /volume-import/plan', { query: volume }), planOptions);
   printNote(`Reading ${path === '-' ? 'the standard input' : path}`);
   const source = await openImportSource(path);
   if (!(await confirmPlan(plan, source.warning, flags))) return;
-  query.set('size', String(source.sizeBytes));
-  const { ID } = await upload(daemon, `${IMPORT}?${query}`, source);
+  const query = { ...volume, ...confirmationOf(plan), size: source.sizeBytes };
+  const { ID } = await upload(daemon, v1('PUT /volume-import', { query }), source);
   await awaitRestore(daemon, ID, 'import');
 }
 
 /** A source that fails cuts the request off, as Ctrl-C does, and the manager then discards what it has received. */
-async function upload(daemon: DaemonAddress, path: string, source: ImportSource): Promise<RestoreInfo> {
+async function upload(
+  daemon: DaemonAddress,
+  request: V1Request<RestoreInfo>,
+  source: ImportSource,
+): Promise<RestoreInfo> {
   const ended = new AbortController();
   async function* archive() {
     try {
@@ -44,7 +48,7 @@ async function upload(daemon: DaemonAddress, path: string, source: ImportSource)
     }
   }
   try {
-    return JSON.parse(await putBytes(daemon, path, archive(), ended.signal));
+    return await putBytes(daemon, request, archive(), ended.signal);
   } catch (error) {
     // The error of the source is the cause of the connection's.
     ended.signal.throwIfAborted();
@@ -60,13 +64,18 @@ export async function exportVolume(name: string, path: string, flags: TransferFl
     ? 'the files will belong to you; to keep their owners, export to a .tar file or run as root'
     : undefined;
   const daemon = await resolveDaemon(flags);
-  const { plan, query } = await fetchPlan(daemon, EXPORT, name, flags);
+  const plan = await fetchApi(
+    daemon,
+    v1('GET /volume-export/plan', { query: { name, node: flags.node } }),
+    planOptions,
+  );
+  const query = { name, ...confirmationOf(plan) };
   if (!(await confirmPlan(plan, warning, flags))) return;
 
   const ended = new AbortController();
   async function* archive() {
     try {
-      yield* await openDownload(daemon, `${EXPORT}?${query}`, {}, ended.signal);
+      yield* await openDownload(daemon, v1('POST /volume-export', { query }).path, {}, ended.signal);
     } catch (cause) {
       throw errorCode(cause) === 'ECONNRESET' ? clientError('download-incomplete', { file: path, cause }) : cause;
     }
@@ -81,14 +90,8 @@ export async function exportVolume(name: string, path: string, flags: TransferFl
   printPlain(`Exported volume ${name} on ${plan.Hostname} to ${path}.`);
 }
 
-/** Returns a plan, and the query that carries it out. */
-async function fetchPlan(daemon: DaemonAddress, endpoint: string, name: string, { node, stack }: TransferFlags) {
-  const query = new URLSearchParams({ name, ...(node && { node }), ...(stack && { stack }) });
-  const plan = await fetchApi<TransferPlan>(daemon, `${endpoint}/plan?${query}`, { since: '0.4', timeoutMs: 0 });
-  query.set('node', plan.NodeID);
-  query.set('confirmed', String(plan.NeedsConfirmation));
-  return { plan, query };
-}
+/** Returns the query parameters that carry out a plan. */
+const confirmationOf = (plan: TransferPlan) => ({ node: plan.NodeID, confirmed: plan.NeedsConfirmation });
 
 /** Prints a plan, and prompts if necessary. Returns false in a dry run. */
 async function confirmPlan(plan: TransferPlan, warning: string | undefined, flags: TransferFlags): Promise<boolean> {

@@ -1,3 +1,4 @@
+import { v1 } from '../../contract/index.ts';
 import { clientError } from '../errors.ts';
 import { linesOf, pause, type StreamTransport } from './transport.ts';
 
@@ -91,6 +92,5 @@ export async function followFeed<Message extends Envelope<Identified>>(
 }
 
 function feedPath(kinds: readonly string[] | undefined, cursor: string): string {
-  const query = new URLSearchParams({ ...(kinds && { kinds: kinds.join() }), ...(cursor !== '' && { cursor }) });
-  return query.size === 0 ? '/ruche/v1/feed' : `/ruche/v1/feed?${query}`;
+  return v1('GET /feed', { query: { kinds: kinds?.join(), cursor: cursor || undefined } }).path;
 }

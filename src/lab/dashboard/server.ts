@@ -7,7 +7,7 @@ import { json } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { dashboardFile, SESSION_COOKIE, SESSION_KEY_HEADER, statusByKind } from '../../api/index.ts';
 import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
-import type { SessionInfo } from '../../contract/index.ts';
+import { type SessionInfo, v1 } from '../../contract/index.ts';
 import { Permissions } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { labError } from '../errors.ts';
@@ -19,7 +19,7 @@ import type { LabInfo } from './lab-info.ts';
 import { Upstream } from './upstream.ts';
 
 const PREFERRED_PORT = 7380;
-const SESSION_PATH = '/ruche/v1/session';
+const SESSION_PATH = v1('GET /session').path;
 
 /**
  * Serves a lab's dashboard over plain HTTP on 127.0.0.1 until `signal` is aborted. It forwards API requests to a manager
@@ -119,9 +119,9 @@ class LabDashboard {
     if (digest !== this.#codeDigest) throw labError('lab-link-invalid');
     this.#codeDigest = undefined;
     try {
-      const body = JSON.stringify({ Token: await this.#upstream.createToken() });
-      const login = this.#upstream.request('POST', '/ruche/v1/login', { 'content-type': 'application/json' });
-      await this.#relay(login.end(body), response);
+      const { method, path, body } = v1('POST /login', { body: { Token: await this.#upstream.createToken() } });
+      const login = this.#upstream.request(method, path, { 'content-type': 'application/json' });
+      await this.#relay(login.end(JSON.stringify(body)), response);
     } finally {
       // A login that fails, for example during an election, does not use up the link.
       if (!response.headersSent || response.statusCode !== 200) this.#codeDigest = digest;

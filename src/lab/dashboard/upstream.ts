@@ -2,7 +2,7 @@ import type { ClientRequest, OutgoingHttpHeaders } from 'node:http';
 import { Agent, request } from 'node:https';
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi, fetchApi } from '../../client/index.ts';
-import type { ClusterStatus, CredentialInfo, EndpointInfo } from '../../contract/index.ts';
+import { v1 } from '../../contract/index.ts';
 import { labError } from '../errors.ts';
 import type { Host, Lab } from '../plan/lab.ts';
 import { hostPaths, labHostAddress } from '../plan/names.ts';
@@ -32,7 +32,7 @@ export class Upstream {
     const host = await findManager(lab, undefined);
     if (host === undefined) throw labError('lab-no-manager');
     const body = { Enabled: true };
-    const endpoint = await fetchApi<EndpointInfo>(hostPaths(lab, host).socket, '/ruche/v1/endpoint', { body });
+    const endpoint = await fetchApi(hostPaths(lab, host).socket, v1('POST /endpoint', { body }));
     if (endpoint.Error !== undefined || endpoint.CACertificate === undefined) {
       const reason = endpoint.Error ?? `the endpoint has its own certificate, so open ${endpoint.URLs[0]} instead`;
       throw labError('lab-dashboard-failed', { reason });
@@ -51,10 +51,10 @@ export class Upstream {
   /** Returns a new API token of the lab's administrator, and creates that user if necessary. */
   async createToken(): Promise<string | undefined> {
     const { socket } = hostPaths(this.#lab, this.#requireHost());
-    if (!(await callApi(socket, `/ruche/v1/users/${USER}`)).ok)
-      await fetchApi(socket, '/ruche/v1/users', { body: { Name: USER, Grants: [{ Role: 'admin' }] } });
+    if (!(await callApi(socket, v1('GET /users/{id}', { id: USER }))).ok)
+      await fetchApi(socket, v1('POST /users', { body: { Name: USER, Grants: [{ Role: 'admin' }] } }));
     const body = { Name: `dashboard-${Date.now()}`, User: USER, TTLSeconds: TOKEN_SECONDS };
-    return (await fetchApi<CredentialInfo>(socket, '/ruche/v1/credentials', { body })).Token;
+    return (await fetchApi(socket, v1('POST /credentials', { body }))).Token;
   }
 
   #requireHost(): Host {
@@ -79,7 +79,7 @@ async function findManager(lab: Lab, current: Host | undefined): Promise<Host | 
   let leaderless: Host | undefined;
   for (const host of new Set(current ? [current, ...lab.hosts] : lab.hosts)) {
     // The request fails on workers and on hosts that are down.
-    const status = await fetchApi<ClusterStatus>(hostPaths(lab, host).socket, '/ruche/v1/status', {
+    const status = await fetchApi(hostPaths(lab, host).socket, v1('GET /status'), {
       timeoutMs: CHECK_TIMEOUT_MS,
     }).catch(() => undefined);
     if (status?.Quorum.Available) return host;

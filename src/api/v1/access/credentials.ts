@@ -1,11 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import {
-  type CredentialInfo,
-  credentialSchema,
-  credentialsSchema,
-  emptySchema,
-  tokenCreateSchema,
-} from '../../../contract/index.ts';
+import type { CredentialInfo, RequestOf } from '../../../contract/index.ts';
 import { controlError } from '../../../control/index.ts';
 import {
   type Credential,
@@ -20,14 +14,13 @@ import {
 import type { View } from '../../../store/index.ts';
 import { hidden } from '../../access/filters.ts';
 import { digestOf, grantsOf, isLive, wallTime } from '../../access/identity.ts';
-import { readRequest, unsavedMeta } from '../../access/requests.ts';
+import { unsavedMeta } from '../../access/requests.ts';
 import { accessError, denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json, list } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
+import { json, list } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { findUser, revocation, saveUser } from './users.ts';
 
 /** A user can have this many tokens, as many logins, and as many logins with tokens. One transaction removes them all. */
@@ -37,39 +30,23 @@ export const MAX_CREDENTIALS = 60;
 export const newSecret = (): string => `ruche_${randomBytes(32).toString('base64url')}`;
 
 /** Administrators manage all credentials, and other users their own. A narrowed token manages only itself and its logins. */
-export function credentialOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'listCredentials',
-      summary: 'List the valid tokens, sessions and client certificates',
-      response: credentialsSchema,
-      route: route('GET /ruche/v1/credentials', 'credential', 'list', async (exchange) => {
-        const view = await consistentView(ports.swarm, exchange.signal);
-        const owner = restrictedTo(exchange);
-        return list(owner ? view.find('credential', 'user', owner.ID) : view.list('credential'), (credential) =>
-          isLive(view, credential, wallTime(ports)) && manages(exchange, credential)
-            ? describeCredential(view, credential)
-            : undefined,
-        );
-      }),
+export function credentialHandlers(ports: ApiPorts) {
+  return {
+    'GET /credentials': async (exchange) => {
+      const view = await consistentView(ports.swarm, exchange.signal);
+      const owner = restrictedTo(exchange);
+      return list(owner ? view.find('credential', 'user', owner.ID) : view.list('credential'), (credential) =>
+        isLive(view, credential, wallTime(ports)) && manages(exchange, credential)
+          ? describeCredential(view, credential)
+          : undefined,
+      );
     },
-    {
-      id: 'createToken',
-      summary: 'Create an API token',
-      request: tokenCreateSchema,
-      response: credentialSchema,
-      route: route('POST /ruche/v1/credentials', 'credential', 'create', (exchange) => createToken(ports, exchange)),
+    'POST /credentials': (exchange, body) => createToken(ports, exchange, body),
+    'DELETE /credentials/{id}': async (exchange) => {
+      await revokeCredential(ports, exchange, exchange.param('id'));
+      return json({});
     },
-    {
-      id: 'revokeCredential',
-      summary: 'Revoke a token, a session or a client certificate',
-      response: emptySchema,
-      route: route('DELETE /ruche/v1/credentials/{id}', 'credential', 'delete', async (exchange) => {
-        await revokeCredential(ports, exchange, exchange.param('id'));
-        return json({});
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 /** Returns the user whose credentials the caller may manage, or `undefined` if the caller may manage all. */
@@ -159,9 +136,8 @@ function checkScope(scope: TokenScope, userName: string, grants: readonly Grant[
   );
 }
 
-async function createToken(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+async function createToken(ports: ApiPorts, exchange: Exchange, request: RequestOf<'POST /credentials'>) {
   const { identity, signal } = exchange;
-  const request = await readRequest(exchange, tokenCreateSchema);
   const { Name, TTLSeconds, Scope, User: name = identity?.user.Spec.Name } = request;
   if (name === undefined) throw invalid('this connection has no user; name the owner of the token with --user');
   const view = await consistentView(ports.swarm, signal);

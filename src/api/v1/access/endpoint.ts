@@ -3,24 +3,18 @@ import { isIPv6 } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import { type Instant, messageOf } from '../../../base/index.ts';
 import { createRoot, crossSign } from '../../../ca/index.ts';
-import {
-  caRotationSchema,
-  type EndpointUpdate,
-  endpointSchema,
-  endpointUpdateSchema,
-} from '../../../contract/index.ts';
+import type { Encodable, EndpointInfo, EndpointUpdate } from '../../../contract/index.ts';
 import { DEFAULT_HTTPS_PORT, HTTPS_ENDPOINT_ID, type HttpsEndpoint, timestamp } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { crossCertificatesOf, type EndpointListener, isHostName } from '../../access/endpoint-listener.ts';
 import { endpointOf, wallTime } from '../../access/identity.ts';
-import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from '../../access/requests.ts';
+import { checkGrants, checkUnchanged, unsavedMeta } from '../../access/requests.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { discover } from './sso.ts';
 
 const CA_NAME = 'ruche-endpoint-ca';
@@ -29,41 +23,23 @@ const MAX_CROSS_CERTIFICATES = 4;
 
 const defaultSpec: HttpsEndpoint['Spec'] = { Enabled: false, Port: DEFAULT_HTTPS_PORT, Names: [], GroupGrants: [] };
 
-export function endpointOperations(ports: ApiPorts, listener: EndpointListener): readonly Operation[] {
+export function endpointHandlers(ports: ApiPorts, listener: EndpointListener) {
   const inspect = async ({ signal }: Exchange) =>
     json({
       ...describeEndpoint(await consistentView(ports.swarm, signal), wallTime(ports)),
       Error: await listener.reconcile(),
     });
-  return [
-    {
-      id: 'getEndpoint',
-      summary: 'Get the settings of the HTTPS endpoint and of single sign-on',
-      response: endpointSchema,
-      route: route('GET /ruche/v1/endpoint', 'endpoint', 'read', inspect),
+  return {
+    'GET /endpoint': inspect,
+    'POST /endpoint': async (exchange, body) => {
+      await updateEndpoint(ports, body, exchange.signal);
+      return inspect(exchange);
     },
-    {
-      id: 'updateEndpoint',
-      summary: 'Change the given settings of the HTTPS endpoint and of single sign-on',
-      request: endpointUpdateSchema,
-      response: endpointSchema,
-      route: route('POST /ruche/v1/endpoint', 'endpoint', 'update', async (exchange) => {
-        await updateEndpoint(ports, await readRequest(exchange, endpointUpdateSchema), exchange.signal);
-        return inspect(exchange);
-      }),
+    'POST /endpoint/rotate-ca': async (exchange, { GraceSeconds }) => {
+      await rotateCa(ports, GraceSeconds * 1_000, exchange.signal);
+      return inspect(exchange);
     },
-    {
-      id: 'rotateEndpointCA',
-      summary: 'Replace the CA of the HTTPS endpoint, which ends all logins that use a certificate',
-      request: caRotationSchema,
-      response: endpointSchema,
-      route: route('POST /ruche/v1/endpoint/rotate-ca', 'endpoint', 'update', async (exchange) => {
-        const { GraceSeconds } = await readRequest(exchange, caRotationSchema);
-        await rotateCa(ports, GraceSeconds * 1_000, exchange.signal);
-        return inspect(exchange);
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 /** Returns the URLs of the endpoint: its names, and then the address of each manager. */
@@ -76,8 +52,9 @@ export function endpointUrls(view: View): string[] {
   return Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [];
 }
 
-function describeEndpoint(view: View, now: Instant): object {
+function describeEndpoint(view: View, now: Instant): Encodable<EndpointInfo> {
   const { Version, Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
+  const Sso = Internal?.Sso && { ...Internal.Sso, ClientSecret: undefined };
   const rotation = Internal?.Rotation;
   return {
     Version: Version?.Index ?? 0,
@@ -89,7 +66,7 @@ function describeEndpoint(view: View, now: Instant): object {
       // Clients verify a supplied certificate without the CA.
       GraceUntil: now < rotation.GraceUntil && !Internal?.Tls ? timestamp(rotation.GraceUntil) : undefined,
     },
-    Sso: Internal?.Sso && { ...Internal.Sso, ClientSecret: undefined },
+    Sso,
   };
 }
 

@@ -1,15 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { signEndpointCertificate } from '../../../ca/index.ts';
-import {
-  emptySchema,
-  type LoginRequest,
-  loginOptionsSchema,
-  loginSchema,
-  passwordChangeSchema,
-  type SessionInfo,
-  sessionSchema,
-  ssoStartSchema,
-} from '../../../contract/index.ts';
+import type { LoginRequest, SessionInfo } from '../../../contract/index.ts';
 import type { Credential, HttpsEndpoint, User } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
@@ -23,14 +14,12 @@ import {
   wallTime,
 } from '../../access/identity.ts';
 import { hashPassword, LoginLimiter, verifyPassword } from '../../access/passwords.ts';
-import { readRequest } from '../../access/requests.ts';
 import { accessError, denied, invalid } from '../../http/errors.ts';
 import type { Exchange, Identity } from '../../http/exchange.ts';
-import { type ApiResponse, json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
+import { type JsonResponse, json } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts, ManagerPort } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
 import { endpointUrls } from './endpoint.ts';
 import { authorizationUrl, completeSso } from './sso.ts';
@@ -38,87 +27,44 @@ import { describeUser, findUser, savePassword } from './users.ts';
 
 /** The lifetime of a browser session, and of every single sign-on. */
 const SESSION_MS = 12 * 3_600_000;
-/** Anyone can send a login, so its body is kept small. */
-const MAX_LOGIN_BYTES = 16 * 1024;
 
-export function loginOperations(ports: ApiPorts): readonly Operation[] {
+export function loginHandlers(ports: ApiPorts) {
   const limiter = new LoginLimiter(ports.clock);
   const view = () => requireManager(ports.swarm).view();
-  return [
-    {
-      id: 'getLoginOptions',
-      summary: 'Get the ways to log in',
-      response: loginOptionsSchema,
-      route: route('GET /ruche/v1/login', 'session', 'read', () => {
-        const { Sso, Tls, CACert } = requireEndpoint(view()).Internal;
-        return json({ Sso: Sso !== undefined, ...(Tls === undefined && { CACertificate: CACert }) });
+  return {
+    'GET /login': () => {
+      const { Sso, Tls, CACert } = requireEndpoint(view()).Internal;
+      return json({ Sso: Sso !== undefined, ...(Tls === undefined && { CACertificate: CACert }) });
+    },
+    'GET /login/sso': async (exchange) =>
+      json({
+        URL: await limiter.run(addressOf(exchange), undefined, () => authorizationUrl(view(), exchange.query)),
       }),
+    'POST /login': (exchange, body) => login(ports, limiter, exchange, body),
+    'GET /session': (exchange) => json(describeSession(requireManager(ports.swarm), callerOf(exchange))),
+    'DELETE /session': async (exchange) => {
+      await revokeCredential(ports, exchange, callerOf(exchange).credential.ID);
+      return withCookie({}, '', 0);
     },
-    {
-      id: 'startSso',
-      summary: "Get the address of the identity provider's login page",
-      query: {
-        redirect_uri: 'The address to which the provider returns the browser. It must be registered there.',
-        state: 'A random value that the client keeps for the login request.',
-        code_challenge: 'The SHA-256 digest, in base64url, of the random code verifier that the client keeps.',
-      },
-      response: ssoStartSchema,
-      route: route('GET /ruche/v1/login/sso', 'session', 'read', async (exchange) =>
-        json({
-          URL: await limiter.run(addressOf(exchange), undefined, () => authorizationUrl(view(), exchange.query)),
-        }),
-      ),
+    'POST /session/password': async (exchange, body) => {
+      const { signal } = exchange;
+      const { user, credential } = callerOf(exchange);
+      if (credential.Spec.Scope !== undefined) throw denied("changing a password requires all of the user's grants");
+      const { CurrentPassword, Password } = body;
+      await limiter.run(addressOf(exchange), user.Spec.Name, () => checkPassword(user, CurrentPassword, signal));
+      const hash = await hashPassword(Password, signal);
+      await commit(ports.swarm, signal, 'the user', (latest) => {
+        const current = findUser(latest, user.ID);
+        if (current.Internal.PasswordHash !== user.Internal.PasswordHash) throw accessError('login-failed');
+        return savePassword(latest, current, hash, exchange);
+      });
+      return json({});
     },
-    {
-      id: 'login',
-      summary: 'Exchange a password, a token or a single sign-on for a session cookie or a client certificate',
-      request: loginSchema,
-      response: sessionSchema,
-      route: route('POST /ruche/v1/login', 'session', 'create', (exchange) => login(ports, limiter, exchange)),
-    },
-    {
-      id: 'getSession',
-      summary: "Get the caller's user and credential",
-      response: sessionSchema,
-      route: route('GET /ruche/v1/session', 'session', 'read', (exchange) =>
-        json(describeSession(requireManager(ports.swarm), callerOf(exchange))),
-      ),
-    },
-    {
-      id: 'logout',
-      summary: "Revoke the caller's credential",
-      response: emptySchema,
-      route: route('DELETE /ruche/v1/session', 'session', 'delete', async (exchange) => {
-        await revokeCredential(ports, exchange, callerOf(exchange).credential.ID);
-        return withCookie({}, '', 0);
-      }),
-    },
-    {
-      id: 'changePassword',
-      summary: "Change the caller's password",
-      request: passwordChangeSchema,
-      response: emptySchema,
-      route: route('POST /ruche/v1/session/password', 'session', 'update', async (exchange) => {
-        const { signal } = exchange;
-        const { user, credential } = callerOf(exchange);
-        if (credential.Spec.Scope !== undefined) throw denied("changing a password requires all of the user's grants");
-        const { CurrentPassword, Password } = await readRequest(exchange, passwordChangeSchema);
-        await limiter.run(addressOf(exchange), user.Spec.Name, () => checkPassword(user, CurrentPassword, signal));
-        const hash = await hashPassword(Password, signal);
-        await commit(ports.swarm, signal, 'the user', (latest) => {
-          const current = findUser(latest, user.ID);
-          if (current.Internal.PasswordHash !== user.Internal.PasswordHash) throw accessError('login-failed');
-          return savePassword(latest, current, hash, exchange);
-        });
-        return json({});
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
-async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange): Promise<ApiResponse> {
+async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange, request: LoginRequest) {
   const { signal } = exchange;
-  const request = await readRequest(exchange, loginSchema, MAX_LOGIN_BYTES);
   const manager = requireManager(ports.swarm);
   requireEndpoint(manager.view());
   exchange.loginName = manager.view().byName('user', request.Username ?? '')[0]?.Spec.Name;
@@ -205,7 +151,7 @@ function describeSession(manager: ManagerPort, { user, credential, permissions }
   };
 }
 
-function withCookie(body: object, secret: string, lifetimeMs: number): ApiResponse {
+function withCookie<Body>(body: Body, secret: string, lifetimeMs: number): JsonResponse<Body> {
   const cookie = `${SESSION_COOKIE}=${secret}; Max-Age=${Math.ceil(lifetimeMs / 1_000)}; Path=/; Secure; HttpOnly; SameSite=Strict`;
   return { kind: 'json', status: 200, body, headers: { 'Set-Cookie': cookie } };
 }

@@ -1,73 +1,37 @@
-import {
-  emptySchema,
-  type UserInfo,
-  userCreateSchema,
-  userSchema,
-  usersSchema,
-  userUpdateSchema,
-} from '../../../contract/index.ts';
+import type { RequestOf, UserInfo } from '../../../contract/index.ts';
 import { controlError } from '../../../control/index.ts';
 import { type Credential, newId, type User } from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import { grantsOf } from '../../access/identity.ts';
 import { hashPassword } from '../../access/passwords.ts';
-import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from '../../access/requests.ts';
+import { checkGrants, checkUnchanged, unsavedMeta } from '../../access/requests.ts';
 import { accessError, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json, list } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
+import { json, list } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-export function userOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'listUsers',
-      summary: 'List the users',
-      response: usersSchema,
-      route: route('GET /ruche/v1/users', 'user', 'list', async ({ signal }) => {
-        const view = await consistentView(ports.swarm, signal);
-        return list(view.list('user'), (user) => describeUser(view, user));
-      }),
+export function userHandlers(ports: ApiPorts) {
+  return {
+    'GET /users': async ({ signal }) => {
+      const view = await consistentView(ports.swarm, signal);
+      return list(view.list('user'), (user) => describeUser(view, user));
     },
-    {
-      id: 'createUser',
-      summary: 'Create a user',
-      request: userCreateSchema,
-      response: userSchema,
-      route: route('POST /ruche/v1/users', 'user', 'create', (exchange) => createUser(ports, exchange)),
+    'POST /users': (exchange, body) => createUser(ports, exchange, body),
+    'GET /users/{id}': async (exchange) =>
+      userResponse(await consistentView(ports.swarm, exchange.signal), exchange.param('id')),
+    'POST /users/{id}': (exchange, body) => updateUser(ports, exchange, body),
+    'DELETE /users/{id}': async (exchange) => {
+      await commit(ports.swarm, exchange.signal, 'the user', (view) => {
+        const user = findUser(view, exchange.param('id'));
+        exchange.subject = { id: user.ID, name: user.Spec.Name };
+        const revocations = [...view.find('credential', 'user', user.ID)].map(revocation);
+        return { ...saveUser(user), changes: [{ kind: 'remove', table: 'user', id: user.ID }, ...revocations] };
+      });
+      return json({});
     },
-    {
-      id: 'getUser',
-      summary: 'Get a user by name or ID',
-      response: userSchema,
-      route: route('GET /ruche/v1/users/{id}', 'user', 'read', async (exchange) =>
-        userResponse(await consistentView(ports.swarm, exchange.signal), exchange.param('id')),
-      ),
-    },
-    {
-      id: 'updateUser',
-      summary: 'Change the given fields of a user',
-      request: userUpdateSchema,
-      response: userSchema,
-      route: route('POST /ruche/v1/users/{id}', 'user', 'update', (exchange) => updateUser(ports, exchange)),
-    },
-    {
-      id: 'deleteUser',
-      summary: 'Remove a user and their credentials',
-      response: emptySchema,
-      route: route('DELETE /ruche/v1/users/{id}', 'user', 'delete', async (exchange) => {
-        await commit(ports.swarm, exchange.signal, 'the user', (view) => {
-          const user = findUser(view, exchange.param('id'));
-          exchange.subject = { id: user.ID, name: user.Spec.Name };
-          const revocations = [...view.find('credential', 'user', user.ID)].map(revocation);
-          return { ...saveUser(user), changes: [{ kind: 'remove', table: 'user', id: user.ID }, ...revocations] };
-        });
-        return json({});
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 /** Finds a user by ID or name. An ID prefix does not match, because a mistyped name must not select someone else. */
@@ -108,8 +72,8 @@ export function savePassword(view: View, user: User, PasswordHash: string, { ide
 
 const userResponse = (view: View, id: string) => json(describeUser(view, findUser(view, id)));
 
-async function createUser({ swarm, random }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const { Name, Grants, Password } = await readRequest(exchange, userCreateSchema);
+async function createUser({ swarm, random }: ApiPorts, exchange: Exchange, body: RequestOf<'POST /users'>) {
+  const { Name, Grants, Password } = body;
   checkGrants(Grants);
   const Internal = { Revision: 0, ...(Password && { PasswordHash: await hashPassword(Password, exchange.signal) }) };
   const user = { ID: newId(random), ...unsavedMeta, Spec: { Name, Grants, Disabled: false }, Internal };
@@ -120,8 +84,8 @@ async function createUser({ swarm, random }: ApiPorts, exchange: Exchange): Prom
   return userResponse(requireManager(swarm).view(), user.ID);
 }
 
-async function updateUser({ swarm }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const { Version, Password, ...fields } = await readRequest(exchange, userUpdateSchema);
+async function updateUser({ swarm }: ApiPorts, exchange: Exchange, body: RequestOf<'POST /users/{id}'>) {
+  const { Version, Password, ...fields } = body;
   checkGrants(fields.Grants);
   const hash = Password && (await hashPassword(Password, exchange.signal));
   await commit(swarm, exchange.signal, 'the user', (view) => {

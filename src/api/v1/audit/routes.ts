@@ -1,5 +1,11 @@
 import { messageOf, RucheError, withTimeout } from '../../../base/index.ts';
-import { type AuditRecord, type AuditReport, auditReportSchema, auditResults } from '../../../contract/index.ts';
+import {
+  type AuditRecord,
+  type AuditReport,
+  auditLimit,
+  auditReportSchema,
+  auditResults,
+} from '../../../contract/index.ts';
 import { newest } from '../../../history/index.ts';
 import { findViolation, type Node, nameOf, parseInstant } from '../../../model/index.ts';
 import { forward } from '../../docker/remote/forward.ts';
@@ -7,33 +13,17 @@ import { apiError } from '../../errors.ts';
 import { readObject } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-const DEFAULT_LIMIT = 100;
-const MAX_LIMIT = 5_000;
 const NODE_TIMEOUT_MS = 10_000;
 
-export function auditOperation(ports: ApiPorts): Operation {
+export function auditHandlers(ports: ApiPorts) {
   return {
-    id: 'getAudit',
-    summary: 'Get the audit records of all managers',
-    query: {
-      since: 'Selects records from this RFC 3339 time on.',
-      until: 'Selects records up to this RFC 3339 time.',
-      user: 'The name of a user.',
-      action: 'An action such as service.update, or only its resource or verb.',
-      object: "The start of an object's name.",
-      result: `One of: ${auditResults.join(', ')}.`,
-      node: 'Reads the records of this node instead. It can be a worker.',
-      limit: `The number of records, up to ${MAX_LIMIT}. The default is ${DEFAULT_LIMIT}.`,
-    },
-    response: auditReportSchema,
-    route: route('GET /ruche/v1/audit', 'audit', 'list', async (exchange) => json(await collect(ports, exchange))),
-  };
+    'GET /audit': async (exchange) => json(await collect(ports, exchange)),
+  } satisfies Handlers;
 }
 
 /** Merges the records of the selected nodes. It needs no leader, because the log matters most during an incident. */
@@ -89,9 +79,9 @@ function parseQuery(query: URLSearchParams): { matches: (record: AuditRecord) =>
   const [user, action, object, result] = ['user', 'action', 'object', 'result'].map((name) => query.get(name));
   if (result && !auditResults.some((known) => known === result))
     throw invalid('result', `one of ${auditResults.join(', ')}`);
-  const limit = Number(query.get('limit') ?? DEFAULT_LIMIT);
-  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIMIT)
-    throw invalid('limit', `a number from 1 to ${MAX_LIMIT}`);
+  const limit = Number(query.get('limit') ?? auditLimit.default);
+  if (!Number.isInteger(limit) || limit < 1 || limit > auditLimit.maximum)
+    throw invalid('limit', `a number from 1 to ${auditLimit.maximum}`);
   const matches = (record: AuditRecord) =>
     (!since || record.Time >= since) &&
     (!until || record.Time <= until) &&

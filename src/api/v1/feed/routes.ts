@@ -1,14 +1,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { sleep } from '../../../base/index.ts';
-import { type FeedKind, type FeedMessage, feedKinds, feedMessageSchema } from '../../../contract/index.ts';
+import { type FeedKind, type FeedMessage, feedKinds, JSON_LINES } from '../../../contract/index.ts';
 import { summarize } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type ChangeHistory, type Cursor, formatCursor, parseCursor } from '../../docker/swarm/events/history.ts';
 import { apiError } from '../../errors.ts';
-import { unboundedRoute } from '../../http/route.ts';
 import { tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 /** Changes are collected for up to this long. An object that changes several times in between is sent once. */
 export const BATCH_MS = 100;
@@ -17,7 +16,6 @@ const HEARTBEAT_MS = 5_000;
 /** The number of objects in one message. It limits both the work per event loop turn and the data buffered per client. */
 export const MAX_MESSAGE_OBJECTS = 200;
 const MAX_CACHED_OBJECTS = 5_000;
-const CONTENT_TYPE = 'application/x-ndjson';
 
 export interface FeedOptions {
   readonly cursor: Cursor | undefined;
@@ -27,19 +25,10 @@ export interface FeedOptions {
   readonly signal: AbortSignal;
 }
 
-export function feedOperation(ports: ApiPorts, history: ChangeHistory): Operation {
+export function feedHandlers(ports: ApiPorts, history: ChangeHistory) {
   const feed = new Feed(ports, history);
   return {
-    id: 'followFeed',
-    summary: 'Follow the objects of the cluster: a snapshot, then changes',
-    query: {
-      cursor: 'The cursor of the last `sync` message from any manager. The other parameters must be unchanged.',
-      kinds: `A comma-separated subset of: ${feedKinds.join(', ')}.`,
-      stack: 'Sends only the nodes and the objects of this stack. It can be repeated.',
-    },
-    response: feedMessageSchema,
-    contentType: CONTENT_TYPE,
-    route: unboundedRoute('GET /ruche/v1/feed', 'event', 'list', async ({ query, signal, identity }) => {
+    'GET /feed': async ({ query, signal, identity }) => {
       const kinds = parseKinds(query.get('kinds'));
       const stacks = new Set(query.getAll('stack'));
       const text = query.get('cursor');
@@ -52,12 +41,12 @@ export function feedOperation(ports: ApiPorts, history: ChangeHistory): Operatio
       return {
         kind: 'stream',
         status: 200,
-        contentType: CONTENT_TYPE,
+        contentType: JSON_LINES,
         headers: { 'Cache-Control': 'no-store' },
         chunks,
       };
-    }),
-  };
+    },
+  } satisfies Handlers;
 }
 
 function parseKinds(value: string | null): readonly FeedKind[] {

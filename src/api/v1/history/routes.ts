@@ -6,7 +6,7 @@ import {
   type HistoryRecord,
   type HistoryReport,
   historyKinds,
-  historyReportSchema,
+  historyLimit,
   lastTimeOf,
 } from '../../../contract/index.ts';
 import { stackOf, visibleView } from '../../../control/index.ts';
@@ -29,14 +29,12 @@ import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { type Route, route, unboundedRoute } from '../../http/route.ts';
+import { type Route, unboundedRoute } from '../../http/route.ts';
 import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 
-const DEFAULT_LIMIT = 100;
-const MAX_LIMIT = 1_000;
 /** A query can hold a whole history in memory. */
 const MAX_CONCURRENT_QUERIES = 2;
 /** The length of the IDs that the docker CLI prints. */
@@ -58,26 +56,11 @@ interface Query {
 
 type Period = HistoryReport['Incomplete'][number];
 
-export function historyOperation({ swarm }: ApiPorts): Operation {
+export function historyHandlers({ swarm }: ApiPorts) {
   const queries = new Semaphore(MAX_CONCURRENT_QUERIES);
   return {
-    id: 'getHistory',
-    summary: 'Get the task failures, deployments, scaling and node changes of the last 30 days',
-    query: {
-      service: 'The name or ID of a service, which may have been removed.',
-      stack: 'The name of a stack.',
-      node: 'The name of a node, or the ID of one that still exists.',
-      kind: `A comma-separated list of: ${historyKinds.join(', ')}.`,
-      since: 'Selects entries from this RFC 3339 time on.',
-      until: 'Selects entries up to this RFC 3339 time.',
-      limit: `The number of entries, up to ${MAX_LIMIT}. The default is ${DEFAULT_LIMIT}.`,
-    },
-    response: historyReportSchema,
-    // The entries contain log lines, so the verb is that of logs.
-    route: route('GET /ruche/v1/history', 'history', 'logs', async (exchange) =>
-      json(await report(swarm, exchange, queries)),
-    ),
-  };
+    'GET /history': async (exchange) => json(await report(swarm, exchange, queries)),
+  } satisfies Handlers;
 }
 
 /** Returns the route from which another manager copies the records that it has missed. */
@@ -269,9 +252,9 @@ function parseQuery(query: URLSearchParams, view: View, nowMs: number): Query {
   const kinds = historyKinds.filter((kind) => kindNames.length === 0 || kindNames.includes(kind));
   if (kindNames.some((name) => !kinds.some((kind) => kind === name)))
     throw invalid('kind', `a list of ${historyKinds.join(', ')}`);
-  const limit = Number(query.get('limit') ?? DEFAULT_LIMIT);
-  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIMIT)
-    throw invalid('limit', `a number from 1 to ${MAX_LIMIT}`);
+  const limit = Number(query.get('limit') ?? historyLimit.default);
+  if (!Number.isInteger(limit) || limit < 1 || limit > historyLimit.maximum)
+    throw invalid('limit', `a number from 1 to ${historyLimit.maximum}`);
   const [service, stack, node] = ['service', 'stack', 'node'].map((name) => query.get(name) || undefined);
   const nodeById = view.get('node', node ?? '');
   return {

@@ -1,10 +1,9 @@
 import { messageOf } from '../../../base/index.ts';
+import { MAX_PATTERN_CHARACTERS, MAX_TAIL_LINES } from '../../../contract/index.ts';
 import { fixedTimestamp, parseTimestamp } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import { strictFlag } from '../../http/query.ts';
 
-export const MAX_TAIL_LINES = 10_000;
-export const MAX_PATTERN_CHARACTERS = 1_000;
 const MAX_SERVICES = 100;
 
 /** A search. Its times are in UTC with nine fractional digits. */

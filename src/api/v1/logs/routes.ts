@@ -1,25 +1,24 @@
 import { jsonLineChunks } from '../../../base/index.ts';
-import { type LogMessage, logMessageSchema } from '../../../contract/index.ts';
+import { JSON_LINES, type LogMessage } from '../../../contract/index.ts';
 import type { LogScan, TaskLogs } from '../../../engine/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json } from '../../http/response.ts';
+import { json } from '../../http/response.ts';
 import { type Route, route, unboundedRoute } from '../../http/route.ts';
 import { tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { followLines } from './follow.ts';
 import { LIST_PATH, SCAN_PATH } from './node-client.ts';
-import { MAX_PATTERN_CHARACTERS, MAX_TAIL_LINES, parseLogQuery } from './query.ts';
+import { parseLogQuery } from './query.ts';
 import { LogSearch } from './search.ts';
 
-const CONTENT_TYPE = 'application/x-ndjson';
 /** A search starts a process on each node that has its logs. One user must not use all that a node allows. */
 const MAX_SEARCHES_PER_USER = 6;
 /** Enough for the largest list of logs. */
 const MAX_NODE_REQUEST_BYTES = 2 * 1024 ** 2;
 
-export function logSearchOperation(ports: ApiPorts): Operation {
+export function logSearchHandlers(ports: ApiPorts) {
   const searchesByUser = new Map<string, number>();
   const countSearch = (exchange: Exchange) => {
     const user = exchange.identity?.user.ID;
@@ -34,22 +33,7 @@ export function logSearchOperation(ports: ApiPorts): Operation {
     });
   };
   return {
-    id: 'searchLogs',
-    summary: 'Search the logs of the current and past tasks of services',
-    query: {
-      service: 'The name or ID of a service, or the name of a removed one. It can be repeated.',
-      task: 'Selects the task whose ID starts with this text.',
-      since: 'Selects lines from this RFC 3339 time on.',
-      until: 'Selects lines before this RFC 3339 time.',
-      grep: `A JavaScript regular expression of up to ${MAX_PATTERN_CHARACTERS} characters.`,
-      ignoreCase: 'If true, grep ignores the case of letters.',
-      previous: "If true, selects each replica's most recent task that has ended.",
-      tail: `Selects the last matching lines, up to ${MAX_TAIL_LINES}.`,
-      follow: 'If true, new lines follow the message of type end.',
-    },
-    response: logMessageSchema,
-    contentType: CONTENT_TYPE,
-    route: unboundedRoute('GET /ruche/v1/logs', 'service', 'logs', async (exchange): Promise<ApiResponse> => {
+    'GET /logs': async (exchange) => {
       const query = parseLogQuery(exchange.query);
       countSearch(exchange);
       // A search also works without a leader, because logs matter most during an incident.
@@ -58,9 +42,9 @@ export function logSearchOperation(ports: ApiPorts): Operation {
       const searcher = identity && { userId: identity.user.ID, permissions: identity.permissions };
       const search = new LogSearch(ports, query, searcher, exchange.signal);
       await search.listAll();
-      return { kind: 'stream', status: 200, contentType: CONTENT_TYPE, chunks: respond(search) };
-    }),
-  };
+      return { kind: 'stream', status: 200, contentType: JSON_LINES, chunks: respond(search) };
+    },
+  } satisfies Handlers;
 }
 
 async function* respond(search: LogSearch): AsyncGenerator<string> {
@@ -86,7 +70,7 @@ export function nodeLogRoutes({ taskLogs }: ApiPorts): readonly Route[] {
     }),
     unboundedRoute(`POST ${SCAN_PATH}`, 'node', 'export', async (exchange) => {
       const [logs, scan] = await readRequest<LogScan>(exchange);
-      return { kind: 'stream', status: 200, contentType: CONTENT_TYPE, chunks: logs.scan(scan, exchange.signal) };
+      return { kind: 'stream', status: 200, contentType: JSON_LINES, chunks: logs.scan(scan, exchange.signal) };
     }),
   ];
 }

@@ -1,14 +1,5 @@
 import { messageOf, wallTime } from '../../../base/index.ts';
-import {
-  type DestinationInfo,
-  type DestinationRequest,
-  type DestinationTest,
-  destinationRequestSchema,
-  destinationSchema,
-  destinationsSchema,
-  destinationTestSchema,
-  emptySchema,
-} from '../../../contract/index.ts';
+import type { DestinationInfo, DestinationRequest } from '../../../contract/index.ts';
 import { controlError, deliveryOf, destinationWrite } from '../../../control/index.ts';
 import {
   clockOffsetMs,
@@ -22,59 +13,34 @@ import {
   timestamp,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { readRequest } from '../../access/requests.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
+import { json } from '../../http/response.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 const DEFAULT_HEARTBEAT_SECONDS = 60;
 
-export function notificationOperations(ports: ApiPorts): readonly Operation[] {
+export function notificationHandlers(ports: ApiPorts) {
   const { swarm } = ports;
-  return [
-    {
-      id: 'listDestinations',
-      summary: 'List the destinations of notifications, without their URLs',
-      response: destinationsSchema,
-      route: route('GET /ruche/v1/destinations', 'destination', 'list', async ({ signal }) => {
-        const view = await consistentView(swarm, signal);
-        const destinations = Array.from(view.list('destination'), (each) => describeDestination(view, each));
-        return json(destinations.sort((a, b) => a.Name.localeCompare(b.Name)));
-      }),
+  return {
+    'GET /destinations': async ({ signal }) => {
+      const view = await consistentView(swarm, signal);
+      const destinations = Array.from(view.list('destination'), (each) => describeDestination(view, each));
+      return json(destinations.sort((a, b) => a.Name.localeCompare(b.Name)));
     },
-    {
-      id: 'addDestination',
-      summary: 'Add or replace a destination of notifications or heartbeats',
-      request: destinationRequestSchema,
-      response: destinationSchema,
-      route: route('POST /ruche/v1/destinations', 'destination', 'create', (exchange) => add(ports, exchange)),
+    'POST /destinations': (exchange, body) => add(ports, exchange, body),
+    'POST /destinations/{id}/test': (exchange) => sendTest(ports, exchange),
+    'DELETE /destinations/{id}': async (exchange) => {
+      await commit(swarm, exchange.signal, 'the destination', (view) => {
+        const { ID } = findDestination(view, exchange.param('id'));
+        return { preconditions: [], changes: [{ kind: 'remove', table: 'destination', id: ID }] };
+      });
+      return json({});
     },
-    {
-      id: 'testDestination',
-      summary: 'Send a test message or a heartbeat from this manager, and wait for the response',
-      response: destinationTestSchema,
-      route: route('POST /ruche/v1/destinations/{id}/test', 'destination', 'update', (exchange) =>
-        sendTest(ports, exchange),
-      ),
-    },
-    {
-      id: 'removeDestination',
-      summary: 'Remove a destination and its unsent notifications',
-      response: emptySchema,
-      route: route('DELETE /ruche/v1/destinations/{id}', 'destination', 'delete', async (exchange) => {
-        await commit(swarm, exchange.signal, 'the destination', (view) => {
-          const { ID } = findDestination(view, exchange.param('id'));
-          return { preconditions: [], changes: [{ kind: 'remove', table: 'destination', id: ID }] };
-        });
-        return json({});
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 function findDestination(view: View, name: string): Destination {
@@ -83,8 +49,7 @@ function findDestination(view: View, name: string): Destination {
   return destination;
 }
 
-async function add({ swarm }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const request = await readRequest(exchange, destinationRequestSchema);
+async function add({ swarm }: ApiPorts, exchange: Exchange, request: DestinationRequest) {
   const url = parseWebhookUrl(request.URL);
   if (url === undefined) throw invalid('the URL must start with https:// or http://, and it cannot contain spaces');
   const write = { Spec: specOf(request, url), Url: url.href, mayReplace: request.Replace === true };
@@ -104,7 +69,7 @@ function specOf(request: DestinationRequest, url: URL): Destination['Spec'] {
   return { Name, Format, Stacks, IntervalMs: (IntervalSeconds ?? DEFAULT_HEARTBEAT_SECONDS) * 1_000 };
 }
 
-async function sendTest(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+async function sendTest(ports: ApiPorts, exchange: Exchange) {
   const { swarm, sendNotification, clock, random } = ports;
   const view = await consistentView(swarm, exchange.signal);
   const destination = findDestination(view, exchange.param('id'));
@@ -125,7 +90,7 @@ async function sendTest(ports: ApiPorts, exchange: Exchange): Promise<ApiRespons
   } catch (error) {
     throw apiError('destination-test-failed', { name: Name, node: Node, reason: messageOf(error) });
   }
-  return json({ Node } satisfies DestinationTest);
+  return json({ Node });
 }
 
 /** Copies an allowlist of fields, because the URL is a secret. */

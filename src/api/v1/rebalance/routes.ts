@@ -1,11 +1,5 @@
 import { compareText, type Instant, Semaphore } from '../../../base/index.ts';
-import {
-  type RebalancePlan,
-  rebalanceListSchema,
-  rebalancePlanSchema,
-  rebalanceRequestSchema,
-  rebalanceStatusSchema,
-} from '../../../contract/index.ts';
+import type { RebalancePlan } from '../../../contract/index.ts';
 import {
   findObstacle,
   planMoves,
@@ -18,79 +12,48 @@ import {
 import { isReplicated } from '../../../control/tasks/index.ts';
 import { MAX_MOVES, nameOf, type Permissions, type Service, type TaskMove } from '../../../model/index.ts';
 import { rebalancedServices, summarizeRebalance } from '../../../status/index.ts';
-import type { Transaction, View } from '../../../store/index.ts';
-import { readRequest } from '../../access/requests.ts';
+import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route, unboundedRoute } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 
 /** Each plan holds the reservations of all tasks, so further requests wait. */
 const MAX_CONCURRENT_PLANS = 2;
 
-/** `MAX_MOVES` moves take about 40 KB. */
-const MAX_REQUEST_BYTES = 128 * 1024;
-
-export function rebalanceOperations({ swarm }: ApiPorts): readonly Operation[] {
+export function rebalanceHandlers({ swarm }: ApiPorts) {
   const plans = new Semaphore(MAX_CONCURRENT_PLANS);
 
   const write = async (exchange: Exchange, decide: (view: View, service: Service, now: Instant) => Transaction) => {
     const find = (view: View) => findObject(view, 'service', exchange.param('id'));
     await commit(swarm, exchange.signal, 'service', (view, now) => decide(view, find(view), now));
     const view = await consistentView(swarm, exchange.signal);
-    return json(summarizeRebalance(view, find(view)));
+    const status = summarizeRebalance(view, find(view));
+    if (status === undefined) throw storeError('concurrent-update', { object: 'the service' });
+    return json(status);
   };
 
-  return [
-    {
-      id: 'planRebalance',
-      summary: 'List the moves that would restore the spread of tasks',
-      query: {
-        service: 'A service to move. It can be repeated. The default is all services that the caller operates.',
-      },
-      response: rebalancePlanSchema,
-      route: unboundedRoute('GET /ruche/v1/rebalance/plan', 'cluster', 'read', ({ signal, identity, query }) =>
-        plans.run(async () => {
-          const view = await consistentView(swarm, signal);
-          const services = selectServices(view, identity?.permissions, query.getAll('service'));
-          return json(await runInSlices(makePlan(view, services, requireManager(swarm).storeNow()), signal));
-        }, signal),
-      ),
-    },
-    {
-      id: 'listRebalancings',
-      summary: 'Get the current or last rebalancing of each service that has had one',
-      response: rebalanceListSchema,
-      route: route('GET /ruche/v1/rebalance', 'cluster', 'read', async ({ signal, identity }) => {
+  return {
+    'GET /rebalance/plan': ({ signal, identity, query }) =>
+      plans.run(async () => {
         const view = await consistentView(swarm, signal);
-        const services = rebalancedServices(view, identity?.permissions);
-        return json(services.flatMap((service) => summarizeRebalance(view, service) ?? []));
-      }),
+        const services = selectServices(view, identity?.permissions, query.getAll('service'));
+        return json(await runInSlices(makePlan(view, services, requireManager(swarm).storeNow()), signal));
+      }, signal),
+    'GET /rebalance': async ({ signal, identity }) => {
+      const view = await consistentView(swarm, signal);
+      const services = rebalancedServices(view, identity?.permissions);
+      return json(services.flatMap((service) => summarizeRebalance(view, service) ?? []));
     },
-    {
-      id: 'startRebalance',
-      summary: "Start the moves of a service's plan. The leader carries them out",
-      request: rebalanceRequestSchema,
-      response: rebalanceStatusSchema,
-      route: route('POST /ruche/v1/services/{id}/rebalance', 'service', 'update', async (exchange) => {
-        const { Moves } = await readRequest(exchange, rebalanceRequestSchema, MAX_REQUEST_BYTES);
-        // The cast only brands the IDs, which `rebalanceStart` looks up.
-        return write(exchange, (view, service, now) => rebalanceStart(view, service, Moves as TaskMove[], now));
-      }),
+    'POST /services/{id}/rebalance': async (exchange, { Moves }) => {
+      // The cast only brands the IDs, which `rebalanceStart` looks up.
+      return write(exchange, (view, service, now) => rebalanceStart(view, service, Moves as TaskMove[], now));
     },
-    {
-      id: 'cancelRebalance',
-      summary: 'Cancel the remaining moves of a service',
-      response: rebalanceStatusSchema,
-      route: route('POST /ruche/v1/services/{id}/rebalance/cancel', 'service', 'update', (exchange) =>
-        write(exchange, rebalanceCancellation),
-      ),
-    },
-  ];
+    'POST /services/{id}/rebalance/cancel': (exchange) => write(exchange, rebalanceCancellation),
+  } satisfies Handlers;
 }
 
 /** A user who operates no stack gets a plan for the services that they can see. */

@@ -1,10 +1,4 @@
-import {
-  emptySchema,
-  type RegistryLoginRequest,
-  registryLoginRequestSchema,
-  registryLoginSchema,
-  registryLoginsSchema,
-} from '../../../contract/index.ts';
+import type { RegistryLoginRequest } from '../../../contract/index.ts';
 import { controlError, registryLoginCreation } from '../../../control/index.ts';
 import {
   LEVEL_0_3,
@@ -16,52 +10,32 @@ import {
 } from '../../../model/index.ts';
 import { describeLogin, registryLogins } from '../../../status/index.ts';
 import { requireFeature } from '../../../store/index.ts';
-import { readRequest, requestedStack } from '../../access/requests.ts';
+import { requestedStack } from '../../access/requests.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
+import { json } from '../../http/response.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts, RegistriesPort } from '../../ports.ts';
-import { stackParameter } from '../images/routes.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-export function registryOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'listRegistryLogins',
-      summary: 'List the registry logins of the cluster and its stacks, without their secrets',
-      response: registryLoginsSchema,
-      route: route('GET /ruche/v1/registries', 'registryLogin', 'list', async ({ signal, identity }) =>
-        json(registryLogins(await consistentView(ports.swarm, signal), identity?.permissions)),
-      ),
+export function registryHandlers(ports: ApiPorts) {
+  return {
+    'GET /registries': async ({ signal, identity }) =>
+      json(registryLogins(await consistentView(ports.swarm, signal), identity?.permissions)),
+    'POST /registries': (exchange, body) => login(ports, exchange, body),
+    'DELETE /registries/{id}': async (exchange) => {
+      const name = parseRegistry(exchange.param('id'));
+      const id = registryLoginId(requestedStack(exchange), name);
+      exchange.subject = { id, name };
+      await commit(ports.swarm, exchange.signal, 'the registry login', (view) => {
+        if (view.get('registryLogin', id) === undefined)
+          throw controlError('object-not-found', { object: 'login for registry', id: name });
+        return { preconditions: [], changes: [{ kind: 'remove', table: 'registryLogin', id }] };
+      });
+      return json({});
     },
-    {
-      id: 'loginToRegistry',
-      summary: 'Verify and store registry credentials for the cluster or for one stack',
-      request: registryLoginRequestSchema,
-      response: registryLoginSchema,
-      route: route('POST /ruche/v1/registries', 'registryLogin', 'create', (exchange) => login(ports, exchange)),
-    },
-    {
-      id: 'logoutFromRegistry',
-      summary: 'Remove the credentials for a registry',
-      query: stackParameter,
-      response: emptySchema,
-      route: route('DELETE /ruche/v1/registries/{id}', 'registryLogin', 'delete', async (exchange) => {
-        const name = parseRegistry(exchange.param('id'));
-        const id = registryLoginId(requestedStack(exchange), name);
-        exchange.subject = { id, name };
-        await commit(ports.swarm, exchange.signal, 'the registry login', (view) => {
-          if (view.get('registryLogin', id) === undefined)
-            throw controlError('object-not-found', { object: 'login for registry', id: name });
-          return { preconditions: [], changes: [{ kind: 'remove', table: 'registryLogin', id }] };
-        });
-        return json({});
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 function parseRegistry(address: string): string {
@@ -71,9 +45,8 @@ function parseRegistry(address: string): string {
   return host;
 }
 
-async function login({ swarm, registries }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+async function login({ swarm, registries }: ApiPorts, exchange: Exchange, request: RegistryLoginRequest) {
   const { signal } = exchange;
-  const request = await readRequest(exchange, registryLoginRequestSchema);
   const { Stack, Helper, Verify = true } = request;
   const Registry = parseRegistry(request.Registry);
   const id = registryLoginId(Stack, Registry);

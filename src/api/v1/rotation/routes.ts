@@ -1,31 +1,28 @@
 import { assert } from '../../../base/index.ts';
-import { type RotationResult, rotationResultSchema } from '../../../contract/index.ts';
+import type { RotationResult } from '../../../contract/index.ts';
 import { decideRotation, type RotationStep } from '../../../control/index.ts';
-import { isJob, type PayloadKind, rotationRequestSchema } from '../../../model/index.ts';
+import { isJob, type PayloadKind } from '../../../model/index.ts';
 import { authorizeRotation } from '../../access/rotation-rules.ts';
-import { MAX_DATA_BODY_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findPayloadVersion } from '../../lookup/objects.ts';
 import { commit } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-export function rotationOperations(ports: ApiPorts): readonly Operation[] {
-  return (['secret', 'config'] as const).map((kind) => ({
-    id: kind === 'secret' ? 'rotateSecret' : 'rotateConfig',
-    summary: `Create the next version of a ${kind}, and update the services that use an earlier one`,
-    request: rotationRequestSchema,
-    response: rotationResultSchema,
-    route: route(`POST /ruche/v1/${kind}s/{id}/rotate`, kind, 'update', (exchange) =>
-      rotate(ports, exchange, kind).then(json),
-    ),
-  }));
+export function rotationHandlers(ports: ApiPorts) {
+  return {
+    'POST /secrets/{id}/rotate': (exchange, { Data }) => rotate(ports, exchange, 'secret', Data).then(json),
+    'POST /configs/{id}/rotate': (exchange, { Data }) => rotate(ports, exchange, 'config', Data).then(json),
+  } satisfies Handlers;
 }
 
-async function rotate({ swarm, random }: ApiPorts, exchange: Exchange, kind: PayloadKind): Promise<RotationResult> {
-  const { Data = '' } = await readDocument(exchange, rotationRequestSchema, MAX_DATA_BODY_BYTES);
+async function rotate(
+  { swarm, random }: ApiPorts,
+  exchange: Exchange,
+  kind: PayloadKind,
+  Data = '',
+): Promise<RotationResult> {
   const { identity } = exchange;
   const permissions = identity?.permissions;
   const isRestricted = identity !== undefined && !identity.permissions.isAdmin;

@@ -1,28 +1,25 @@
 import type { Instant } from '../../../base/index.ts';
-import { type RunStatus, runRequestSchema, runStatusSchema } from '../../../contract/index.ts';
+import type { RunRequestBody, RunStatus } from '../../../contract/index.ts';
 import { findRunTask, runCreation, runRenewal, runStart } from '../../../control/index.ts';
 import {
   endedOnItsOwn,
   errorReasonOf,
   isExitReason,
   isTerminal,
-  RUN_LEASE_MS,
   type Service,
   type Task,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { readRequest } from '../../access/requests.ts';
 import { authorizeRun } from '../../access/stack-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findObject, findSubject, taskName } from '../../lookup/objects.ts';
 import { commitWrite } from '../../manager/commit-write.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-export function runOperations(ports: ApiPorts): readonly Operation[] {
+export function runHandlers(ports: ApiPorts) {
   const { swarm } = ports;
   const respond = (view: View, id: string) => json(describeRun(view, findObject(view, 'service', id)));
   const change = async (exchange: Exchange, write: (view: View, run: Service, now: Instant) => Transaction) => {
@@ -31,47 +28,19 @@ export function runOperations(ports: ApiPorts): readonly Operation[] {
     );
     return respond(requireManager(swarm).view(), exchange.param('id'));
   };
-  return [
-    {
-      id: 'createRun',
-      summary: 'Prepare a one-off task of a service. It waits for the request that starts it',
-      request: runRequestSchema,
-      response: runStatusSchema,
-      route: route('POST /ruche/v1/services/{id}/run', 'service', 'exec', async (exchange) => {
-        const id = await createRun(ports, exchange);
-        return respond(requireManager(swarm).view(), id);
-      }),
+  return {
+    'POST /services/{id}/run': async (exchange, body) => {
+      const id = await createRun(ports, exchange, body);
+      return respond(requireManager(swarm).view(), id);
     },
-    {
-      id: 'getRun',
-      summary: 'Get the state of a one-off task',
-      response: runStatusSchema,
-      route: route('GET /ruche/v1/runs/{id}', 'service', 'read', async (exchange) =>
-        respond(await consistentView(swarm, exchange.signal), exchange.param('id')),
-      ),
-    },
-    {
-      id: 'startRun',
-      summary: 'Start a one-off task that is ready',
-      query: { task: 'The `TaskID` of the container that the client has attached to.' },
-      response: runStatusSchema,
-      route: route('POST /ruche/v1/runs/{id}/start', 'service', 'exec', (exchange) =>
-        change(exchange, (view, run) => runStart(view, run, exchange.query.get('task') ?? '')),
-      ),
-    },
-    {
-      id: 'renewRun',
-      summary: `Keep a one-off task for another ${RUN_LEASE_MS / 1_000} seconds`,
-      response: runStatusSchema,
-      route: route('POST /ruche/v1/runs/{id}/renew', 'service', 'exec', (exchange) =>
-        change(exchange, (_view, run, now) => runRenewal(run, now)),
-      ),
-    },
-  ];
+    'GET /runs/{id}': async (exchange) => respond(await consistentView(swarm, exchange.signal), exchange.param('id')),
+    'POST /runs/{id}/start': (exchange) =>
+      change(exchange, (view, run) => runStart(view, run, exchange.query.get('task') ?? '')),
+    'POST /runs/{id}/renew': (exchange) => change(exchange, (_view, run, now) => runRenewal(run, now)),
+  } satisfies Handlers;
 }
 
-async function createRun(ports: ApiPorts, exchange: Exchange): Promise<string> {
-  const body = await readRequest(exchange, runRequestSchema);
+async function createRun(ports: ApiPorts, exchange: Exchange, body: RunRequestBody): Promise<string> {
   const { id, name } = await commitWrite(ports, exchange, 'the run', (view, { now, random }) => {
     const origin = findSubject(view, 'service', exchange);
     authorizeRun(view, exchange.identity?.permissions, origin);

@@ -1,24 +1,20 @@
-import { type Autoscaling, autoscaleSchema } from '../../../contract/index.ts';
+import type { Autoscaling } from '../../../contract/index.ts';
 import { autoscalePolicy, desiredReplicas, nameOf, type Service, timestamp } from '../../../model/index.ts';
 import { describeObstacle } from '../../../status/index.ts';
 import { apiError } from '../../errors.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-export function autoscaleOperation({ swarm }: ApiPorts): Operation {
+export function autoscaleHandlers({ swarm }: ApiPorts) {
   return {
-    id: 'getAutoscaling',
-    summary: 'Get the bounds and the recent decisions of an autoscaled service',
-    response: autoscaleSchema,
-    route: route('GET /ruche/v1/services/{id}/autoscale', 'service', 'read', async (exchange) => {
+    'GET /services/{id}/autoscale': async (exchange) => {
       const service = findObject(await consistentView(swarm, exchange.signal), 'service', exchange.param('id'));
       return json(describeAutoscaling(service));
-    }),
-  };
+    },
+  } satisfies Handlers;
 }
 
 function describeAutoscaling(service: Service): Autoscaling {

@@ -1,12 +1,5 @@
-import { compareText, type Instant } from '../../../base/index.ts';
-import {
-  list,
-  type RunInfo,
-  type ScheduledJobInfo,
-  type StartedRun,
-  scheduledJobSchema,
-  startedRunSchema,
-} from '../../../contract/index.ts';
+import { assert, compareText, type Instant } from '../../../base/index.ts';
+import type { RunInfo, ScheduledJobInfo, StartedRun } from '../../../contract/index.ts';
 import { manualRun, requireSchedule, runCancellation } from '../../../control/index.ts';
 import {
   type CronRun,
@@ -22,66 +15,46 @@ import { visibleJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findSubject } from '../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 /** A run of a global job has a task on every node. */
 const MAX_LISTED_TASKS = 50;
 
-export function cronOperations({ swarm }: ApiPorts): readonly Operation[] {
+export function cronHandlers({ swarm }: ApiPorts) {
   const respond = async (exchange: Exchange) => {
     const view = await consistentView(swarm, exchange.signal);
     const job = requireSchedule(findSubject(view, 'service', exchange));
     return json(describeJob(view, job, [...view.tasksOfService(job.ID)], requireManager(swarm).storeNow()));
   };
-  return [
-    {
-      id: 'listScheduledJobs',
-      summary: 'List the scheduled jobs with their recent runs',
-      response: list(scheduledJobSchema),
-      route: route('GET /ruche/v1/cron', 'cluster', 'read', async ({ signal, identity }) => {
-        const view = await consistentView(swarm, signal);
-        const now = requireManager(swarm).storeNow();
-        const jobs = visibleJobs(view, identity?.permissions).map((job) => describeJob(view, job, [], now));
-        return json(jobs.sort((a, b) => compareText(a.ServiceName, b.ServiceName)));
-      }),
+  return {
+    'GET /cron': async ({ signal, identity }) => {
+      const view = await consistentView(swarm, signal);
+      const now = requireManager(swarm).storeNow();
+      const jobs = visibleJobs(view, identity?.permissions).map((job) => describeJob(view, job, [], now));
+      return json(jobs.sort((a, b) => compareText(a.ServiceName, b.ServiceName)));
     },
-    {
-      id: 'getRuns',
-      summary: 'Get the schedule of a job, and its recent runs with their tasks',
-      response: scheduledJobSchema,
-      route: route('GET /ruche/v1/services/{id}/runs', 'service', 'read', respond),
+    'GET /services/{id}/runs': respond,
+    'POST /services/{id}/runs': async (exchange) => {
+      let started: StartedRun | undefined;
+      await commit(swarm, exchange.signal, 'the service', (view, now) => {
+        const service = findSubject(view, 'service', exchange);
+        const { transaction, number } = manualRun(view, service, now);
+        started = { ServiceID: service.ID, Number: number };
+        return transaction;
+      });
+      assert(started !== undefined, 'a committed run must have been decided');
+      return json(started);
     },
-    {
-      id: 'startRun',
-      summary: 'Start a run of a scheduled job now',
-      response: startedRunSchema,
-      route: route('POST /ruche/v1/services/{id}/runs', 'service', 'update', async (exchange) => {
-        let started: StartedRun | undefined;
-        await commit(swarm, exchange.signal, 'the service', (view, now) => {
-          const service = findSubject(view, 'service', exchange);
-          const { transaction, number } = manualRun(view, service, now);
-          started = { ServiceID: service.ID, Number: number };
-          return transaction;
-        });
-        return json(started);
-      }),
+    'POST /services/{id}/runs/stop': async (exchange) => {
+      await commit(swarm, exchange.signal, 'the service', (view, now) =>
+        runCancellation(view, findSubject(view, 'service', exchange), now),
+      );
+      return respond(exchange);
     },
-    {
-      id: 'stopRuns',
-      summary: 'Cancel the active runs of a scheduled job',
-      response: scheduledJobSchema,
-      route: route('POST /ruche/v1/services/{id}/runs/stop', 'service', 'update', async (exchange) => {
-        await commit(swarm, exchange.signal, 'the service', (view, now) =>
-          runCancellation(view, findSubject(view, 'service', exchange), now),
-        );
-        return respond(exchange);
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 function describeJob(view: View, job: Service, tasks: readonly Task[], now: Instant): ScheduledJobInfo {

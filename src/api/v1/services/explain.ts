@@ -1,5 +1,5 @@
 import { messageOf, withTimeout } from '../../../base/index.ts';
-import { type Explanation, explanationSchema, type Problem } from '../../../contract/index.ts';
+import type { Explanation, Problem } from '../../../contract/index.ts';
 import { isLive } from '../../../control/tasks/index.ts';
 import { describeProbes, type Task } from '../../../model/index.ts';
 import {
@@ -12,55 +12,43 @@ import {
 } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findNewestTask } from '../../lookup/find-task.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 const MAX_PROBLEMS = 10;
 const LOG_LINES = 10;
 const MAX_LINE_BYTES = 1_000;
 const LOG_TIMEOUT_MS = 3_000;
 
-/** The verb of these routes is `logs`, because an explanation quotes the output of containers. */
-export function explainOperations(ports: ApiPorts): readonly Operation[] {
+export function explainHandlers(ports: ApiPorts) {
   const now = () => requireManager(ports.swarm).storeNow();
-  return [
-    {
-      id: 'explainService',
-      summary: 'Explain why the tasks of a service are not running',
-      response: explanationSchema,
-      route: route('GET /ruche/v1/services/{id}/explanation', 'service', 'logs', async (exchange) => {
-        const view = await consistentView(ports.swarm, exchange.signal);
-        const service = findObject(view, 'service', exchange.param('id'));
-        const Service = summarizeService(view, service);
-        const problems = [...serviceProblems(view, service, now()), ...imageProblems(view, service)];
-        return json({
-          Service,
-          ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
-          ...probeResults([...view.tasksOfService(service.ID)].filter(isLive)),
-          ...(await withLogs(ports, view, problems, exchange.signal)),
-        });
-      }),
+  return {
+    'GET /services/{id}/explanation': async (exchange) => {
+      const view = await consistentView(ports.swarm, exchange.signal);
+      const service = findObject(view, 'service', exchange.param('id'));
+      const Service = summarizeService(view, service);
+      const problems = [...serviceProblems(view, service, now()), ...imageProblems(view, service)];
+      return json({
+        Service,
+        ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
+        ...probeResults([...view.tasksOfService(service.ID)].filter(isLive)),
+        ...(await withLogs(ports, view, problems, exchange.signal)),
+      });
     },
-    {
-      id: 'explainTask',
-      summary: 'Explain why a task is not running',
-      response: explanationSchema,
-      route: route('GET /ruche/v1/tasks/{id}/explanation', 'task', 'logs', async (exchange) => {
-        const view = await consistentView(ports.swarm, exchange.signal);
-        const task = findNewestTask(view, exchange.param('id'));
-        const Task = summarizeTask(view, task);
-        return json({
-          Task,
-          ...probeResults([task]),
-          ...(await withLogs(ports, view, taskProblems(view, task, now()), exchange.signal)),
-        });
-      }),
+    'GET /tasks/{id}/explanation': async (exchange) => {
+      const view = await consistentView(ports.swarm, exchange.signal);
+      const task = findNewestTask(view, exchange.param('id'));
+      const Task = summarizeTask(view, task);
+      return json({
+        Task,
+        ...probeResults([task]),
+        ...(await withLogs(ports, view, taskProblems(view, task, now()), exchange.signal)),
+      });
     },
-  ];
+  } satisfies Handlers;
 }
 
 /** Counts the tasks by the last reported result of each probe. The most common results come first. */

@@ -1,4 +1,4 @@
-import { type NodePlacement, placementSchema } from '../../../contract/index.ts';
+import type { NodePlacement } from '../../../contract/index.ts';
 import {
   explainNode,
   explainVolumes,
@@ -8,38 +8,27 @@ import {
 } from '../../../control/index.ts';
 import type { NodeId, ServiceId } from '../../../model/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, list } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
+import { type ListResponse, list } from '../../http/response.ts';
 import { findNewestTask } from '../../lookup/find-task.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 /** A placement has one entry per node. A removed node is listed if it has data of the service. */
-export function placementOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'getServicePlacement',
-      summary: 'Explain whether each node could run another task of a service',
-      response: placementSchema,
-      route: route('GET /ruche/v1/services/{id}/placement', 'service', 'read', async (exchange) => {
-        const view = await consistentView(ports.swarm, exchange.signal);
-        const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
-        return placementResponse(ports, exchange, { serviceId: ID, specVersion: Internal.SpecVersion });
-      }),
+export function placementHandlers(ports: ApiPorts) {
+  return {
+    'GET /services/{id}/placement': async (exchange) => {
+      const view = await consistentView(ports.swarm, exchange.signal);
+      const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
+      return placementResponse(ports, exchange, { serviceId: ID, specVersion: Internal.SpecVersion });
     },
-    {
-      id: 'getTaskPlacement',
-      summary: 'Explain whether each node could run another task with the spec of a task',
-      response: placementSchema,
-      route: route('GET /ruche/v1/tasks/{id}/placement', 'task', 'read', async (exchange) => {
-        const view = await consistentView(ports.swarm, exchange.signal);
-        const { ServiceID, Slot, Internal } = findNewestTask(view, exchange.param('id'));
-        return placementResponse(ports, exchange, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
-      }),
+    'GET /tasks/{id}/placement': async (exchange) => {
+      const view = await consistentView(ports.swarm, exchange.signal);
+      const { ServiceID, Slot, Internal } = findNewestTask(view, exchange.param('id'));
+      return placementResponse(ports, exchange, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
     },
-  ];
+  } satisfies Handlers;
 }
 
 function placementResponse(
@@ -47,7 +36,7 @@ function placementResponse(
   { identity }: Exchange,
   spec: { readonly serviceId: ServiceId; readonly specVersion: number },
   onlySlot?: number,
-): ApiResponse {
+): ListResponse<NodePlacement> {
   const manager = requireManager(ports.swarm);
   const volumesByNode = Map.groupBy(
     explainVolumes(manager.view(), spec.serviceId).filter(({ slot }) => onlySlot === undefined || slot === onlySlot),

@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import { type RolloutStatus, rolloutStatusSchema } from '../../../contract/index.ts';
+import type { RolloutStatus } from '../../../contract/index.ts';
 import { canaryPromotion, promotionTime, requireCanary, serviceRollback } from '../../../control/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../../../control/tasks/index.ts';
 import {
@@ -19,17 +19,12 @@ import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-const query = {
-  version: "The service's version. It ensures that the decision applies to the canary that was reviewed.",
-};
-
-export function rolloutOperations({ swarm }: ApiPorts): readonly Operation[] {
+export function rolloutHandlers({ swarm }: ApiPorts) {
   const respond = async (exchange: Exchange) => {
     const view = await consistentView(swarm, exchange.signal);
     return json(rolloutStatus(view, findObject(view, 'service', exchange.param('id'))));
@@ -44,32 +39,12 @@ export function rolloutOperations({ swarm }: ApiPorts): readonly Operation[] {
     });
     return respond(exchange);
   };
-  return [
-    {
-      id: 'getRollout',
-      summary: 'Compare the new and the previous version of a service',
-      response: rolloutStatusSchema,
-      route: route('GET /ruche/v1/services/{id}/rollout', 'service', 'read', respond),
-    },
-    {
-      id: 'promoteCanary',
-      summary: 'Continue an update that has a canary with all other replicas',
-      query,
-      response: rolloutStatusSchema,
-      route: route('POST /ruche/v1/services/{id}/rollout/promote', 'service', 'update', (exchange) =>
-        decide(exchange, (_view, service) => canaryPromotion(service)),
-      ),
-    },
-    {
-      id: 'abortCanary',
-      summary: 'Return a service that has a canary to its previous version',
-      query,
-      response: rolloutStatusSchema,
-      route: route('POST /ruche/v1/services/{id}/rollout/abort', 'service', 'update', (exchange) =>
-        decide(exchange, (view, service, now) => serviceRollback(view, service, now).transaction),
-      ),
-    },
-  ];
+  return {
+    'GET /services/{id}/rollout': respond,
+    'POST /services/{id}/rollout/promote': (exchange) => decide(exchange, (_view, service) => canaryPromotion(service)),
+    'POST /services/{id}/rollout/abort': (exchange) =>
+      decide(exchange, (view, service, now) => serviceRollback(view, service, now).transaction),
+  } satisfies Handlers;
 }
 
 function rolloutStatus(view: View, service: Service): RolloutStatus {

@@ -1,14 +1,4 @@
-import {
-  type DeploymentStatus,
-  deploymentStatusSchema,
-  list,
-  planSchema,
-  revisionChangesSchema,
-  revisionSchema,
-  rollbackRequestSchema,
-  stackInfoSchema,
-  stackSummarySchema,
-} from '../../../contract/index.ts';
+import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '../../../contract/index.ts';
 import {
   acceptStackRequest,
   cancelDeployment,
@@ -32,19 +22,16 @@ import {
   STACK_NAME,
   type StoredStack,
   stackId,
-  stackRequestSchema,
 } from '../../../model/index.ts';
 import { requireFeature, type View } from '../../../store/index.ts';
-import { readRequest } from '../../access/requests.ts';
 import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
-import { MAX_SPEC_BYTES, MAX_STACK_BYTES, readDocument } from '../../http/body.ts';
+import { MAX_SPEC_BYTES } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route, unboundedRoute } from '../../http/route.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { prepareData } from './data.ts';
 import {
@@ -57,118 +44,41 @@ import {
 import { resolveTags } from './resolve-tags.ts';
 import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
 
-/** How long a request for the next step of a deployment waits. The client then asks again, which detects a dead manager. */
-const MAX_WAIT_MS = 10_000;
-
-const planQuery = {
-  'dry-run': 'With `true`, nothing is written, and the plan also predicts whether the tasks fit.',
-  plan: 'The `Fingerprint` of a dry run. The request fails with status 409 if its plan is no longer the same.',
-  'show-values': 'With `true`, the plan has the values of environment variables and of driver options.',
-};
-
-export function stackOperations(ports: ApiPorts): readonly Operation[] {
+export function stackHandlers(ports: ApiPorts) {
   const submit = submitter(ports);
   const viewOf = ({ signal }: Exchange) => consistentView(ports.swarm, signal);
-  return [
-    {
-      id: 'listStacks',
-      summary: 'List the stacks',
-      response: list(stackSummarySchema),
-      route: route('GET /ruche/v1/stacks', 'stack', 'list', async (exchange) =>
-        json(listStacks(await viewOf(exchange))),
-      ),
+  return {
+    'GET /stacks': async (exchange) => json(listStacks(await viewOf(exchange))),
+    'GET /stacks/{name}': async (exchange) => {
+      const view = await viewOf(exchange);
+      return json(describeStack(view, findStack(view, exchange)));
     },
-    {
-      id: 'getStack',
-      summary: 'Get the history of a stack, and where its volumes are',
-      response: stackInfoSchema,
-      route: route('GET /ruche/v1/stacks/{name}', 'stack', 'read', async (exchange) => {
-        const view = await viewOf(exchange);
-        return json(describeStack(view, findStack(view, exchange)));
-      }),
+    'GET /stacks/{name}/revisions/{number}': async (exchange) => {
+      const view = await viewOf(exchange);
+      const stack = findStack(view, exchange);
+      return json(describeRevision(view, stack, findRecord(stack, exchange.param('number'))));
     },
-    {
-      id: 'getRevision',
-      summary: 'Get the specs of a revision',
-      response: revisionSchema,
-      route: route('GET /ruche/v1/stacks/{name}/revisions/{number}', 'stack', 'read', async (exchange) => {
-        const view = await viewOf(exchange);
-        const stack = findStack(view, exchange);
-        return json(describeRevision(view, stack, findRecord(stack, exchange.param('number'))));
-      }),
+    'GET /stacks/{name}/revisions/{number}/changes': async (exchange) => {
+      const view = await viewOf(exchange);
+      const stack = findStack(view, exchange);
+      const maySeeValues = exchange.identity?.permissions.operates(stack.Spec.Name) ?? true;
+      const showsValues = booleanParameter(exchange, 'show-values') && maySeeValues;
+      return json(describeRevisionChanges(view, stack, findRecord(stack, exchange.param('number')), showsValues));
     },
-    {
-      id: 'getRevisionChanges',
-      summary: 'Get what a revision changed, field by field. Only operators of the stack receive the hidden values',
-      query: { 'show-values': planQuery['show-values'] },
-      response: revisionChangesSchema,
-      route: route('GET /ruche/v1/stacks/{name}/revisions/{number}/changes', 'stack', 'read', async (exchange) => {
-        const view = await viewOf(exchange);
-        const stack = findStack(view, exchange);
-        const maySeeValues = exchange.identity?.permissions.operates(stack.Spec.Name) ?? true;
-        const showsValues = booleanParameter(exchange, 'show-values') && maySeeValues;
-        return json(describeRevisionChanges(view, stack, findRecord(stack, exchange.param('number')), showsValues));
-      }),
-    },
-    {
-      id: 'getDeployment',
-      summary: 'Get the progress or the result of a deployment',
-      query: {
-        revision: 'The default is the newest revision.',
-        after: `The \`Index\` of an earlier response. The request then waits up to ${MAX_WAIT_MS / 1_000} seconds for a change.`,
-      },
-      response: deploymentStatusSchema,
-      route: unboundedRoute('GET /ruche/v1/stacks/{name}/deployment', 'stack', 'read', (exchange) =>
-        watchDeployment(ports, exchange).then(json),
-      ),
-    },
-    {
-      id: 'deployStack',
-      summary: 'Start the deployment of a new revision',
-      query: {
-        ...planQuery,
-        'check-only':
-          'With `true`, a dry run only validates and authorizes the request. It neither resolves tags nor predicts whether the tasks fit.',
-      },
-      request: stackRequestSchema,
-      response: planSchema,
-      // A registry may take longer than the deadline of other requests, so the lookups have their own.
-      route: unboundedRoute('POST /ruche/v1/stacks/{name}/deploy', 'stack', 'update', (exchange) =>
-        deploy(ports, submit, exchange).then(json),
-      ),
-    },
-    {
-      id: 'rollBackStack',
-      summary: 'Start the deployment of a copy of an earlier revision, without running its jobs',
-      query: planQuery,
-      request: rollbackRequestSchema,
-      response: planSchema,
-      route: route('POST /ruche/v1/stacks/{name}/rollback', 'stack', 'update', (exchange) =>
-        rollBack(submit, exchange).then(json),
-      ),
-    },
-    {
-      id: 'cancelDeployment',
-      summary: 'Make the deployment in progress fail and roll back, or stop its rollback',
-      response: deploymentStatusSchema,
-      route: route('POST /ruche/v1/stacks/{name}/cancel', 'stack', 'update', (exchange) =>
-        cancel(ports, exchange).then(json),
-      ),
-    },
-    {
-      id: 'removeStack',
-      summary: 'Start the removal of a stack. Its volumes stay',
-      query: { ...planQuery, 'forget-volumes': 'With `true`, the cluster forgets on which nodes the volumes are.' },
-      response: planSchema,
-      route: route('DELETE /ruche/v1/stacks/{name}', 'stack', 'delete', (exchange) =>
-        remove(submit, exchange).then(json),
-      ),
-    },
-  ];
+    'GET /stacks/{name}/deployment': (exchange) => watchDeployment(ports, exchange).then(json),
+    'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
+    'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
+    'POST /stacks/{name}/cancel': (exchange) => cancel(ports, exchange).then(json),
+    'DELETE /stacks/{name}': (exchange) => remove(submit, exchange).then(json),
+  } satisfies Handlers;
 }
 
-async function deploy(ports: ApiPorts, submit: Submit, exchange: Exchange) {
-  const body = await readDocument(exchange, stackRequestSchema, MAX_STACK_BYTES);
+async function deploy(
+  ports: ApiPorts,
+  submit: Submit,
+  exchange: Exchange,
+  body: RequestOf<'POST /stacks/{name}/deploy'>,
+) {
   requireFeature(requireManager(ports.swarm).view(), { name: 'deploying a stack', level: LEVEL_0_3 });
   // The specs together may cost as much to check as one spec of the Docker API.
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
@@ -195,8 +105,8 @@ async function deploy(ports: ApiPorts, submit: Submit, exchange: Exchange) {
   });
 }
 
-async function rollBack(submit: Submit, exchange: Exchange) {
-  const { Revision, TimeoutSeconds } = await readRequest(exchange, rollbackRequestSchema);
+async function rollBack(submit: Submit, exchange: Exchange, body: RequestOf<'POST /stacks/{name}/rollback'>) {
+  const { Revision, TimeoutSeconds } = body;
   return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
     candidateOf(view, context) {
@@ -265,7 +175,7 @@ async function waitForProxies({ swarm }: ApiPorts, { Revision: { EndedAt } }: De
   if (ageMs < PROXY_WAIT_MS) await manager.waitForNetwork(network.ID, PROXY_WAIT_MS);
 }
 
-/** Resolves when an object changes, when `MAX_WAIT_MS` have passed, or when the signal aborts. */
+/** Resolves when an object changes, when `MAX_DEPLOYMENT_WAIT_MS` have passed, or when the signal aborts. */
 async function nextChange({ swarm, clock }: ApiPorts, id: string, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -274,7 +184,7 @@ async function nextChange({ swarm, clock }: ApiPorts, id: string, signal: AbortS
     requireManager(swarm).watch(({ changes }) => {
       if (changes.some((changed) => changed.id === id)) wake();
     }),
-    clock.after(MAX_WAIT_MS, wake),
+    clock.after(MAX_DEPLOYMENT_WAIT_MS, wake),
   ];
   signal.addEventListener('abort', wake);
   await promise;

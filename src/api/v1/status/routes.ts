@@ -1,29 +1,25 @@
-import { type ClusterStatus, statusSchema } from '../../../contract/index.ts';
+import type { ClusterStatus } from '../../../contract/index.ts';
 import type { Findings } from '../../../control/index.ts';
 import type { OwnHealth, Permissions } from '../../../model/index.ts';
 import { assessCluster, findingsOf } from '../../../status/index.ts';
 import { ignoredUploads } from '../../access/image-rules.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts, ManagerPort, SwarmControl } from '../../ports.ts';
+import type { Handlers } from '../handlers.ts';
 import { historyWarnings } from '../history/routes.ts';
 import { ingressEnvironment } from '../ingress/operations.ts';
-import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';
 
-export function statusOperation({ swarm }: ApiPorts): Operation {
+export function statusHandlers({ swarm }: ApiPorts) {
   return {
-    id: 'getStatus',
-    summary: 'Get the health of the cluster and what needs attention',
-    response: statusSchema,
-    route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal, identity }) => {
+    'GET /status': async ({ signal, identity }) => {
       const hasQuorum = await tryCatchUp(swarm, signal);
       const own = swarm.ownHealth?.();
       const status = await clusterStatus(requireManager(swarm), hasQuorum, signal, own, identity?.permissions);
       return json({ ...status, Warnings: [...status.Warnings, ...historyWarnings(swarm)] });
-    }),
-  };
+    },
+  } satisfies Handlers;
 }
 
 /** Returns the problems of `ruche status` and the failed deployments. It is for the leader, whose state is current. */

@@ -1,16 +1,13 @@
 import { messageOf, wallTime } from '../../../base/index.ts';
 import {
   type ClusterUsage,
-  clusterUsageSchema,
+  maxUsageWindowSeconds,
   type NodeUsage,
-  nodeUsageSchema,
   type WorkloadUsage,
-  workloadUsageSchema,
 } from '../../../contract/index.ts';
 import {
   addUsage,
   MAX_USAGE_SAMPLES,
-  MAX_USAGE_WINDOW_MS,
   meanUsage,
   type NodeId,
   nodeUsageFields,
@@ -24,13 +21,13 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route } from '../../http/route.ts';
 import { findNewestTask } from '../../lookup/find-task.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { latestView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 /** The number of nodes that one request queries at a time. */
 const PARALLELISM = 32;
@@ -39,57 +36,41 @@ const GATHER_TIMEOUT_MS = 10_000;
 /** A sample is reported only after this time, so that all nodes have taken it and sums are complete. */
 const SETTLE_MS = 2_000;
 const MAX_CACHED_RESPONSES = 32;
-const DEFAULT_WINDOW_SECONDS = (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
-/** Nodes store the means of services, but not of tasks. */
-const maxWindowSeconds = {
-  node: MAX_USAGE_WINDOW_MS / 1_000,
-  service: MAX_USAGE_WINDOW_MS / 1_000,
-  task: DEFAULT_WINDOW_SECONDS,
-};
 
 /** Each node keeps its own samples. A manager collects them on request, and shares the result until the next sample. */
-export function usageOperations(ports: ApiPorts): readonly Operation[] {
+export function usageHandlers(ports: ApiPorts) {
   const cache = new Map<string, Promise<unknown>>();
   let cachedOrigin = 0;
-  const respond = async (view: View, selection: Omit<UsageQuery, 'origin'>) => {
+  const respond = async <Usage>(collect: Collector<Usage>, view: View, selection: Omit<UsageQuery, 'origin'>) => {
     const origin = Math.floor((wallTime(ports.clock) - SETTLE_MS) / USAGE_INTERVAL_MS) * USAGE_INTERVAL_MS;
     if (origin !== cachedOrigin || cache.size > MAX_CACHED_RESPONSES) cache.clear();
     cachedOrigin = origin;
     const key = JSON.stringify(selection);
     const stepMs = stepOf(selection);
     const query = { ...selection, origin: Math.floor(origin / stepMs) * stepMs };
-    const response = cache.get(key) ?? collectors[selection.kind](ports, view, query);
+    // The key includes the kind, and each kind has one collector.
+    const response = (cache.get(key) as Promise<Usage> | undefined) ?? collect(ports, view, query);
     cache.set(key, response);
     return json(await response);
   };
-  const history = (kind: 'node' | 'service' | 'task', id: string): Operation => ({
-    id,
-    summary: `Get the recent resource usage of a ${kind}`,
-    query: {
-      window: `The length of the history in seconds. The default is ${DEFAULT_WINDOW_SECONDS}, and the maximum is ${maxWindowSeconds[kind]}.`,
-    },
-    response: kind === 'node' ? nodeUsageSchema : workloadUsageSchema,
-    route: route(`GET /ruche/v1/${kind}s/{id}/usage`, kind, 'read', async (exchange) => {
-      const window = parseWindow(exchange.query.get('window'), maxWindowSeconds[kind]);
-      const view = await latestView(ports.swarm, exchange.signal);
-      const reference = exchange.param('id');
-      const { ID } = kind === 'task' ? findNewestTask(view, reference) : findObject(view, kind, reference);
-      return respond(view, { kind, id: ID, ...window });
-    }),
-  });
-  return [
-    {
-      id: 'getUsage',
-      summary: 'Get the current resource usage of all nodes and services',
-      response: clusterUsageSchema,
-      route: route('GET /ruche/v1/usage', 'cluster', 'read', async ({ signal }) =>
-        respond(await latestView(ports.swarm, signal), { kind: 'summary', id: '', maxAge: MAX_USAGE_SAMPLES }),
-      ),
-    },
-    history('node', 'getNodeUsage'),
-    history('service', 'getServiceUsage'),
-    history('task', 'getTaskUsage'),
-  ];
+  const history = async <Usage>(exchange: Exchange, kind: 'node' | 'service' | 'task', collect: Collector<Usage>) => {
+    const window = parseWindow(exchange.query.get('window'), maxUsageWindowSeconds[kind]);
+    const view = await latestView(ports.swarm, exchange.signal);
+    const reference = exchange.param('id');
+    const { ID } = kind === 'task' ? findNewestTask(view, reference) : findObject(view, kind, reference);
+    return respond(collect, view, { kind, id: ID, ...window });
+  };
+  return {
+    'GET /usage': async ({ signal }) =>
+      respond(clusterUsage, await latestView(ports.swarm, signal), {
+        kind: 'summary',
+        id: '',
+        maxAge: MAX_USAGE_SAMPLES,
+      }),
+    'GET /nodes/{id}/usage': (exchange) => history(exchange, 'node', nodeUsage),
+    'GET /services/{id}/usage': (exchange) => history(exchange, 'service', workloadUsage),
+    'GET /tasks/{id}/usage': (exchange) => history(exchange, 'task', workloadUsage),
+  } satisfies Handlers;
 }
 
 /** Converts a window in seconds to the finest step with which it fits in a report, and to the age of its oldest sample. */
@@ -106,7 +87,7 @@ function parseWindow(value: string | null, maxSeconds: number): Pick<UsageQuery,
 
 const stepOf = ({ stepMs }: Pick<UsageQuery, 'stepMs'>) => stepMs ?? USAGE_INTERVAL_MS;
 
-const collectors = { summary: clusterUsage, node: nodeUsage, service: workloadUsage, task: workloadUsage };
+type Collector<Usage> = (ports: ApiPorts, view: View, query: UsageQuery) => Promise<Usage>;
 
 const allNodes = (view: View) => Array.from(view.list('node'), ({ ID }) => ID);
 

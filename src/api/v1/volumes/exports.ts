@@ -1,5 +1,5 @@
 import { baseError, formatList } from '../../../base/index.ts';
-import { type TransferPlan, transferPlanSchema } from '../../../contract/index.ts';
+import type { TransferPlan } from '../../../contract/index.ts';
 import {
   findVolumeRecord,
   hostnameOfData,
@@ -14,45 +14,27 @@ import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { json, prefetchFirst } from '../../http/response.ts';
-import { unboundedRoute } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { chooseCopy, findCopies, replicasMounting, viewWithRecords } from './copies.ts';
 
 /** Each export keeps a process for as long as its client reads. */
 const MAX_EXPORTS_PER_USER = 2;
 
-const query = { name: 'The name of the volume.', node: 'The node, if several have a volume of that name.' };
-
-export function exportOperations(ports: ApiPorts): readonly Operation[] {
+export function exportHandlers(ports: ApiPorts) {
   const running = new Set<Exchange>();
-  return [
-    {
-      id: 'planVolumeExport',
-      summary: 'Get the plan for the export of a volume',
-      query,
-      response: transferPlanSchema,
-      route: unboundedRoute('GET /ruche/v1/volume-export/plan', 'volumeRecord', 'read', async (exchange) =>
-        json((await planExport(ports, exchange)).plan),
-      ),
+  return {
+    'GET /volume-export/plan': async (exchange) => json((await planExport(ports, exchange)).plan),
+    'POST /volume-export': async (exchange) => {
+      const { plan, nodeId, volume } = await planExport(ports, exchange);
+      if (plan.NeedsConfirmation && !flag(exchange.query, 'confirmed'))
+        throw invalid('the export pauses tasks or reads an outdated copy, so it must be confirmed');
+      admitExport(running, exchange, 'volumes');
+      const chunks = await prefetchFirst(requireVolumes(ports).exportVolume(nodeId, volume, exchange.signal));
+      return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks };
     },
-    {
-      id: 'exportVolume',
-      summary: 'Get a tar archive of a volume. A failure closes the connection before the response is complete.',
-      query: { ...query, confirmed: 'Accepts a plan that needs confirmation.' },
-      response: { type: 'string', format: 'binary' },
-      contentType: 'application/x-tar',
-      route: unboundedRoute('POST /ruche/v1/volume-export', 'volumeRecord', 'export', async (exchange) => {
-        const { plan, nodeId, volume } = await planExport(ports, exchange);
-        if (plan.NeedsConfirmation && !flag(exchange.query, 'confirmed'))
-          throw invalid('the export pauses tasks or reads an outdated copy, so it must be confirmed');
-        admitExport(running, exchange, 'volumes');
-        const chunks = await prefetchFirst(requireVolumes(ports).exportVolume(nodeId, volume, exchange.signal));
-        return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks };
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** An import is a restore whose data this manager stages from a request. The leader does the rest. */
 import { assert, formatList, type Instant, sleep, withTimeout } from '../../../base/index.ts';
-import { type RestoreInfo, restoreSchema, type TransferPlan, transferPlanSchema } from '../../../contract/index.ts';
+import type { RestoreInfo, TransferPlan } from '../../../contract/index.ts';
 import {
   controlError,
   describeVolumeRecord,
@@ -22,12 +22,11 @@ import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { bodyChunks } from '../../http/raw-body.ts';
 import { json } from '../../http/response.ts';
-import { unboundedRoute } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { viewWithRecords } from './copies.ts';
 import { describeRestore } from './restores.ts';
 
@@ -36,37 +35,11 @@ const RENEWAL_INTERVAL_MS = UPLOAD_LEASE_MS / 6;
 /** A restore has the same limit. */
 const UPLOAD_TIMEOUT_MS = 24 * 3_600_000;
 
-const query = {
-  name: 'The name of the volume.',
-  node: 'The node. The default is the one that has the volume.',
-  stack: 'The stack that owns a new volume.',
-};
-
-export function importOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'planVolumeImport',
-      summary: 'Get the plan for an import into a volume',
-      query,
-      response: transferPlanSchema,
-      route: unboundedRoute('GET /ruche/v1/volume-import/plan', 'volumeRecord', 'read', async (exchange) =>
-        json(await describeImport(ports, exchange)),
-      ),
-    },
-    {
-      id: 'importVolume',
-      summary: 'Upload an uncompressed tar archive, and start the restore that replaces the data of a volume with it',
-      query: {
-        ...query,
-        confirmed: 'Accepts a plan that needs confirmation.',
-        size: 'The approximate size of the files in bytes, so that a node without enough space fails early.',
-      },
-      response: restoreSchema,
-      route: unboundedRoute('PUT /ruche/v1/volume-import', 'volumeRecord', 'create', async (exchange) =>
-        json(await importVolume(ports, exchange)),
-      ),
-    },
-  ];
+export function importHandlers(ports: ApiPorts) {
+  return {
+    'GET /volume-import/plan': async (exchange) => json(await describeImport(ports, exchange)),
+    'PUT /volume-import': async (exchange) => json(await importVolume(ports, exchange)),
+  } satisfies Handlers;
 }
 
 function decide(view: View, { query, identity }: Exchange): RestorePlan {

@@ -1,5 +1,5 @@
 import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
-import { type ClusterVolumes, clusterVolumesSchema } from '../../../contract/index.ts';
+import type { ClusterVolumes } from '../../../contract/index.ts';
 import {
   hasHiddenContainers,
   hasVolumeHost,
@@ -13,28 +13,20 @@ import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
-import { unboundedRoute } from '../../http/route.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 /** The limit is shared by all requests, because any viewer can send them. */
 const MAX_CONCURRENT_NODES = 16;
 const NODE_TIMEOUT_MS = 30_000;
 
-export function volumeListOperation(ports: ApiPorts): Operation {
+export function volumeListHandlers(ports: ApiPorts) {
   const permits = new Semaphore(MAX_CONCURRENT_NODES);
   return {
-    id: 'listClusterVolumes',
-    summary: 'List the volumes of all nodes, with their services and their last backup',
-    query: { sizes: 'Also measures the plain local volumes, which visits every file.' },
-    response: clusterVolumesSchema,
-    // With the resource `volume`, the parameter `node` would forward the request past the filter of its handler.
-    route: unboundedRoute('GET /ruche/v1/volumes', 'volumeLocation', 'list', async (exchange) =>
-      json(await listVolumes(ports, permits, exchange)),
-    ),
-  };
+    'GET /volumes': async (exchange) => json(await listVolumes(ports, permits, exchange)),
+  } satisfies Handlers;
 }
 
 async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchange): Promise<ClusterVolumes> {

@@ -1,14 +1,5 @@
 import { withTimeout } from '../../../base/index.ts';
-import {
-  type DataReplica,
-  dataReplicasSchema,
-  type MoveInfo,
-  type MovePlanInfo,
-  movePlanSchema,
-  moveRequestSchema,
-  moveSchema,
-  movesSchema,
-} from '../../../contract/index.ts';
+import type { DataReplica, MoveInfo, MovePlanInfo, MoveRequest } from '../../../contract/index.ts';
 import {
   controlError,
   moveCancellation,
@@ -22,69 +13,38 @@ import { nameOf, newId, type VolumeMove } from '../../../model/index.ts';
 import { subjectName, visibleMoves } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorizeMove } from '../../access/backup-rules.ts';
-import { readRequest } from '../../access/requests.ts';
 import { denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json } from '../../http/response.ts';
-import { route, unboundedRoute } from '../../http/route.ts';
+import { json } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 
-export function moveOperations(ports: ApiPorts): readonly Operation[] {
+export function moveHandlers(ports: ApiPorts) {
   const { swarm } = ports;
-  return [
-    {
-      id: 'listDataReplicas',
-      summary: 'List the replicas whose data is in the local volumes of a node',
-      response: dataReplicasSchema,
-      route: route('GET /ruche/v1/nodes/{id}/data-replicas', 'volumeLocation', 'list', async (exchange) =>
-        json(dataReplicas(await consistentView(swarm, exchange.signal), exchange)),
-      ),
+  return {
+    'GET /nodes/{id}/data-replicas': async (exchange) =>
+      json(dataReplicas(await consistentView(swarm, exchange.signal), exchange)),
+    'GET /moves': async ({ signal, identity }) =>
+      json(visibleMoves(await consistentView(swarm, signal), identity?.permissions).map(describeMove)),
+    'POST /moves': (exchange, body) => startMove(ports, exchange, body),
+    'GET /moves/{id}': async (exchange) =>
+      json(describeMove(findMove(await consistentView(swarm, exchange.signal), exchange))),
+    'POST /moves/{id}/cancel': async (exchange) => {
+      await commit(swarm, exchange.signal, 'the move', (view, now) => {
+        const move = findMove(view, exchange);
+        exchange.subject = { id: move.ID, name: subjectName(move.Spec) };
+        if (exchange.identity?.permissions.operates(move.Spec.Stack) === false)
+          throw denied('canceling a move requires the operator role for its stack');
+        return moveCancellation(view, move, now);
+      });
+      return json(describeMove(findMove(await consistentView(swarm, exchange.signal), exchange)));
     },
-    {
-      id: 'listMoves',
-      summary: 'List the moves of volumes that are in progress or have ended within a day, oldest first',
-      response: movesSchema,
-      route: route('GET /ruche/v1/moves', 'volumeMove', 'list', async ({ signal, identity }) =>
-        json(visibleMoves(await consistentView(swarm, signal), identity?.permissions).map(describeMove)),
-      ),
-    },
-    {
-      id: 'startMove',
-      summary: 'Move the volumes of a replica to another node with all tasks that use them, or get the plan for that',
-      request: moveRequestSchema,
-      response: movePlanSchema,
-      route: unboundedRoute('POST /ruche/v1/moves', 'volumeMove', 'create', (exchange) => startMove(ports, exchange)),
-    },
-    {
-      id: 'getMove',
-      summary: 'Get the progress or the result of a move',
-      response: moveSchema,
-      route: route('GET /ruche/v1/moves/{id}', 'volumeMove', 'read', async (exchange) =>
-        json(describeMove(findMove(await consistentView(swarm, exchange.signal), exchange))),
-      ),
-    },
-    {
-      id: 'cancelMove',
-      summary: 'Cancel a move whose tasks are not starting on the target yet',
-      response: moveSchema,
-      route: route('POST /ruche/v1/moves/{id}/cancel', 'volumeMove', 'update', async (exchange) => {
-        await commit(swarm, exchange.signal, 'the move', (view, now) => {
-          const move = findMove(view, exchange);
-          exchange.subject = { id: move.ID, name: subjectName(move.Spec) };
-          if (exchange.identity?.permissions.operates(move.Spec.Stack) === false)
-            throw denied('canceling a move requires the operator role for its stack');
-          return moveCancellation(view, move, now);
-        });
-        return json(describeMove(findMove(await consistentView(swarm, exchange.signal), exchange)));
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 function dataReplicas(view: View, exchange: Exchange): DataReplica[] {
@@ -99,11 +59,10 @@ function dataReplicas(view: View, exchange: Exchange): DataReplica[] {
     .sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true }));
 }
 
-async function startMove(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+async function startMove(ports: ApiPorts, exchange: Exchange, request: MoveRequest) {
   const { swarm, clock } = ports;
   const { signal } = exchange;
   const permissions = exchange.identity?.permissions;
-  const request = await readRequest(exchange, moveRequestSchema);
   const ID = newId(ports.random);
   const decide = (view: View, now: number) => {
     const service = findObject(visibleView(view, permissions), 'service', request.Service);

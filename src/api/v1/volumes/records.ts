@@ -1,14 +1,6 @@
 import { hash } from 'node:crypto';
 import { type Instant, withTimeout } from '../../../base/index.ts';
-import {
-  type DiscardPlan,
-  discardPlanSchema,
-  type VolumeRecordInfo,
-  type VolumeResetRequest,
-  volumeRecordsSchema,
-  volumeRemovalRequestSchema,
-  volumeResetRequestSchema,
-} from '../../../contract/index.ts';
+import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../../contract/index.ts';
 import {
   allOf,
   controlError,
@@ -34,15 +26,13 @@ import {
 import { lastBackupOf } from '../../../status/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
-import { readRequest } from '../../access/requests.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { route, unboundedRoute } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { chooseCopy, findCopies, replicasMounting, viewWithRecords } from './copies.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
@@ -51,35 +41,13 @@ const DELETE_TIMEOUT_MS = 30 * 60_000;
 
 const refused = (reason: string) => controlError('volume-refused', { reason });
 
-export function recordOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'listVolumeRecords',
-      summary: 'List the data that the cluster keeps track of, including that on unreachable nodes',
-      response: volumeRecordsSchema,
-      route: route('GET /ruche/v1/volume-records', 'volumeRecord', 'list', async (exchange) =>
-        json(listRecords(await consistentView(ports.swarm, exchange.signal), exchange.identity?.permissions)),
-      ),
-    },
-    {
-      id: 'removeVolume',
-      summary: 'Delete a volume that no service uses, or get the plan for that. A host path is only forgotten',
-      request: volumeRemovalRequestSchema,
-      response: discardPlanSchema,
-      route: unboundedRoute('POST /ruche/v1/volume-records/remove', 'volumeRecord', 'delete', async (exchange) =>
-        json(await removeVolume(ports, exchange, await readRequest(exchange, volumeRemovalRequestSchema))),
-      ),
-    },
-    {
-      id: 'resetVolume',
-      summary: 'Let the users of a volume continue without its recorded data, or get the plan for that',
-      request: volumeResetRequestSchema,
-      response: discardPlanSchema,
-      route: unboundedRoute('POST /ruche/v1/volume-records/reset', 'volumeRecord', 'update', async (exchange) =>
-        json(await resetVolume(ports, exchange, await readRequest(exchange, volumeResetRequestSchema))),
-      ),
-    },
-  ];
+export function recordHandlers(ports: ApiPorts) {
+  return {
+    'GET /volume-records': async (exchange) =>
+      json(listRecords(await consistentView(ports.swarm, exchange.signal), exchange.identity?.permissions)),
+    'POST /volume-records/remove': async (exchange, body) => json(await removeVolume(ports, exchange, body)),
+    'POST /volume-records/reset': async (exchange, body) => json(await resetVolume(ports, exchange, body)),
+  } satisfies Handlers;
 }
 
 function listRecords(view: View, permissions: Permissions | undefined): VolumeRecordInfo[] {

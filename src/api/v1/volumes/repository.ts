@@ -1,10 +1,4 @@
-import {
-  emptySchema,
-  type RepositoryInfo,
-  type RepositoryRequest,
-  repositoryRequestSchema,
-  repositorySchema,
-} from '../../../contract/index.ts';
+import type { RepositoryInfo, RepositoryRequest } from '../../../contract/index.ts';
 import { findRepository, repositoryUpdate, requireRepository } from '../../../control/index.ts';
 import {
   type BackupLocation,
@@ -17,53 +11,27 @@ import {
   timestamp,
 } from '../../../model/index.ts';
 import { requireFeature, type View } from '../../../store/index.ts';
-import { readRequest } from '../../access/requests.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { type ApiResponse, json } from '../../http/response.ts';
-import { route, unboundedRoute } from '../../http/route.ts';
+import { json } from '../../http/response.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 
-const PATH = '/ruche/v1/backup-repository';
-
-export function repositoryOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    {
-      id: 'getBackupRepository',
-      summary: 'Get the settings of the backup repository, without its secrets',
-      response: repositorySchema,
-      route: route(`GET ${PATH}`, 'backupRepository', 'read', async ({ signal }) =>
-        json(describeRepository(await consistentView(ports.swarm, signal))),
-      ),
+export function repositoryHandlers(ports: ApiPorts) {
+  return {
+    'GET /backup-repository': async ({ signal }) => json(describeRepository(await consistentView(ports.swarm, signal))),
+    'POST /backup-repository': (exchange, body) => setRepository(ports, exchange, body),
+    'DELETE /backup-repository': async ({ signal }) => {
+      await commit(ports.swarm, signal, 'the backup repository', (view, now) => repositoryUpdate(view, undefined, now));
+      return json({});
     },
-    {
-      id: 'setBackupRepository',
-      summary:
-        'Open or create a restic repository, and use it for all backups. With the same location, omitted settings are kept.',
-      request: repositoryRequestSchema,
-      response: repositorySchema,
-      route: unboundedRoute(`POST ${PATH}`, 'backupRepository', 'update', (exchange) => setRepository(ports, exchange)),
-    },
-    {
-      id: 'removeBackupRepository',
-      summary: 'Stop using the backup repository. Its snapshots remain.',
-      response: emptySchema,
-      route: route(`DELETE ${PATH}`, 'backupRepository', 'delete', async ({ signal }) => {
-        await commit(ports.swarm, signal, 'the backup repository', (view, now) =>
-          repositoryUpdate(view, undefined, now),
-        );
-        return json({});
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
-async function setRepository(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+async function setRepository(ports: ApiPorts, exchange: Exchange, request: RepositoryRequest) {
   const { signal } = exchange;
-  const request = await readRequest(exchange, repositoryRequestSchema);
   const location = parseBackupLocation(request.Location);
   if (location === undefined)
     throw invalid(

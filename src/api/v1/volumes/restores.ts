@@ -1,12 +1,5 @@
 import { withTimeout } from '../../../base/index.ts';
-import {
-  type RestoreInfo,
-  type RestorePlanInfo,
-  restorePlanSchema,
-  restoreRequestSchema,
-  restoreSchema,
-  snapshotsSchema,
-} from '../../../contract/index.ts';
+import type { RestoreInfo, RestorePlanInfo, RestoreRequest } from '../../../contract/index.ts';
 import {
   controlError,
   planRestore,
@@ -17,72 +10,35 @@ import {
 import { type BackupSnapshot, nameOf, newId, type Permissions, type VolumeRestore } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorizeRestore, authorizeSnapshot, isSnapshotVisible } from '../../access/backup-rules.ts';
-import { readRequest } from '../../access/requests.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
-import { type ApiResponse, json, prefetchFirst } from '../../http/response.ts';
-import { route, unboundedRoute } from '../../http/route.ts';
+import { json, prefetchFirst } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { admitExport } from './exports.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 
-export function restoreOperations(ports: ApiPorts): readonly Operation[] {
+export function restoreHandlers(ports: ApiPorts) {
   const { swarm } = ports;
   const exports = new Set<Exchange>();
-  return [
-    {
-      id: 'listSnapshots',
-      summary: 'List the snapshots in the backup repository, oldest first',
-      response: snapshotsSchema,
-      route: unboundedRoute('GET /ruche/v1/snapshots', 'snapshot', 'list', async (exchange) =>
-        json(await visibleSnapshots(ports, exchange)),
-      ),
+  return {
+    'GET /snapshots': async (exchange) => json(await visibleSnapshots(ports, exchange)),
+    'POST /snapshots/{id}/export': (exchange) => exportSnapshot(ports, exchange, exports),
+    'POST /restores': (exchange, body) => startRestore(ports, exchange, body),
+    'GET /restores/{id}': async (exchange) =>
+      json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange))),
+    'POST /restores/{id}/cancel': async (exchange) => {
+      await commit(swarm, exchange.signal, 'the restore', (view, now) =>
+        restoreCancellation(view, findRestore(view, exchange), flag(exchange.query, 'force'), now),
+      );
+      return json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange)));
     },
-    {
-      id: 'exportSnapshot',
-      summary: 'Get the content of a snapshot. A failure closes the connection before the response is complete.',
-      response: { type: 'string', format: 'binary' },
-      contentType: 'application/octet-stream',
-      route: unboundedRoute('POST /ruche/v1/snapshots/{id}/export', 'snapshot', 'export', (exchange) =>
-        exportSnapshot(ports, exchange, exports),
-      ),
-    },
-    {
-      id: 'startRestore',
-      summary: 'Restore the volumes of one replica, or get the plan for that',
-      request: restoreRequestSchema,
-      response: restorePlanSchema,
-      route: unboundedRoute('POST /ruche/v1/restores', 'volumeRestore', 'create', (exchange) =>
-        startRestore(ports, exchange),
-      ),
-    },
-    {
-      id: 'getRestore',
-      summary: 'Get the progress or the result of a restore',
-      response: restoreSchema,
-      route: route('GET /ruche/v1/restores/{id}', 'volumeRestore', 'read', async (exchange) =>
-        json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange))),
-      ),
-    },
-    {
-      id: 'cancelRestore',
-      summary: 'Cancel a restore that has not replaced any data',
-      query: { force: 'Also abandons a restore whose node has not confirmed the swap.' },
-      response: restoreSchema,
-      route: route('POST /ruche/v1/restores/{id}/cancel', 'volumeRestore', 'update', async (exchange) => {
-        await commit(swarm, exchange.signal, 'the restore', (view, now) =>
-          restoreCancellation(view, findRestore(view, exchange), flag(exchange.query, 'force'), now),
-        );
-        return json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange)));
-      }),
-    },
-  ];
+  } satisfies Handlers;
 }
 
 async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange): Promise<BackupSnapshot[]> {
@@ -98,7 +54,7 @@ function findSnapshot(snapshots: readonly BackupSnapshot[], prefix: string): Bac
   return found;
 }
 
-async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<Exchange>): Promise<ApiResponse> {
+async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<Exchange>) {
   const { signal, identity } = exchange;
   const snapshot = findSnapshot(await visibleSnapshots(ports, exchange), exchange.param('id'));
   exchange.subject = { id: snapshot.ID, name: snapshot.Path.slice(1) };
@@ -106,13 +62,12 @@ async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<
   authorizeSnapshot(view, identity?.permissions, snapshot);
   admitExport(exports, exchange, 'snapshots');
   const chunks = await prefetchFirst(requireVolumes(ports).readSnapshot(repositoryAccess(view), snapshot, signal));
-  return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks };
+  return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks } as const;
 }
 
-async function startRestore(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+async function startRestore(ports: ApiPorts, exchange: Exchange, request: RestoreRequest) {
   const { swarm, clock } = ports;
   const { signal, identity } = exchange;
-  const request = await readRequest(exchange, restoreRequestSchema);
   const available = await visibleSnapshots(ports, exchange);
   const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix));
   const decide = (view: View, nodeReference: string | undefined) => {

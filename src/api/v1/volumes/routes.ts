@@ -3,27 +3,26 @@ import { apiError } from '../../errors.ts';
 import { failWith, type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Operation } from '../openapi.ts';
-import { backupOperations } from './backups.ts';
-import { exportOperations } from './exports.ts';
-import { importOperations } from './imports.ts';
-import { volumeListOperation } from './list.ts';
-import { moveOperations } from './moves.ts';
-import { recordOperations } from './records.ts';
-import { repositoryOperations } from './repository.ts';
-import { restoreOperations } from './restores.ts';
+import { backupHandlers } from './backups.ts';
+import { exportHandlers } from './exports.ts';
+import { importHandlers } from './imports.ts';
+import { volumeListHandlers } from './list.ts';
+import { moveHandlers } from './moves.ts';
+import { recordHandlers } from './records.ts';
+import { repositoryHandlers } from './repository.ts';
+import { restoreHandlers } from './restores.ts';
 
-export function volumeOperations(ports: ApiPorts): readonly Operation[] {
-  return [
-    volumeListOperation(ports),
-    ...recordOperations(ports),
-    ...repositoryOperations(ports),
-    ...backupOperations(ports),
-    ...restoreOperations(ports),
-    ...importOperations(ports),
-    ...exportOperations(ports),
-    ...moveOperations(ports),
-  ];
+export function volumeHandlers(ports: ApiPorts) {
+  return {
+    ...volumeListHandlers(ports),
+    ...recordHandlers(ports),
+    ...repositoryHandlers(ports),
+    ...backupHandlers(ports),
+    ...restoreHandlers(ports),
+    ...importHandlers(ports),
+    ...exportHandlers(ports),
+    ...moveHandlers(ports),
+  };
 }
 
 /** The route through which managers reach this node's volumes. For every other caller, it does not exist. */

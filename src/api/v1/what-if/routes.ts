@@ -1,12 +1,5 @@
 import { Semaphore } from '../../../base/index.ts';
-import {
-  type DrainEffect,
-  drainPreviewSchema,
-  type Resilience,
-  resilienceSchema,
-  type WhatIf,
-  whatIfSchema,
-} from '../../../contract/index.ts';
+import type { DrainEffect, Resilience, WhatIf } from '../../../contract/index.ts';
 import {
   Forecast,
   type Prediction,
@@ -30,11 +23,10 @@ import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
-import { unboundedRoute } from '../../http/route.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Operation } from '../openapi.ts';
+import type { Handlers } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { describePrediction, findRisks } from './report.ts';
 
@@ -49,7 +41,7 @@ const MAX_ADDED_REPLICAS = 10_000;
 
 type Analysis<Result> = (forecast: Forecast) => Generator<undefined, Result>;
 
-export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
+export function whatIfHandlers(ports: ApiPorts) {
   const scenarios = new Semaphore(MAX_CONCURRENT_SCENARIOS);
   const surveys = new Semaphore(MAX_CONCURRENT_SURVEYS);
 
@@ -65,57 +57,33 @@ export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
       return json(await runInSlices(analysis(forecast), signal));
     }, signal);
 
-  return [
-    {
-      id: 'whatIf',
-      summary: 'Predict the effect of failures, drains and scaling',
-      query: {
-        lose: 'A node that fails. All parameters can be repeated.',
-        'lose-label': 'A node label as KEY=VALUE. All nodes with it fail.',
-        drain: 'A node that is drained.',
-        scale: 'A new replica count, as SERVICE=COUNT.',
-      },
-      response: whatIfSchema,
-      route: unboundedRoute('GET /ruche/v1/what-if', 'cluster', 'read', (exchange) =>
-        analyze(scenarios, exchange, (view) => {
-          const permissions = exchange.identity?.permissions;
-          const scenario = parseScenario(visibleView(view, permissions), exchange.query);
-          const Unconverged = unconvergedNames(view, permissions);
-          return function* (forecast) {
-            const prediction = onlyVisible(yield* forecast.predict(scenario), permissions);
-            return { ...describePrediction(forecast.view, scenario, prediction), Unconverged } satisfies WhatIf;
-          };
-        }),
-      ),
-    },
-    {
-      id: 'getResilience',
-      summary: 'Try the loss of each node, and list what does not survive it',
-      response: resilienceSchema,
-      route: unboundedRoute('GET /ruche/v1/resilience', 'cluster', 'read', (exchange) =>
-        analyze(surveys, exchange, (view) => {
-          const permissions = exchange.identity?.permissions;
-          const Unconverged = unconvergedNames(view, permissions);
-          return function* (forecast) {
-            return { ...(yield* tryEachNode(forecast, permissions)), Unconverged } satisfies Resilience;
-          };
-        }),
-      ),
-    },
-    {
-      id: 'previewDrain',
-      summary: 'Predict what draining a node would do to its tasks',
-      response: drainPreviewSchema,
-      route: unboundedRoute('GET /ruche/v1/nodes/{id}/drain-preview', 'node', 'read', (exchange) =>
-        analyze(scenarios, exchange, (view) => {
-          const { ID } = findObject(view, 'node', exchange.param('id'));
-          return function* (forecast) {
-            return drainEffects(onlyVisible(yield* forecast.predict({ drain: [ID] }), exchange.identity?.permissions));
-          };
-        }),
-      ),
-    },
-  ];
+  return {
+    'GET /what-if': (exchange) =>
+      analyze(scenarios, exchange, (view) => {
+        const permissions = exchange.identity?.permissions;
+        const scenario = parseScenario(visibleView(view, permissions), exchange.query);
+        const Unconverged = unconvergedNames(view, permissions);
+        return function* (forecast) {
+          const prediction = onlyVisible(yield* forecast.predict(scenario), permissions);
+          return { ...describePrediction(forecast.view, scenario, prediction), Unconverged } satisfies WhatIf;
+        };
+      }),
+    'GET /resilience': (exchange) =>
+      analyze(surveys, exchange, (view) => {
+        const permissions = exchange.identity?.permissions;
+        const Unconverged = unconvergedNames(view, permissions);
+        return function* (forecast) {
+          return { ...(yield* tryEachNode(forecast, permissions)), Unconverged } satisfies Resilience;
+        };
+      }),
+    'GET /nodes/{id}/drain-preview': (exchange) =>
+      analyze(scenarios, exchange, (view) => {
+        const { ID } = findObject(view, 'node', exchange.param('id'));
+        return function* (forecast) {
+          return drainEffects(onlyVisible(yield* forecast.predict({ drain: [ID] }), exchange.identity?.permissions));
+        };
+      }),
+  } satisfies Handlers;
 }
 
 /** All services compete for the nodes, but a user learns only what happens to their own. */
