@@ -4,6 +4,7 @@
 //   npm run test:full   the suites in test/e2e, the slow unit tests and more simulator runs
 //   npm run soak        the same suites with ten times as many seeds, kills and random changes, and the game day
 //   npm run test:vm     the packages on Debian in QEMU
+
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
@@ -11,6 +12,7 @@ import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
 import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
+import { installReferenceEngine, requiresReferenceDocker } from '../test/support/reference-docker.ts';
 import { isSoak } from '../test/support/tier.ts';
 import { pureFolders } from '../test/tidy/rules.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
@@ -54,6 +56,7 @@ const USAGE = `Usage: npm test
   --changed        skip the suites that the changes of this branch cannot affect
   --base COMMIT    the commit from which --changed starts (default: main)
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
+  --system-docker  use this machine's Docker Engine instead of version 26
 `;
 
 /** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
@@ -171,6 +174,7 @@ function reasonToSkip(suite: string): string | undefined {
 
 /** Runs end-to-end tests, and then each failed file once more, alone. */
 async function runEndToEnd(name: string, filters: readonly string[]): Promise<void> {
+  if (options.full && !options['system-docker']) await useReferenceEngine();
   const { failedFiles } = await runInForeground(endToEnd(name, filters));
   if (failedFiles.length > MAX_REPEATED_FILES) {
     process.stdout.write(`More than ${MAX_REPEATED_FILES} files have failed, so they are not repeated.\n`);
@@ -180,6 +184,16 @@ async function runEndToEnd(name: string, filters: readonly string[]): Promise<vo
   const repeatable = failedFiles.filter((file) => !/'fast-check'|env\.SEED/.test(readFileSync(file, 'utf8')));
   for (const [index, file] of repeatable.entries())
     await runInForeground(endToEnd(`${name}-repeat-${index + 1}`, [file]));
+}
+
+/** Makes the tests and their labs start a current Docker Engine, unless they ask for `SYSTEM_DOCKER`. */
+async function useReferenceEngine(): Promise<void> {
+  if (requiresReferenceDocker.skip)
+    results.skippedSuites.push({
+      name: 'Docker 26',
+      reason: "requires mmdebstrap, so the tests used this machine's engine",
+    });
+  else process.env.PATH = `${await installReferenceEngine()}:${process.env.PATH}`;
 }
 
 async function runFiles(): Promise<void> {
@@ -351,6 +365,7 @@ function readArguments() {
         changed: flag,
         base: { type: 'string' },
         'packaged-runc': flag,
+        'system-docker': flag,
       },
     });
     if (

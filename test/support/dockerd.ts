@@ -26,9 +26,18 @@ export const hasDockerd = existsSync(DOCKERD) && process.getuid?.() === 0;
 /** Options for a test that needs a Docker Engine. */
 export const requiresDockerd = skipUnless(hasDockerd, `requires root and ${DOCKERD}`);
 
-/** Returns the major version of the installed Docker Engine, or 0 if there is none. */
-export async function dockerdMajor(): Promise<number> {
-  return hasDockerd ? Number(/\d+/.exec((await run(DOCKERD, ['--version'])).stdout)) : 0;
+/** Selects the machine's own engine, which is 20.10 on Debian 12. The full tier puts a current one first in the search path. */
+export const SYSTEM_DOCKER = { programs: '/usr/sbin:/usr/bin' } as const;
+
+function searchPath({ programs }: DockerdOptions): string {
+  return [programs, process.env.PATH, SYSTEM_DOCKER.programs].filter(Boolean).join(':');
+}
+
+/** Returns the major version of the engine that `startDockerd` starts with these options, or 0 if there is none. */
+export async function dockerdMajor(options: DockerdOptions = {}): Promise<number> {
+  if (!hasDockerd) return 0;
+  const { stdout } = await run('dockerd', ['--version'], { env: { PATH: searchPath(options) } });
+  return Number(/\d+/.exec(stdout));
 }
 
 /** A private Docker Engine for a test, with its own isolated network namespace, state, containerd and cgroups. */
@@ -57,7 +66,7 @@ interface DockerdOptions {
   readonly prepareDataRoot?: (path: string) => Promise<void>;
   /** The engine's own hostname, for a Swarm of several engines. */
   readonly hostname?: string;
-  /** A directory with another version of dockerd and containerd. */
+  /** The search path for another version of dockerd and containerd. */
   readonly programs?: string;
 }
 
@@ -97,13 +106,9 @@ class DockerdProcess implements Dockerd {
   #process: ChildProcess | undefined;
   #stopped: Promise<void> | undefined;
 
-  constructor(
-    directory: string,
-    namespace: string,
-    network: NetworkNamespace | undefined,
-    { hostname, programs }: DockerdOptions,
-  ) {
-    this.#command = programs === undefined ? [DOCKERD] : ['env', `PATH=${programs}:${process.env.PATH}`, 'dockerd'];
+  constructor(directory: string, namespace: string, network: NetworkNamespace | undefined, options: DockerdOptions) {
+    const { hostname } = options;
+    this.#command = ['env', `PATH=${searchPath(options)}`, 'dockerd'];
     this.#network = network;
     this.#wrapper =
       hostname === undefined ? [] : ['unshare', '--uts', 'sh', '-c', 'hostname "$0" && exec "$@"', hostname];

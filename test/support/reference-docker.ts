@@ -16,19 +16,30 @@ const CACHE_DIRECTORY = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cac
 /** Keeps only the programs that run with Debian 12's C library. runc does not, so dockerd uses the machine's. */
 const INSTALL_SCRIPT = `set -e
 cd "$1"
-[ ! -e bin ] || exit 0
-rm -rf --one-file-system root partial
-unshare --mount mmdebstrap --quiet --variant=extract --include=docker.io,docker-cli,docker-buildx trixie root
-mkdir partial
-mv root/usr/sbin/docker* root/usr/bin/docker root/usr/bin/containerd* root/usr/libexec/docker/cli-plugins/docker-buildx partial
-rm -rf --one-file-system root
-mv partial bin`;
+if [ ! -e bin ]; then
+  rm -rf --one-file-system root partial
+  unshare --mount mmdebstrap --quiet --variant=extract --include=docker.io,docker-cli,docker-buildx trixie root
+  mkdir partial
+  mv root/usr/sbin/docker* root/usr/bin/docker root/usr/bin/containerd* root/usr/libexec/docker/cli-plugins/docker-buildx partial
+  rm -rf --one-file-system root
+  mv partial bin
+fi
+mkdir -p engine
+ln -sfr bin/dockerd bin/docker-proxy bin/containerd* engine`;
 
 /** Options for a test that calls `startReferenceDocker`. A test that runs Compose also needs `requiresMicromamba`. */
 export const requiresReferenceDocker = skipUnless(
   hasDockerd && existsSync('/usr/bin/mmdebstrap'),
   'requires root, dockerd and mmdebstrap',
 );
+
+/** Unpacks the programs unless they are cached. Returns a directory for the search path that has the engine, but not the CLI. */
+export async function installReferenceEngine(): Promise<string> {
+  await mkdir(CACHE_DIRECTORY, { recursive: true });
+  const install = [CACHE_DIRECTORY, 'sh', '-c', INSTALL_SCRIPT, 'sh', CACHE_DIRECTORY];
+  await succeedOnline('flock', install, { timeoutMs: REFERENCE_DOCKER_TIMEOUT_MS });
+  return join(CACHE_DIRECTORY, 'engine');
+}
 
 export interface ReferenceDocker {
   /** The caller stops it. */
@@ -46,9 +57,7 @@ export interface ReferenceDocker {
  * await succeed('docker', ['compose', 'up', '--detach'], { env });
  */
 export async function startReferenceDocker(name: string, network?: NetworkNamespace): Promise<ReferenceDocker> {
-  await mkdir(CACHE_DIRECTORY, { recursive: true });
-  const install = [CACHE_DIRECTORY, 'sh', '-c', INSTALL_SCRIPT, 'sh', CACHE_DIRECTORY];
-  await succeedOnline('flock', install, { timeoutMs: REFERENCE_DOCKER_TIMEOUT_MS });
+  await installReferenceEngine();
   const programs = join(CACHE_DIRECTORY, 'bin');
   const compose = hasMicromamba ? await installFromConda('docker-compose=5') : undefined;
   const bake = hasMicromamba ? await installFromConda('docker-buildx') : undefined;

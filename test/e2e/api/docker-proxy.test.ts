@@ -12,12 +12,12 @@ import { route } from '../../../src/api/http/route.ts';
 import { Router } from '../../../src/api/http/router.ts';
 import { createHttpServer } from '../../../src/api/http/server.ts';
 import { EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
-import { type Dockerd, dockerdMajor, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, dockerdMajor, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { skipUnless } from '../../support/skip.ts';
 
 const run = promisify(execFile);
 
-const isOldEngine = (await dockerdMajor()) < 23;
+const isOldEngine = (await dockerdMajor(SYSTEM_DOCKER)) < 23;
 const requiresOldEngine = skipUnless(isOldEngine, 'requires Docker Engine 20.10');
 
 /** CLI 28 uses API 1.50 and dockerd 20.10 uses API 1.41, so the proxy must translate every CLI command. */
@@ -29,7 +29,7 @@ describe('the Docker CLI through the proxy to an older engine', requiresDockerd,
   const stopping = new AbortController();
 
   beforeAll(async () => {
-    dockerd = await startDockerd('proxy');
+    dockerd = await startDockerd('proxy', undefined, SYSTEM_DOCKER);
     connection = new EngineConnection(parseEngineAddress(dockerd.socket));
     const pong = () => ({ kind: 'text', status: 200, text: 'OK', headers: { Swarm: 'inactive' } }) as const;
     const router = new Router([

@@ -8,7 +8,7 @@ import { importInventory, readExport } from '../../../src/migrate/index.ts';
 import { succeed } from '../../support/command.ts';
 import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
 import { Daemon } from '../../support/daemon.ts';
-import { type Dockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 
@@ -105,7 +105,11 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
   }
 
   async function startMachine(name: string, network: NetworkNamespace = expect.unreachable()): Promise<Machine> {
-    const machine: Machine = { name, network, dockerd: await startDockerd(name, network, { hostname: name }) };
+    const machine: Machine = {
+      name,
+      network,
+      dockerd: await startDockerd(name, network, { ...SYSTEM_DOCKER, hostname: name }),
+    };
     cleanups.push(
       () => machine.dockerd.stop(),
       async () => machine.ruche?.dispose(),

@@ -7,7 +7,7 @@ import { generate } from '../../conformance/differential/generate.ts';
 import { Server } from '../../conformance/differential/run.ts';
 import type { Outcome, Sequence } from '../../conformance/differential/steps.ts';
 import { apiCallOk } from '../../support/api-call.ts';
-import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { repetitions } from '../../support/tier.ts';
@@ -90,7 +90,7 @@ describe('Ruche compared with Docker in swarm mode', { ...requiresDockerd, timeo
       () => dockerNetwork.dispose(),
       async () => others.at(-1)?.dispose(),
     );
-    const dockerd = await startDockerd('swarm', dockerNetwork);
+    const dockerd = await startDockerd('swarm', dockerNetwork, SYSTEM_DOCKER);
     cleanups.push(() => dockerd.stop());
     reference = await initSwarm(dockerd.socket, dockerNetwork);
     for (const [index, engine] of engineKinds.entries()) {

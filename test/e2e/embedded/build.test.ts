@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
 import { REGISTRY, startRegistry } from '../../support/docker-registry.ts';
-import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { cliOf } from '../../support/local-networks.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
@@ -361,7 +361,7 @@ CMD cat /text/*`);
   });
 
   test('exchanges images with dockerd in both directions', async () => {
-    const dockerd = await startDockerd('build', network);
+    const dockerd = await startDockerd('build', network, SYSTEM_DOCKER);
     const name = `${REGISTRY}/theirs`;
     try {
       const theirs = (line: string) => docker(`-H unix://${dockerd.socket} ${line}`);

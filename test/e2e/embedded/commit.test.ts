@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, succeed } from '../../support/command.ts';
-import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { buildArchive, dockerSaveArchive, inChunks, member, readMembers } from '../../support/images/archive.ts';
 
@@ -79,7 +79,7 @@ describe('docker commit and docker diff', { ...requiresDockerd, timeout: 180_000
 
   beforeAll(async () => {
     fixture = await createDaemonFixture('embedded');
-    dockerd = await startDockerd('commit');
+    dockerd = await startDockerd('commit', undefined, SYSTEM_DOCKER);
     archivePath = join(fixture.daemon.directory, 'export.tar');
     const busybox = await exportOf(fixture.daemon.socket, await docker('create', 'busybox'));
     const program = { mode: 0o755, body: 'program', xattrs: new Map([['security.capability', CAPABILITY]]) };

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { apiCallOk } from '../../support/api-call.ts';
 import { createTestAuthority } from '../../support/certificates.ts';
 import { run, succeed } from '../../support/command.ts';
-import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { killAndWait, startCollector } from '../../support/log-collector.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
@@ -85,7 +85,7 @@ describe('the records match those of dockerd', requiresDockerd, () => {
   beforeAll(async () => {
     network = await NetworkNamespace.create();
     fixture = await createDaemonFixture('embedded', { network });
-    dockerd = await startDockerd('logs', network);
+    dockerd = await startDockerd('logs', network, SYSTEM_DOCKER);
   });
 
   afterAll(async () => {

@@ -13,7 +13,7 @@ import { run, succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { resolveOverTcp, startDnsPoller } from '../../support/dns-poller.ts';
 import { type Question, queryDns } from '../../support/dns-query.ts';
-import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { startService } from '../../support/services.ts';
@@ -309,7 +309,7 @@ describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platfor
         return fixture.daemon.socket;
       }
       cleanups.push(() => host.dispose());
-      const dockerd = await startDockerd('dns', host);
+      const dockerd = await startDockerd('dns', host, SYSTEM_DOCKER);
       cleanups.push(() => dockerd.stop());
       return dockerd.socket;
     }

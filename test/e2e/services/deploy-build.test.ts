@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, waitFor } from '../../support/command.ts';
-import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
 const slow = { timeout: 300_000 };
@@ -56,7 +56,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     await mkdir(join(directory, 'app'));
     await write('app/Dockerfile', DOCKERFILE);
     await write('password', 'correct horse battery\n');
-    dockerd = await startDockerd('client');
+    dockerd = await startDockerd('client', undefined, SYSTEM_DOCKER);
     swarm = await LabSwarm.up('deploy-build', { managers: 1, workers: 1, heartbeat: 'long' }, '--separate-images');
     const fingerprint = /sha256:\w+/.exec(await ok('root', 'ruche', 'endpoint', 'enable'))?.[0] ?? '';
     const password = ['--password-file', join(directory, 'password')];
