@@ -16,7 +16,7 @@ import { startMove } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, earliest } from '../runtime/worklist.ts';
 import { hasCapacityFor } from '../scheduler/index.ts';
-import { isAssigned, isKnownReady, isLive, isMigrating, mayStillRun, STOP_WAIT_MS } from '../tasks/index.ts';
+import { isAssigned, isKnownReady, isLive, isMigrating, mayStillRun, stopWaitMs } from '../tasks/index.ts';
 import { type Ending, ended, withRebalance } from './writes.ts';
 
 /** The most tasks of one service that move at a time. Below this limit, the update parallelism applies. */
@@ -76,8 +76,9 @@ function progressOf(view: View, service: Service, rebalance: Rebalance, move: Ta
   const monitoredUntil = Internal.AppliedAt + updatePolicy(service.Spec).monitorMs;
   if (now < monitoredUntil) return { until: monitoredUntil };
   // The next move may need the resources of the old task, but a task that cannot be stopped must not block it forever.
-  const until = monitoredUntil + STOP_WAIT_MS;
-  return now < until && mayStillRun(view, view.get('task', move.Task)) ? { until } : 'finished';
+  const moved = view.get('task', move.Task);
+  const until = monitoredUntil + (moved === undefined ? 0 : stopWaitMs(view, moved));
+  return now < until && mayStillRun(view, moved) ? { until } : 'finished';
 }
 
 /** Starts the next moves. Returns `undefined` if the node of the first one has no capacity for its task. */

@@ -1,6 +1,6 @@
-import { hasHttpRoutes, type StoredStack, stopGraceMs } from '../../model/index.ts';
+import type { StoredStack } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isDirty, isKnownToRun, isLive } from '../tasks/index.ts';
+import { allowedStopMs, isDirty, isKnownToRun, isLive } from '../tasks/index.ts';
 import { servicesOfStack } from './find.ts';
 
 export interface StoppingTasks {
@@ -26,10 +26,7 @@ export function stoppingTasks(view: View, { Spec, Deployment }: StoredStack): St
       if (isLive(task) || !isKnownToRun(view, task)) continue;
       if (service !== undefined && task.DesiredState !== 'remove' && !isDirty(view, service, task)) continue;
       count++;
-      const template = view.template(id, task.Internal.SpecVersion);
-      // Requests in progress get a grace period of their own before the stop signal.
-      const periods = hasHttpRoutes(template?.ServiceLabels) ? 2 : 1;
-      graceMs = Math.max(graceMs, periods * stopGraceMs(template?.Spec.ContainerSpec ?? {}));
+      graceMs = Math.max(graceMs, allowedStopMs(view, task));
     }
   }
   return { count, graceMs };

@@ -46,7 +46,15 @@ export {
   slotRefOf,
   tasksInSlot,
 } from './slot.ts';
-export { checkStartDelay, mayStillRun, STOP_WAIT_MS, startDelayFor, startDelayForSlot } from './start-delay.ts';
+export {
+  allowedStopMs,
+  checkStartDelay,
+  mayStillRun,
+  STOP_WAIT_MS,
+  startDelayFor,
+  startDelayForSlot,
+  stopWaitMs,
+} from './start-delay.ts';
 export { findUnstoppedWriter, needsStopReport, takeoverObstacles } from './takeover.ts';
 export {
   put,

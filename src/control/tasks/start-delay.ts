@@ -1,11 +1,28 @@
 import type { Instant } from '../../base/index.ts';
-import { compareStates, isTerminal, type Node, type Task } from '../../model/index.ts';
+import { compareStates, hasHttpRoutes, isTerminal, type Node, stopGraceMs, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
 
-/** How long after the shutdown request a replacement stops waiting for its predecessor, as in Docker Swarm. */
+/** The shortest time after which a replacement stops waiting for its predecessor. Docker Swarm never waits longer. */
 export const STOP_WAIT_MS = 60_000;
+
+/** The time for the endpoint drain and for a slow engine, in milliseconds. */
+const STOP_MARGIN_MS = 40_000;
+
+/** Returns how long a task may take to stop according to its own spec, in milliseconds. */
+export function allowedStopMs(view: View, { ServiceID, Internal }: Task): number {
+  const template = view.template(ServiceID, Internal.SpecVersion);
+  const container = template?.Spec.ContainerSpec ?? {};
+  // Requests in progress get a grace period of their own before the stop signal.
+  const periods = hasHttpRoutes(template?.ServiceLabels) ? 2 : 1;
+  return periods * stopGraceMs(container);
+}
+
+/** Returns how long others wait for a task after its shutdown request, in milliseconds. */
+export function stopWaitMs(view: View, task: Task): number {
+  return Math.max(STOP_WAIT_MS, allowedStopMs(view, task) + STOP_MARGIN_MS);
+}
 
 /** Reports whether the task may still be running on a node that can report when it stops. */
 export function mayStillRun(view: View, task: Task | undefined): boolean {
@@ -23,7 +40,11 @@ export function mayStillRun(view: View, task: Task | undefined): boolean {
 export function startDelayFor(view: View, task: Task, now: Instant, delayMs: number): StartDelay | undefined {
   const predecessor = predecessorOf(view, task);
   if (predecessor === undefined) return delayMs > 0 ? { startAt: now + delayMs } : undefined;
-  return { startAt: now + delayMs, startAfter: predecessor.ID, startBy: now + Math.max(delayMs, STOP_WAIT_MS) };
+  return {
+    startAt: now + delayMs,
+    startAfter: predecessor.ID,
+    startBy: now + Math.max(delayMs, stopWaitMs(view, predecessor)),
+  };
 }
 
 /** Returns the start delay for a slot's first task of a new spec or job run, which waits for the previous task. */

@@ -1,8 +1,10 @@
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
 import { hasSubstitute, STOP_WAIT_MS } from '../../../control/index.ts';
 import {
+  hasFeatureLevel,
   hasRequiredData,
   isTerminal,
+  LEVEL_0_4,
   localVolumeMounts,
   type NodeId,
   stopGraceMs,
@@ -73,13 +75,14 @@ export class BusyTasks {
     const task = view.get('task', taskId);
     if (task === undefined || isTerminal(task.Status.State)) return false;
     const template = view.template(task.ServiceID, task.Internal.SpecVersion);
-    return template !== undefined && clock.now() < since + longestWaitMs(template) && hasSubstitute(view, task);
+    return template !== undefined && clock.now() < since + longestWaitMs(view, template) && hasSubstitute(view, task);
   }
 }
 
-/** Unless its data is required, a replacement starts after `STOP_WAIT_MS`, and it must not find the old task in its volume. */
-function longestWaitMs({ Spec, ServiceLabels = {} }: TaskTemplate): number {
+/** A leader of version 0.3 starts a replacement after `STOP_WAIT_MS`, which must not find the old task in its volume. */
+function longestWaitMs(view: View, { Spec, ServiceLabels = {} }: TaskTemplate): number {
   const graceMs = stopGraceMs(Spec.ContainerSpec ?? {});
+  if (hasFeatureLevel(view, LEVEL_0_4)) return graceMs;
   const mayShareData =
     localVolumeMounts(Spec).length > 0 && !hasRequiredData({ Labels: ServiceLabels, TaskTemplate: Spec });
   // The other half is a margin for a slow engine.
