@@ -149,7 +149,11 @@ export function routeGapWarnings(view: View, changes: readonly ServiceChange[]):
     new Map(changes.flatMap(({ name, desired }) => (desired === undefined ? [] : [[name, desired] as const]))),
     new Set(changes.filter(({ action }) => action !== 'none').map(({ name }) => name)),
   );
-  return changes.flatMap((change) => [...moveWarnings(view, order, change), ...httpsWarnings(view, change)]);
+  return changes.flatMap((change) => [
+    ...moveWarnings(view, order, change),
+    ...splitWarnings(view, order, change, changes),
+    ...httpsWarnings(view, change),
+  ]);
 }
 
 function moveWarnings(view: View, order: RouteOrder, { name, live, desired }: ServiceChange): string[] {
@@ -164,6 +168,23 @@ function moveWarnings(view: View, order: RouteOrder, { name, live, desired }: Se
       const list = formatList(addresses.map(({ Host, Path }) => Host + Path));
       return `${name}: requests for ${list} can fail until ${owner} is ready, because ${owner} must wait for the update of ${name}; to avoid that, move the route in a deployment of its own`;
     });
+}
+
+/** A service that must be updated before its successor keeps the requests, but its new version may no longer handle them. */
+function splitWarnings(
+  view: View,
+  order: RouteOrder,
+  { name, desired }: ServiceChange,
+  changes: readonly ServiceChange[],
+): string[] {
+  return routeAddresses(httpRoutes(desired?.Spec.Labels)).flatMap((address) => {
+    const holder = routeHolder(view, address);
+    if (holder === undefined || holder.service.Spec.Name === name) return [];
+    const from = changes.find(({ live }) => live?.ID === holder.service.ID);
+    if (!from?.startsTasks || !canRetain(from.desired, holder.route)) return [];
+    if (order.successorsOf(from.name).includes(name)) return [];
+    return `${from.name}: its new version gets the requests for ${address.Host}${address.Path} until ${name} is ready; if it cannot handle them, move the route in a deployment of its own`;
+  });
 }
 
 function httpsWarnings(view: View, { name, desired }: ServiceChange): string[] {

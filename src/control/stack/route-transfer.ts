@@ -82,8 +82,11 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
     if (holder === undefined || holder.service.ID === service.ID) continue;
     const { ID } = holder.service;
     if (holders.size === MAX_HOLDERS || !goal.mayTake(address, holder.service, holder.route)) Withheld.push(address);
-    else if (hasRouteAddress([holder.route], address))
-      holders.set(ID, withoutAddress(holders.get(ID) ?? holder.service, address));
+    else {
+      const kept = goal.longerPaths(address, holder.route);
+      if (kept.length > 0 || hasRouteAddress([holder.route], address))
+        holders.set(ID, withoutAddress(holders.get(ID) ?? holder.service, address, kept));
+    }
   }
   const Retained = filterRouteAddresses(RouteTransfer.Retained, (address) => goal.mustRetain(address));
   const updated = withTransfer(service, { Withheld, Retained });
@@ -95,12 +98,20 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
   };
 }
 
-/** If the address is still in the service's labels, it is withheld, so that a rollback can return it. */
-function withoutAddress(service: Service, address: RouteAddress): Service {
+/**
+ * If the address is still in the service's labels, it is withheld, so that a rollback can return it.
+ *
+ * @param kept The parts of the address that the service continues to serve.
+ */
+function withoutAddress(service: Service, address: RouteAddress, kept: readonly HttpRoute[]): Service {
   const { Withheld = [], Retained = [] } = service.Internal.RouteTransfer ?? {};
+  const others = filterRouteAddresses(
+    Retained,
+    (each) => routeAddressKey(each) !== routeAddressKey(address) && !hasRouteAddress(kept, each),
+  );
   return withTransfer(service, {
     Withheld: hasRouteAddress(httpRoutes(service.Spec.Labels), address) ? [...Withheld, address] : Withheld,
-    Retained: filterRouteAddresses(Retained, (each) => routeAddressKey(each) !== routeAddressKey(address)),
+    Retained: [...others, ...kept],
   });
 }
 
@@ -136,7 +147,6 @@ class TransferGoal {
   mayTake(address: RouteAddress, holder: Service, route: HttpRoute): boolean {
     // After a deployment that was not rolled back, both services can want the address. It then stays where it is.
     if (!this.#wants(this.#service, address) || this.#wants(holder, address)) return false;
-    if (this.#awaitsLongerPath(address, holder) && this.#works(holder, route)) return false;
     if (this.#isReady(this.#service, address)) return true;
     return !this.#works(holder, route) && this.#worksFor(this.#service, address);
   }
@@ -153,17 +163,15 @@ class TransferGoal {
   }
 
   /**
-   * When a service is split, `/` must move after `/api`, or its new service would get the requests for both meanwhile. Only
-   * a holder that is to be removed can wait for that. The update of any other one may be what `/api` is waiting for.
+   * Returns the paths below an address that `route` serves now, and that are meant for another service than this one. When
+   * a service is split, it retains `/api` while it gives up `/`, or the new owner of `/` would get the requests for both.
    */
-  #awaitsLongerPath({ Host, Path }: RouteAddress, holder: Service): boolean {
-    if (this.#revision === undefined || this.#revision.isRollback) return false;
-    if (this.#specs.some(({ Name }) => Name === holder.Spec.Name)) return false;
+  longerPaths({ Host, Path }: RouteAddress, route: HttpRoute): HttpRoute[] {
+    if (this.#revision === undefined || !route.Hosts.includes(Host)) return [];
     const prefix = Path === '/' ? Path : `${Path}/`;
-    return (this.#addressesOfOthers.get(Host) ?? []).some((other) => {
-      const current = other.Path.startsWith(prefix) ? routeHolder(this.#view, other) : undefined;
-      return current?.service.ID === holder.ID && current.route.Path.length <= Path.length;
-    });
+    return (this.#addressesOfOthers.get(Host) ?? [])
+      .filter((other) => other.Path.startsWith(prefix) && routeHolder(this.#view, other)?.route.Path === route.Path)
+      .map((other) => ({ ...route, Hosts: [Host], Path: other.Path }));
   }
 
   #wants({ Spec }: Service, address: RouteAddress): boolean {
