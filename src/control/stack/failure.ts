@@ -91,6 +91,7 @@ export function describeJobs(names: readonly string[]): string {
 
 export function withNote(stack: StoredStack, note: string): StoredStack {
   const { Notes = [] } = latestRecord(stack);
+  if (Notes.includes(note)) return stack;
   // The last note explains the result, so it replaces another one if necessary.
   return withLatestRecord(stack, { Notes: [...Notes.slice(0, MAX_NOTES - 1), note] });
 }

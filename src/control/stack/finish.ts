@@ -17,6 +17,7 @@ import { matchesDuringDeployment } from './compare.ts';
 import { withNote, withResult } from './failure.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from './find.ts';
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
+import { monitorRemaining } from './removal-monitor.ts';
 import { stoppingTasks } from './stopping.ts';
 import { stackVolumeSites } from './volumes.ts';
 import { hasStopped } from './write-service.ts';
@@ -36,7 +37,7 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
   const updated = withActiveProgress(stack, entries);
   const stopping = entries.filter(({ State }) => State === 'waiting' || State === 'rolling').map(({ Name }) => Name);
   const result = latestRecord(stack).State === 'rolling-back' ? 'rolled-back' : 'succeeded';
-  if (stopping.length === 0) return withResult(updated, result);
+  if (stopping.length === 0) return monitorRemaining(view, updated, now) ?? withResult(updated, result);
   if (!batch.isEmpty || !isOverdue(stack.Deployment, now, stoppingTasks(view, stack).graceMs)) return updated;
   return withResult(withNote(updated, `The tasks of ${formatList(stopping)} have not stopped yet.`), result);
 }

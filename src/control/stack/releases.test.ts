@@ -82,6 +82,19 @@ describe('an unchanged service', () => {
     expect(world.finish()).toMatchObject({ State: 'rolled-back', Failure: { Service: 'shop_mail' } });
   });
 
+  test.each(['crashes', 'is unready'])('brings back a removed service without which it %s', (symptom) => {
+    const world = released([mail, web(1)]);
+    const { ID } = world.named('web');
+    world.start([mail]);
+    while (world.tasks(ID).length > 0) world.run(1);
+    world.run(2);
+    if (symptom === 'crashes') crashMail(world);
+    else world.agents.setReady(world.assignedTask(world.named('mail').ID), false);
+    world.run(60);
+    expect(world.record).toMatchObject({ State: 'rolled-back', Failure: { Service: 'shop_mail' } });
+    expect(world.images.web).toBe('web:1');
+  });
+
   test.each(['before', 'during'])('only warns if it loses a node %s the release', (moment) => {
     const TaskTemplate = { Placement: { MaxReplicas: 1 } };
     const spread = service('mail', 'mail:1', { Mode: { Replicated: { Replicas: 3 } }, TaskTemplate });
@@ -167,6 +180,14 @@ describe('a partial deployment', () => {
     expect(world.deploy([web(2)], { Partial: true })).toMatchObject(WARNED);
     expect(world.taskIds('mail')).toEqual(tasks);
   });
+});
+
+test('a stop-first update waits for the whole grace period of the old task', () => {
+  const world = released([web(1, { container: { StopGracePeriod: 300e9 } })]);
+  world.agents.setBehavior('web:1', { stopMs: 290_000 });
+  world.start([web(2)]);
+  const running = () => world.tasks(world.named('web').ID).filter(({ Status }) => Status.State === 'running');
+  expect(world.finish(() => expect(running().length).toBeLessThan(2)).State).toBe('succeeded');
 });
 
 describe('the deadline', () => {

@@ -134,10 +134,15 @@ export class RolloutStep {
     // A write that was rejected in this step is handled by the next one.
     if (failures.some(({ Name }) => !this.#isOptional(Name))) return stack;
     if ([...this.#live.keys()].some((name) => this.#isTransferDue(name))) return stack;
+    if (this.#isMonitoringRemoval()) return stack;
     const notes = failures.map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
     for (const { Name, Message } of this.#all())
       if (this.#tolerated.has(Name)) notes.push(`Warning: the unchanged service ${Name} is not ready: ${Message}.`);
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
+  }
+
+  #isMonitoringRemoval(): boolean {
+    return !this.#isRollback && this.#context.now < (this.#stack.Deployment.MonitorUntil ?? 0);
   }
 
   #wasChangedByOthers({ Name, State, Action, Version, RemovedID }: ServiceProgress): boolean {
@@ -157,6 +162,10 @@ export class RolloutStep {
   #observe(entry: ServiceProgress): void {
     const { Name, StartedAt = 0 } = entry;
     const live = this.#live.get(Name);
+    if (entry.Action === 'remove' && entry.State === 'done') {
+      const message = this.#isMonitoringRemoval() ? 'checking that the other services work without it' : '';
+      this.#set(withState(entry, 'done', { message }));
+    }
     if (live === undefined || entry.Action === 'remove') return;
     if (!this.#hasWrittenSpec(Name, live)) {
       this.#set(withState(entry, 'failed', describeFailedUpdate(this.#view, live)));
@@ -170,13 +179,24 @@ export class RolloutStep {
     const hasTouchedData =
       entry.HasTouchedData ??
       this.#olderVersionsOf(Name).some((older) => mayHaveConvertedData(this.#view, live, older));
-    const state = readiness.state === 'failed' ? 'failed' : readiness.state === 'ready' ? 'done' : entry.State;
+    const state =
+      readiness.state === 'failed' || this.#isBrokenByRemoval(readiness)
+        ? 'failed'
+        : readiness.state === 'ready'
+          ? 'done'
+          : entry.State;
     this.#set({
       ...withState(entry, state, readiness),
       Ready: Math.max(entry.Ready, readiness.ready),
       Desired: readiness.desired,
       ...(hasTouchedData && { HasTouchedData: true }),
     });
+  }
+
+  /** The service was ready before the removal, so the whole deadline would only prolong its outage. */
+  #isBrokenByRemoval({ ready, desired }: Readiness): boolean {
+    const { MonitorUntil = Number.POSITIVE_INFINITY } = this.#stack.Deployment;
+    return !this.#isRollback && ready === 0 && desired > 0 && this.#context.now >= MonitorUntil + RECOVERY_WAIT_MS;
   }
 
   /** Marks a service as done if it is not ready, but no worse than before the release. Reports whether it did. */

@@ -98,7 +98,7 @@ export interface ServiceProgress {
 
 /** The state machine of a stack's newest revision. See docs/decisions/61-stack-deployments.md. */
 export interface Deployment {
-  /** A rollback starts again with `rollout`. From `removal` on, the result is decided. */
+  /** A rollback starts again with `rollout`. So does the check of the services that remain after a removal. */
   readonly Phase: 'rollout' | 'removal' | 'cleanup' | 'ended';
   /** The services in the order of their dependencies. They are frozen when a rollback starts. */
   readonly Services: readonly ServiceProgress[];
@@ -110,6 +110,8 @@ export interface Deployment {
   readonly ProgressAt?: Instant;
   /** The number of old tasks that were stopping at the last step. A change of it is progress. */
   readonly Stopping?: number;
+  /** Set once the removed services have stopped. The others must keep working until this store time. */
+  readonly MonitorUntil?: Instant;
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
   readonly FailureLog?: FailureLog;
