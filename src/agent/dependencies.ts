@@ -165,7 +165,7 @@ export interface ProbeRequest {
   readonly taskId: TaskId;
   /** Undefined if the engine reports no network namespace. */
   readonly sandbox: ContainerSandbox | undefined;
-  readonly target: ProbeTarget;
+  readonly target: ProbeTarget | { readonly protocol: 'h2c'; readonly port: number };
   /** Makes a TCP probe that cannot connect name the addresses on which the task listens. */
   readonly namesListeners?: true;
   readonly timeoutMs: number;

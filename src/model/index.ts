@@ -178,6 +178,8 @@ export {
   routesOfHost,
 } from './ingress/routes.ts';
 export {
+  type CheckedPort,
+  checkedPortOf,
   claimedRoutes,
   filterRouteAddresses,
   hasRouteAddress,

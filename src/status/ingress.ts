@@ -10,6 +10,7 @@ import {
 } from '../control/index.ts';
 import {
   type ClusterProblem,
+  checkedPortOf,
   claimedRoutes,
   closedPortProblem,
   desiredReplicas,
@@ -199,11 +200,12 @@ const WITHHELD = { Tasks: 0, Withheld: true, Problem: 'its requests go to anothe
 
 const KEPT_PORT_NOTE = 'if the route still responds, it uses its previous port until the task or the proxy restarts';
 
-function describeDeadRoute(view: View, { ID, Spec }: Service, { Port }: HttpRoute): string {
+function describeDeadRoute(view: View, { ID, Spec }: Service, route: HttpRoute): string {
   if (serviceModeKind(Spec) === 'replicated' && desiredReplicas(Spec) === 0)
     return 'the service is scaled to 0 replicas';
   const refusing = [...view.tasksOfService(ID)].find(
-    ({ DesiredState, Status }) => DesiredState === 'running' && Status.Probes?.Ports?.Closed.includes(Port),
+    ({ DesiredState, Status }) =>
+      DesiredState === 'running' && Status.Probes?.Ports?.Closed.includes(checkedPortOf(route)),
   );
   const problem = refusing && closedPortProblem(refusing.Status);
   if (refusing === undefined || problem === undefined) return `no task is ready: run "ruche explain ${Spec.Name}"`;

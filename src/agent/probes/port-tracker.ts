@@ -1,6 +1,7 @@
 /** Combines the results for the ports of a task's routes into one status. See docs/decisions/57-http-ingress.md. */
 import type { Instant } from '../../base/index.ts';
 import {
+  type CheckedPort,
   type EndpointRecord,
   endpointRecordKey,
   equalCanonical,
@@ -10,7 +11,7 @@ import {
   parseAddress,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
-import type { ProbeResult } from '../dependencies.ts';
+import type { ProbeRequest, ProbeResult } from '../dependencies.ts';
 import { ProbeTracker } from './tracker.ts';
 
 /** The same as the proxy's timeout for a connection, in milliseconds. */
@@ -30,7 +31,7 @@ export const UNCHECKED_PORTS: PortCheckStatus = { State: 'pending', Message: 'no
 export interface PortCheck {
   /** The task's IPv4 address on the ingress network. */
   readonly address: string;
-  readonly ports: readonly number[];
+  readonly ports: readonly CheckedPort[];
   /** Whether the task may start only with all ports open. */
   readonly needsAll: boolean;
   /** False if the task has a readiness probe, which decides instead. */
@@ -65,7 +66,7 @@ interface PortState {
 export class PortTracker {
   readonly #check: PortCheck;
   readonly #startedAt: Instant;
-  readonly #ports = new Map<number, PortState>();
+  readonly #ports = new Map<CheckedPort, PortState>();
   #status: PortCheckStatus;
   #firstOpenAt: Instant | undefined;
 
@@ -87,10 +88,16 @@ export class PortTracker {
     return Math.min(...Array.from(this.#ports.values(), ({ tracker }) => tracker.delayMs));
   }
 
+  /** The protocol is checked only until it is confirmed, because a server that is slow to respond must keep its requests. */
+  targetOf(port: CheckedPort): ProbeRequest['target'] {
+    const needsHandshake = typeof port === 'string' && !this.#status.Open.includes(port);
+    return { protocol: needsHandshake ? 'h2c' : 'tcp', port: numberOf(port) };
+  }
+
   /** Records one result for each port, and returns the new status if it must be reported. */
-  record(results: ReadonlyMap<number, ProbeResult>, now: Instant): PortCheckStatus | undefined {
-    const Open: number[] = [];
-    const Closed: number[] = [];
+  record(results: ReadonlyMap<CheckedPort, ProbeResult>, now: Instant): PortCheckStatus | undefined {
+    const Open: CheckedPort[] = [];
+    const Closed: CheckedPort[] = [];
     let problem: ProbeStatus | undefined;
     for (const [port, state] of this.#ports) {
       const result = results.get(port);
@@ -128,10 +135,14 @@ export class PortTracker {
   }
 }
 
-function probeOf(port: number): Probe {
+function numberOf(port: CheckedPort): number {
+  return Number.parseInt(String(port), 10);
+}
+
+function probeOf(port: CheckedPort): Probe {
   return {
     kind: 'Readiness',
-    target: { protocol: 'tcp', port },
+    target: { protocol: 'tcp', port: numberOf(port) },
     intervalMs: INTERVAL_MS,
     timeoutMs: PORT_TIMEOUT_MS,
     failureThreshold: FAILURE_THRESHOLD,

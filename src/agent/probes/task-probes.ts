@@ -1,5 +1,6 @@
 import type { Cancel, Clock, Random } from '../../base/index.ts';
 import {
+  type CheckedPort,
   type ContainerId,
   isTerminal,
   type PortCheckStatus,
@@ -108,8 +109,8 @@ export class TaskProbes {
     const { clock, random, prober } = this.#options;
     const sandbox = container.sandbox && { ...container.sandbox, address: check.address };
     const request = { taskId, sandbox, timeoutMs: PORT_TIMEOUT_MS, namesListeners: true } as const;
-    const connect = async (port: number) =>
-      [port, await prober.probe({ ...request, target: { protocol: 'tcp', port } })] as const;
+    const connect = async (port: CheckedPort) =>
+      [port, await prober.probe({ ...request, target: tracker.targetOf(port) })] as const;
     const tracker = new PortTracker(check, clock.now(), status);
     let isStopped = false;
     const run = async () => {

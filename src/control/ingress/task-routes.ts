@@ -1,5 +1,7 @@
 /** The ports on which each task serves the routes of its service, and whether it does. */
 import {
+  type CheckedPort,
+  checkedPortOf,
   type HttpRoute,
   hasFeatureLevel,
   httpRoutes,
@@ -19,7 +21,7 @@ export interface TaskRouting {
   /** The routes of the task's version. */
   readonly routes: readonly HttpRoute[];
   /** Their distinct ports in ascending order. */
-  readonly ports: readonly number[];
+  readonly ports: readonly CheckedPort[];
   /** One entry for each of the service's served routes that the task can take. */
   readonly targets: readonly RouteTarget[];
 }
@@ -35,7 +37,7 @@ export function taskRouting(view: View, service: Service, { Internal }: Task): T
   const cached = byVersion.get(Internal.SpecVersion);
   if (cached !== undefined) return cached;
   const routes = routesOfVersion(view, service, Internal.SpecVersion);
-  const ports = [...new Set(routes.map(({ Port }) => Port))].sort((a, b) => a - b);
+  const ports = [...new Set(routes.toSorted((a, b) => a.Port - b.Port).map(checkedPortOf))];
   const routing = { routes, ports, targets: served.flatMap((route) => routeTarget(route, routes) ?? []) };
   routings.set(service, byVersion.set(Internal.SpecVersion, routing));
   return routing;
@@ -55,7 +57,7 @@ function routesOfVersion(view: View, { ID, Spec, Internal }: Service, specVersio
 }
 
 /** Returns the ports that the task's node checks. Older managers would misread the result, so there are none until they are gone. */
-export function checkedPorts(view: View, service: Service, task: Task): readonly number[] {
+export function checkedPorts(view: View, service: Service, task: Task): readonly CheckedPort[] {
   return hasFeatureLevel(view, LEVEL_0_4) ? (taskRouting(view, service, task)?.ports ?? []) : [];
 }
 
@@ -71,7 +73,7 @@ export function workingTasks(view: View, service: Service, route: HttpRoute): Ta
   return [...view.tasksOfService(service.ID)].filter((task) => {
     if (task.DesiredState !== 'running' || !isKnownReady(view, task) || !isOnIngress(view, task)) return false;
     const target = routeTarget(route, taskRouting(view, service, task)?.routes ?? [route]);
-    return target !== undefined && !task.Status.Probes?.Ports?.Closed.includes(target.Port);
+    return target !== undefined && !task.Status.Probes?.Ports?.Closed.includes(checkedPortOf(target));
   });
 }
 

@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import {
+  checkedPortOf,
   desiredReplicas,
   endedOnItsOwn,
   hasHttpRoutes,
@@ -208,7 +209,9 @@ export function describeFailedUpdate(view: View, service: Service): Pick<Readine
 function keepsPortClosed({ Spec }: Service, task: Task | undefined, since: Instant, now: Instant): boolean {
   if (task?.Status.State !== 'running' || task.Internal.AppliedAt >= since) return false;
   const closed = task.Status.Probes?.Ports?.Closed ?? [];
-  return now >= since + CLOSED_PORT_WAIT_MS && httpRoutes(Spec.Labels).some(({ Port }) => closed.includes(Port));
+  return (
+    now >= since + CLOSED_PORT_WAIT_MS && httpRoutes(Spec.Labels).some((route) => closed.includes(checkedPortOf(route)))
+  );
 }
 
 function hasReached(state: Readiness['state'], minimum: Stage): boolean {

@@ -54,6 +54,13 @@ describe('the port of a route', () => {
     expect([world.finish().State, world.taskIds('web')]).toEqual(['rolled-back', tasks]);
   });
 
+  test('fails a release that changes only the protocol, if the tasks do not speak it', () => {
+    const world = running(routed('web', 'only:80', [A]));
+    const Labels = { 'ruche.http.r0.protocol': 'h2c' };
+    expect(world.deploy([routed('web', 'only:80', [A], { Labels })]).State).toBe('rolled-back');
+    expect(world.get(A)).toBe('web only:80');
+  });
+
   test('fails a release that adds a dead route, without affecting the other one', () => {
     const world = running(routed('web', 'only:80', [A]));
     expect(world.deploy([routed('web', 'only:80', [A, `${B}:81`])]).State).toBe('rolled-back');
@@ -110,6 +117,47 @@ describe('a host name or a path', () => {
     expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
     expect(world.responses(A)).toEqual(['web app:1', 'front app:2']);
     expectNoTransfer(world);
+  });
+
+  test.each([
+    {},
+    { front: 'healthy' },
+    { web: 'healthy' },
+  ] as const)('takes no detour when the split service stays, with the dependencies %j', (after) => {
+    const world = running(routed('web', 'app:1', [A]));
+    const parts = [
+      routed('web', 'app:1', [B]),
+      routed('front', 'app:2', [A]),
+      routed('api', 'slow:1', [API], { after }),
+    ];
+    expect(world.deploy(parts).State).toBe('succeeded');
+    expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
+    expectNoTransfer(world);
+  });
+
+  test('stays with a service that keeps only this part of its route', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    expect(world.deploy([routed('web', 'slow:1', [API]), routed('front', 'app:2', [A])]).State).toBe('succeeded');
+    expect(world.responses(API).filter((response) => !response.startsWith('web'))).toEqual([]);
+    expectNoTransfer(world);
+  });
+
+  test('takes no detour when a split is canceled halfway', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    world.start([routed('web', 'app:1', [B]), routed('front', 'app:2', [A]), routed('api', 'slow:1', [API])]);
+    world.run(20);
+    world.cancel();
+    expect([world.finish().State, ...world.responses(API)]).toEqual(['rolled-back', 'web app:1']);
+    expectNoTransfer(world);
+  });
+
+  test('gets a warning if the new version of its service must serve it for a while', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    const { warnings } = world.start([
+      routed('web', 'app:2', [A]),
+      routed('api', 'slow:1', [API], { after: { web: 'healthy' } }),
+    ]);
+    expect(warnings.join()).toContain('shop_web: its new version gets the requests for a.test/api');
   });
 
   test('goes to a new proxy that depends on its service', () => {

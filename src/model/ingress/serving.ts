@@ -18,6 +18,13 @@ export interface RouteTransfer {
 /** Where one task takes the requests of the route with this name. */
 export type RouteTarget = Pick<HttpRoute, 'Name' | 'Port' | 'Protocol'>;
 
+/** A port that must accept connections. With the suffix, it must also answer the connection preface of HTTP/2. */
+export type CheckedPort = number | `${number}/h2c`;
+
+export function checkedPortOf({ Port, Protocol }: RouteTarget): CheckedPort {
+  return Protocol === 'h2c' ? `${Port}/h2c` : Port;
+}
+
 /** The parts of a service that determine its routes. */
 interface RoutedService {
   readonly Spec: { readonly Labels?: Readonly<Record<string, string>> };

@@ -1,6 +1,6 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { HttpRoute } from '../ingress/routes.ts';
-import type { RouteTarget } from '../ingress/serving.ts';
+import type { CheckedPort, RouteTarget } from '../ingress/serving.ts';
 import type { ProxySettings } from '../ingress/settings.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import type { NetworkSettings, TunnelKey } from './network.ts';
@@ -116,7 +116,7 @@ export interface TaskHttpRecord {
   /** The task gets no requests of the routes that are not listed. */
   readonly Targets: readonly RouteTarget[];
   /** The ports that the task's node checks. */
-  readonly Ports: readonly number[];
+  readonly Ports: readonly CheckedPort[];
   /** Set if the task may start only when all these ports accept connections. */
   readonly NeedsAllPorts?: true;
 }

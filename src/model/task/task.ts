@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import type { ContainerId, NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
+import type { CheckedPort } from '../ingress/serving.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
@@ -39,8 +40,8 @@ export interface ProbeStatus {
  */
 export interface PortCheckStatus extends ProbeStatus {
   /** A port without a result is in neither list. */
-  readonly Open: readonly number[];
-  readonly Closed: readonly number[];
+  readonly Open: readonly CheckedPort[];
+  readonly Closed: readonly CheckedPort[];
 }
 
 export interface ProbeStatuses extends Readonly<Partial<Record<ProbeKind, ProbeStatus>>> {

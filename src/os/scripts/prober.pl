@@ -8,6 +8,7 @@
 #     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH NAMESPACE_PATH
 #
 # HTTP_PATH is `-` for a TCP probe. With `+`, an errno is also followed by the addresses of the listening sockets.
+# `h2c` is like `+`, but the server must also answer the connection preface of HTTP/2 (RFC 9113, section 3.4).
 #
 # It writes one line for each probe. No text from the container reaches the daemon.
 #
@@ -16,7 +17,7 @@ use strict;
 use Fcntl qw(F_SETFL O_NONBLOCK);
 use POSIX ();
 use Socket qw(AF_INET SOCK_STREAM SOL_SOCKET SO_ERROR INADDR_LOOPBACK inet_aton pack_sockaddr_in);
-use constant { CLONE_NEWNET => 0x40000000, SO_ATTACH_FILTER => 26, MAX_LISTENERS => 256 };
+use constant { CLONE_NEWNET => 0x40000000, SO_ATTACH_FILTER => 26, MAX_LISTENERS => 256, SETTINGS_FRAME => 4 };
 use constant { MAX_HEAD_BYTES => 16384, MAX_RESPONSE_BYTES => 65536, BODY_WAIT_SECONDS => 1, BATCH_SECONDS => 0.01 };
 
 my $setns = 0 + shift;
@@ -91,7 +92,9 @@ sub start {
   $probe->{request} =
     "GET $path HTTP/1.1\r\nHost: localhost:$port\r\nUser-Agent: ruche-probe\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     if $path =~ m{^/};
-  $probe->{listeners_in} = $namespace if $path eq '+';
+  $probe->{is_http2} = $path eq 'h2c';
+  $probe->{request} = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" . pack('x3 C x5', SETTINGS_FRAME) if $probe->{is_http2};
+  $probe->{listeners_in} = $namespace if $path eq '+' or $probe->{is_http2};
   my $socket = $probe->{socket} = eval { socket_in($namespace) };
   return answer($probe, 'error ' . ($@ =~ s/\n//gr)) unless $socket;
   $probe->{deadline} = now() + $probe->{timeout};
@@ -120,6 +123,10 @@ sub on_readable {
   $probe->{received} += $count;
   unless ($probe->{is_answered}) {
     $probe->{head} .= $bytes;
+    if ($probe->{is_http2}) {
+      return if length $probe->{head} < 4;
+      return finish($probe, unpack('x3 C', $probe->{head}) == SETTINGS_FRAME ? 'connected' : 'invalid');
+    }
     # Skip informational responses, such as 103 Early Hints.
     1 while $probe->{head} =~ s{\AHTTP/1\.[01] 1\d\d.*?\n\r?\n}{}s;
     if ($probe->{head} =~ m{\AHTTP/1\.[01] ([2-5]\d\d)\s}) {

@@ -1,6 +1,7 @@
 // Wire schemas for the model types that RPC messages carry.
 import {
   balancingAlgorithms,
+  type CheckedPort,
   type ContainerId,
   conditionTypes,
   type EndpointRecord,
@@ -119,7 +120,8 @@ const probeResult = {
   Message: { ...displayLine, maxLength: MAX_PROBE_MESSAGE },
 };
 const probeStatus = object(probeResult, { CannotRun: oneOf(true) });
-const routePorts = list(port, MAX_ROUTES_PER_SERVICE);
+const checkedPort = union('a port', port, matching<CheckedPort & string>('a port with HTTP/2', /^[1-9]\d{0,4}\/h2c$/));
+const routePorts = list(checkedPort, MAX_ROUTES_PER_SERVICE);
 const portCheckStatus = object({ ...probeResult, Open: routePorts, Closed: routePorts }, { CannotRun: oneOf(true) });
 
 export const taskStatus = typed<TaskStatus>(

@@ -119,6 +119,13 @@ describe('a release', LONG, () => {
     expect(await ruche('status')).toMatchObject({ status: 0 });
   });
 
+  test('with the protocol h2c for an HTTP/1.1 server is rolled back', async () => {
+    const web = app('v1', { listen: '0.0.0.0:3000', protocol: 'h2c' });
+    const stdout = expect.stringContaining('port 3000 does not respond with HTTP/2');
+    expect(await deploy({ web })).toMatchObject({ status: 1, stdout });
+    expect(await visit()).toBe('v1');
+  });
+
   test('that listens only on localhost fails although it is healthy, and the old one keeps serving', async () => {
     const healthcheck = { test: 'wget -qO- http://127.0.0.1:3000/', interval: '1s', start_period: '1m' };
     const web = { ...app('v2', { listen: '127.0.0.1:3000' }), healthcheck };

@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { ProbeRequest } from '../../../src/agent/index.ts';
 import type { ProbeTarget, TaskId } from '../../../src/model/index.ts';
 import { NamespaceProber } from '../../../src/node/runtime/prober/namespace-prober.ts';
 import { ManualClock } from '../../support/base/manual-clock.ts';
@@ -28,6 +29,8 @@ net.createServer((socket) => {
     else if (path in responses) socket.end(responses[path]);
   });
 }).listen(80, '0.0.0.0', () => console.log('listening'));
+require('node:http2').createServer().listen(82);
+require('node:http').createServer().listen(83);
 net.createServer().listen(81, '127.0.0.1');
 `;
 
@@ -61,7 +64,10 @@ afterAll(async () => {
 
 const http = (path: string): ProbeTarget => ({ protocol: 'http', port: 80, path });
 
-async function probe(target: ProbeTarget, { timeoutMs = 20_000, path = `/run/netns/${task.name}`, via = prober } = {}) {
+async function probe(
+  target: ProbeRequest['target'],
+  { timeoutMs = 20_000, path = `/run/netns/${task.name}`, via = prober } = {},
+) {
   const sandbox = { path, address: task.host ?? '' };
   const { outcome, message } = await via.probe({ taskId: 'task1' as TaskId, sandbox, target, timeoutMs });
   return `${outcome}: ${message}`;
@@ -82,6 +88,11 @@ test.each([
 test('a TCP probe fails if the server listens only on the loopback address', async () => {
   expect(await probe({ protocol: 'tcp', port: 80 })).toBe('success: port 80 accepts connections');
   expect(await probe({ protocol: 'tcp', port: 81 })).toBe('failure: connection refused on port 81');
+});
+
+test('only a server with HTTP/2 passes the check of an h2c route', async () => {
+  expect(await probe({ protocol: 'h2c', port: 82 })).toMatch(/^success/);
+  expect(await probe({ protocol: 'h2c', port: 83 })).toMatch(/^failure: port 83 does not respond with HTTP.2/);
 });
 
 test('servers that hang time out, and do not hold up other probes', async () => {

@@ -1,6 +1,7 @@
 import type { Cancel } from '../../../src/base/index.ts';
 import { checkedPorts } from '../../../src/control/index.ts';
 import {
+  type CheckedPort,
   equalCanonical,
   hasHttpRoutes,
   type NodeId,
@@ -32,7 +33,7 @@ export interface ImageBehavior {
   readonly exitsAfterMs?: number;
   readonly exitCode?: number;
   /** The ports on which the container listens. By default, it listens on all. */
-  readonly ports?: readonly number[];
+  readonly ports?: readonly CheckedPort[];
   /** The lasting result of the readiness probe. By default, the task reports none. */
   readonly readiness?: 'passing' | 'pending';
 }
@@ -97,7 +98,7 @@ export class FakeAgents {
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }
 
-  listensOn(task: Task, port: number): boolean {
+  listensOn(task: Task, port: CheckedPort): boolean {
     return this.#behaviorOf(task).ports?.includes(port) ?? true;
   }
 

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { allRecords } from '../../../src/manager/dispatcher/endpoints/records.ts';
-import { LEVEL_0_4, type ServiceSpec } from '../../../src/model/index.ts';
+import { checkedPortOf, LEVEL_0_4, type ServiceSpec } from '../../../src/model/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { StackWorld, service } from './stack-world.ts';
 
@@ -66,7 +66,7 @@ export class RouteWorld extends StackWorld {
       const task = this.view.get('task', record.ID);
       if (target === undefined || task === undefined) return [];
       const template = this.view.template(task.ServiceID, task.Internal.SpecVersion);
-      return [this.agents.listensOn(task, target.Port) ? template?.Spec.ContainerSpec?.Image : undefined];
+      return [this.agents.listensOn(task, checkedPortOf(target)) ? template?.Spec.ContainerSpec?.Image : undefined];
     });
     if (images.length === 0 || images.includes(undefined)) return '503';
     return `${route.owner.Names[0]?.replace('shop_', '')} ${[...new Set(images)].sort().join('+')}`;

@@ -59,8 +59,8 @@ export class NamespaceProber implements Prober {
     // The timeout applies to the connection, and again to the response.
     const cancelTimer = this.#clock.after(2 * timeoutMs + HANG_MARGIN_MS, () => this.#fail('it does not respond'));
     this.#pending.set(id, { request, resolve, cancelTimer });
-    const tcpMode = request.namesListeners ? '+' : '-';
-    const path = target.protocol === 'http' ? target.path : tcpMode;
+    const modes = { tcp: request.namesListeners ? '+' : '-', h2c: 'h2c' };
+    const path = target.protocol === 'http' ? target.path : modes[target.protocol];
     const { stdin } = this.#helper;
     // The probes of one turn of the event loop share a write.
     if (stdin?.writableCorked === 0) {
@@ -125,8 +125,12 @@ function error(message: string): ProbeResult {
   return { outcome: 'error', message };
 }
 
-function toResult({ target: { port }, timeoutMs }: ProbeRequest, kind: string, detail: string): ProbeResult {
+function toResult({ target: { port, protocol }, timeoutMs }: ProbeRequest, kind: string, detail: string): ProbeResult {
   const failure = (message: string): ProbeResult => ({ outcome: 'failure', message });
+  if (protocol === 'h2c' && ['invalid', 'closed', 'timeout'].includes(kind))
+    return failure(
+      `port ${port} does not respond with HTTP/2; if it serves HTTP/1.1, remove the protocol h2c from the route`,
+    );
   switch (kind) {
     case 'connected':
       return { outcome: 'success', message: `port ${port} accepts connections` };
