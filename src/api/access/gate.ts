@@ -55,7 +55,7 @@ export class AccessGate {
     const view = manager?.view();
     for (const [exchange, presented] of this.#open) {
       // A pipelined request gets no `close` event if its connection ends before its turn.
-      if (exchange.request.socket.destroyed) this.#open.delete(exchange);
+      if (exchange.socket.destroyed) this.#open.delete(exchange);
       // A request that revokes its own credential still gets its response.
       if (exchange.route.deadline !== 'unbounded' && exchange.request.complete) continue;
       const current = view && endpointOf(view)?.Spec.Enabled && findIdentity(view, presented, wallTime(this.#ports));
@@ -64,7 +64,7 @@ export class AccessGate {
         exchange.identity?.permissions.grants.every((grant) =>
           current.permissions.grants.some((other) => isDeepStrictEqual(grant, other)),
         );
-      if (!isIntact || this.#isUnconfirmed(exchange)) exchange.request.socket.destroy();
+      if (!isIntact || this.#isUnconfirmed(exchange)) exchange.socket.destroy();
     }
   }
 

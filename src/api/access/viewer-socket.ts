@@ -95,7 +95,7 @@ export class ViewerSocket {
 
   /** Disconnects the nodes that no longer have a task with the socket. */
   sweep(): void {
-    for (const [exchange, nodeId] of this.#open) if (!this.#hasViewerTask(nodeId)) exchange.request.socket.destroy();
+    for (const [exchange, nodeId] of this.#open) if (!this.#hasViewerTask(nodeId)) exchange.socket.destroy();
   }
 
   /** Workers are not trusted, so a node's certificate alone does not let it read the cluster's state. */

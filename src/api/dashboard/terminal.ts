@@ -49,7 +49,7 @@ export function terminalRoute(engineRoutes: readonly Route[]): Route {
 }
 
 /** Returns the request that the docker CLI would send for the same exec instance. */
-function asExecStart({ request: { socket }, caller, params, apiMinor }: Exchange, route: Route): Exchange {
+function asExecStart({ socket, caller, params, apiMinor }: Exchange, route: Route): Exchange {
   const request = new IncomingMessage(socket);
   request.method = route.method;
   request.url = `/exec/${encodeURIComponent(params.id ?? '')}/start`;

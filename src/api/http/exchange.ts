@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
 import { Readable, type Writable } from 'node:stream';
 import type { Credential, NodeId, Permissions, ServiceSpec, User } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
@@ -78,6 +79,8 @@ export interface Incoming {
 /** One request, as middleware and handlers see it. They return an `ApiResponse` and never write to the client. */
 export class Exchange {
   readonly request: IncomingMessage;
+  /** Use this instead of `request.socket`, which Node.js and undici set to null when they have finished with a streamed body. */
+  readonly socket: Socket;
   readonly caller: Caller;
   readonly route: RouteInfo;
   target: Target;
@@ -106,6 +109,7 @@ export class Exchange {
 
   constructor(incoming: Incoming, resolved: ResolvedRequest) {
     this.request = incoming.request;
+    this.socket = incoming.request.socket;
     this.caller = incoming.caller;
     this.route = resolved.route;
     this.target = resolved.target;
