@@ -501,7 +501,7 @@ export {
   parseLogFlag,
   parseLogSize,
 } from './service/log-options.ts';
-export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
+export { cleanPath, type PayloadFile, payloadFiles, payloadPath } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,
   configuredDeadlineMs,

@@ -82,6 +82,15 @@ describe('an operator', () => {
   });
 
   test.each([
+    ['Secret', '../../proc/meminfo'],
+    ['Config', '/sys/kernel/notes'],
+  ])('needs a privilege to mount its own %s at %s', async (kind, Name) => {
+    const { ID } = await api.root('GET', `/${kind.toLowerCase()}s/shop_data`);
+    const reference = { [`${kind}ID`]: ID, [`${kind}Name`]: 'shop_data', File: { Name } };
+    await expectDenied('(security-options)', 'POST', '/services/create', spec({ [`${kind}s`]: [reference] }));
+  });
+
+  test.each([
     ['ruche.drain.order', label('ruche.drain.oder', 'start-first')],
     ['ruche.container.privileged', spec({ Labels: { 'ruche.container.priviliged': 'true' } })],
   ])('gets the error for an unknown label if it misspells %s', async (correct, body) => {

@@ -23,6 +23,7 @@ import {
   type PayloadKind,
   Permissions,
   type Privilege,
+  payloadPath,
   routeSecretNames,
   type Secret,
   type SecretSpec,
@@ -94,7 +95,7 @@ export function* serviceRequirements(
   for (const name of container.CapabilityAdd ?? []) yield `capability:${name.toUpperCase().replace(/^CAP_/, '')}`;
   // An engine takes this for the start of an image ID. A few guesses would find the images that other stacks uploaded.
   if (/(^|\/)sha256:[0-9a-f]{1,11}$/.test(container.Image ?? '')) yield 'images';
-  if (weakensSecurity(container)) yield 'security-options';
+  if (weakensSecurity(container) || coversKernelFile(container)) yield 'security-options';
   if (task.Resources?.Reservations?.GenericResources?.length) yield 'devices';
   yield* logRequirements(task);
   for (const mount of container.Mounts ?? []) yield* mountRequirements(mount, stack);
@@ -150,6 +151,15 @@ function weakensSecurity({ Privileges = {}, OomScoreAdj = 0, Ulimits = [] }: Con
     OomScoreAdj < 0 ||
     Ulimits.some(({ Name = '' }) => priorityLimits.has(Name.toLowerCase()))
   );
+}
+
+/** An engine allows bind mounts in /proc and /sys, because they need a privilege. Secrets and configs are bind mounts too. */
+function coversKernelFile({ Secrets = [], Configs = [] }: ContainerSpec): boolean {
+  const paths = [
+    ...Secrets.map(({ File }) => payloadPath('secret', File?.Name ?? '')),
+    ...Configs.map(({ File }) => payloadPath('config', File?.Name ?? '')),
+  ];
+  return paths.some((path) => /^\/(proc|sys)\//.test(path));
 }
 
 function* logRequirements({ LogDriver: { Name = 'default', Options = {} } = {} }: TaskSpec): Generator<Requirement> {

@@ -62,9 +62,14 @@ export function checkPayloadFiles(container: ContainerSpec): void {
   }
 }
 
+/** Returns the absolute, normalized path in the container for the file name in a spec. */
+export function payloadPath(kind: PayloadKind, target: string): string {
+  return cleanPath(target.startsWith('/') ? target : `${defaultDirectories[kind]}/${target}`);
+}
+
 function toPayloadFile(kind: PayloadKind, id: string, name: string, file: FileTarget): PayloadFile {
   const { Name: target = '', UID = '', GID = '', Mode = 0 } = file;
-  const path = cleanPath(target.startsWith('/') ? target : `${defaultDirectories[kind]}/${target}`);
+  const path = payloadPath(kind, target);
   if (reservedPaths.has(path) || path.includes('\0') || path.split('/').some((part) => part.length > MAX_NAME_BYTES))
     throw modelError('spec-unusable', {
       reason: `the target ${JSON.stringify(target)} of ${kind} ${name} is not a valid file path`,
