@@ -8,7 +8,7 @@ import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
 import type { ContainerInspect, ContainerState } from '../interface/container.ts';
 import { layerLinks } from '../mount-targets/layer-links.ts';
-import { type PlannedMount, type ReadLink, resolveMountTargets } from '../mount-targets/resolve.ts';
+import { memoize, type PlannedMount, type ReadLink, resolveMountTargets } from '../mount-targets/resolve.ts';
 import { type EngineConnection, encodePathSegment } from './connection.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -19,15 +19,28 @@ const MAX_LINK_CHARACTERS = 16 * 1024 * 1024;
 
 /** The parts of `GET /containers/{id}/json` that decide where mounts land. */
 interface Inspected extends Pick<ContainerInspect, 'Id' | 'Image' | 'State'> {
-  readonly Mounts?: ReadonlyArray<{ Type: string; Source?: string; Destination: string; RW: boolean }> | null;
+  readonly Mounts?: ReadonlyArray<{
+    Type: string;
+    Name?: string;
+    Source?: string;
+    Destination: string;
+    RW: boolean;
+  }> | null;
   readonly HostConfig?: {
     Privileged?: boolean;
     Init?: boolean | null;
     AutoRemove?: boolean;
+    IpcMode?: string;
     Tmpfs?: object | null;
     Mounts?: ReadonlyArray<{ Target: string; VolumeOptions?: { Subpath?: string } | null }> | null;
   };
   readonly GraphDriver?: { Name: string; Data?: { UpperDir?: string; LowerDir?: string } | null } | null;
+}
+
+/** The parts of `GET /volumes/{name}` that say where its files are. */
+interface InspectedVolume {
+  readonly Driver?: string;
+  readonly Options?: { o?: string; device?: string } | null;
 }
 
 /** Checks where the mounts of a Docker Engine's containers will land. */
@@ -53,16 +66,18 @@ export class MountGuard {
     const path = `/containers/${encodePathSegment(idOrName)}`;
     const container = await this.#get<Inspected>(`${path}/json`, signal);
     const mounts = plannedMounts(container);
-    if (mounts.length === 0 || container.State.Running) return container.State;
     const { Privileged: isPrivileged = false, Init, AutoRemove } = container.HostConfig ?? {};
+    if ((mounts.length === 0 && !Init) || container.State.Running) return container.State;
     const readRootLink = await this.#rootLinks(container, signal);
+    const plan = { isPrivileged, readRootLink, readHostLink: this.#sourceLinks(container, signal) };
     try {
+      rejectParentReferences(mounts);
+      // Docker mounts its init program first, when no other mount hides a link of the image yet.
+      if (Init) await resolveMountTargets({ ...plan, mounts: [], hasInit: true });
       await resolveMountTargets({
-        mounts,
-        isPrivileged,
-        hasInit: Init === true,
-        readRootLink,
-        readHostLink: readSourceLink,
+        ...plan,
+        mounts: [...mounts, ...sharedMemoryMounts(container, mounts)],
+        hasInit: false,
       });
       return container.State;
     } catch (cause) {
@@ -82,6 +97,19 @@ export class MountGuard {
     const exported = State.Status === 'created' ? this.#linksOfImage(Image, Id) : this.#exportLinks(Id);
     const links = await abortable(exported, signal);
     return async (path) => links.get(path);
+  }
+
+  /** A volume that binds a directory is empty until a container starts, so its links are read in that directory. */
+  #sourceLinks({ Mounts }: Inspected, signal: AbortSignal): ReadLink {
+    // A daemon without root cannot look into the engine's volumes.
+    if (process.getuid?.() !== 0) return async () => undefined;
+    const inspect = memoize((name) => this.#get<InspectedVolume>(`/volumes/${encodePathSegment(name)}`, signal));
+    return async (path) => {
+      const volume = Mounts?.find(({ Name, Source }) => Name && Source && path.startsWith(`${Source}/`));
+      if (!volume?.Name || !volume.Source) return await readHostLink(path);
+      const directory = boundDirectory(await inspect(volume.Name)) ?? volume.Source;
+      return await readHostLink(directory + path.slice(volume.Source.length));
+    };
   }
 
   async #hasHardenedRunc(signal: AbortSignal): Promise<boolean> {
@@ -124,9 +152,8 @@ export class MountGuard {
   }
 }
 
-/** A daemon without root cannot look into the engine's volumes. */
-async function readSourceLink(path: string): Promise<string | undefined> {
-  return process.getuid?.() === 0 ? await readHostLink(path) : undefined;
+function boundDirectory({ Driver, Options }: InspectedVolume): string | undefined {
+  return Driver === 'local' && /(^|,)r?bind(,|$)/.test(Options?.o ?? '') ? Options?.device : undefined;
 }
 
 function plannedMounts({ Mounts, HostConfig }: Inspected): PlannedMount[] {
@@ -141,6 +168,20 @@ function plannedMounts({ Mounts, HostConfig }: Inspected): PlannedMount[] {
     return { kind, source, target: Destination, readOnly: !RW };
   });
   return [...tmpfs, ...others];
+}
+
+/** Unless /dev/shm is private, Docker sorts it among the other mounts, so it can hide one that a link has put there. */
+function sharedMemoryMounts({ HostConfig }: Inspected, mounts: readonly PlannedMount[]): PlannedMount[] {
+  const target = '/dev/shm';
+  const isShared = /^(shareable|host|container:)/.test(HostConfig?.IpcMode ?? '');
+  return isShared && !mounts.some((mount) => mount.target === target) ? [{ kind: 'bind', target }] : [];
+}
+
+/** Docker does not normalize the target of `--tmpfs`, and runc applies `..` after it has followed a link. */
+function rejectParentReferences(mounts: readonly PlannedMount[]): void {
+  for (const { kind, target } of mounts)
+    if (kind === 'tmpfs' && target.split('/').includes('..'))
+      throw engineError('mount-target-unsafe', { target, reason: 'its path contains ".."' });
 }
 
 /** Returns a container's layers, topmost first, if they are overlay directories on this machine that the daemon can interpret. */

@@ -21,6 +21,8 @@ const LAYERS = [
     'old/',
     'old/link -> /dev',
     'gone -> /dev',
+    'sbin/',
+    'sbin/docker-init -> /dev/null',
   ],
   ['var/', 'var/other', 'old/', 'old/.wh..wh..opq', '.wh.gone', 'é -> /dev'].map((line) =>
     Buffer.from(line).toString('latin1'),
@@ -95,7 +97,17 @@ describe.each(['embedded', 'docker', 'docker without root'] as const)(
       expect(mountPoints).toEqual(expect.arrayContaining(['/run/app', '/dev/shm', '/data/a/b', '/old/link', '/gone']));
     });
 
+    test('refuses a link at the init program of a container without mounts', async () => {
+      await expect(run('--init', 'true')).rejects.toThrow('link leads to /dev/null');
+    });
+
     if (engine === 'docker without root') return;
+
+    test('refuses a link in a volume that binds a directory', async () => {
+      const directory = await docker('volume inspect -f {{.Mountpoint}} hostile');
+      await docker(`volume create -o type=none -o o=bind -o device=${directory} bound`);
+      await expect(run('-v bound:/v -v hostile:/v/link', 'true')).rejects.toThrow('link in a writable volume');
+    });
 
     test('an image cannot hide a link with the attributes of overlayfs', async () => {
       const input = dockerSaveArchive(['forged:latest'], FORGED_LAYERS.map(buildArchive)).archive;
@@ -128,6 +140,22 @@ describe.each(['embedded', 'docker', 'docker without root'] as const)(
     });
 
     if (engine === 'docker') {
+      test('refuses a link at the init program that a later mount hides', async () => {
+        await expect(run('--init --tmpfs /sbin', 'true')).rejects.toThrow('link leads to /dev/null');
+      });
+
+      test.each([
+        ['--init -v decoys:/sbin:ro -v hostile:/a/b/link:nocopy', 'link leads to /dev,'],
+        ['--ipc shareable -v decoys:/shm:ro,nocopy -v hostile:/a/b/up:nocopy', 'link leads to /dev,'],
+        ['--tmpfs /shm/../pts', 'contains ".."'],
+      ])('sees the mounts of %s as Docker makes them', async (flags, message) => {
+        const lines = ['a/', 'a/b/', 'a/b/link -> /dev', 'a/b/up -> /dev/shm/deep/../..', 'shm -> /dev/shm'];
+        const input = dockerSaveArchive(['order:latest'], [buildArchive(lines.map(member))]).archive;
+        await succeed('docker', ['-H', `unix://${daemon.socket}`, 'load'], { input });
+        await run('-v decoys:/v', 'ln -sfn /a /v/docker-init; ln -sfn /x/y/z /v/deep');
+        await expect(docker(`run --rm --network none ${flags} order true`)).rejects.toThrow(message);
+      });
+
       test('refuses a copy into a task that has not started', async () => {
         const id = await docker('create --label com.docker.swarm.task.id=early links true');
         await expect(docker(`cp /etc/passwd ${id}:/copy`)).rejects.toThrow('a task that has not started');
