@@ -28,6 +28,7 @@ import { describeNoLeader } from './no-leader.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
 import { registryProblems } from './registries.ts';
+import { runtimeWarnings } from './runtime-warnings.ts';
 import { imageProblems } from './services/image-problems.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { stackProblems } from './stacks.ts';
@@ -105,6 +106,7 @@ export function* assessCluster(
       ...imageFailures,
       ...images.warnings,
       ...accessWarnings,
+      ...runtimeWarnings(view, permissions),
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };

@@ -37,7 +37,7 @@ export function runcWarning(stored: RuncReport | undefined): { Message: string; 
   const report = runcReport(stored?.Version, stored?.Engine === 'docker' ? 'docker' : 'embedded');
   if (report === undefined || isHardenedRunc(report.Version)) return undefined;
   return {
-    Message: `runc ${report.Version} has known container escapes (CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881)`,
+    Message: `runc ${report.Version} has known container escapes (CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881), so an operator or a hostile image may become root on the node`,
     Fix: fixes[report.Engine],
   };
 }

@@ -35,6 +35,11 @@ test.each(engineKinds)(
     const status = () => fetchApi<ClusterStatus>(daemon.socket, '/ruche/v1/status');
     await daemon.initSwarm();
     await expect.poll(async () => (await status()).Health).toBe('healthy');
+    expect((await status()).Warnings).toEqual([]);
+    const operator = { Name: 'olivia', Grants: [{ Role: 'operator', Stack: 'shop' }] };
+    await fetchApi(daemon.socket, '/ruche/v1/users', { body: operator });
+    const Warnings = isOld ? [{ Message: expect.stringContaining('operators may become root') }] : [];
+    await expect.poll(status).toMatchObject({ Health: 'healthy', Warnings });
     // The status includes the summary of a paused node.
     await daemon.dockerOk(['node', 'update', '--availability', 'pause', await daemon.dockerOk(['node', 'ls', '-q'])]);
     const messages = (await status()).Nodes.Attention.map(({ RuntimeWarning }) => RuntimeWarning?.Message);
