@@ -249,11 +249,24 @@ RUN --mount=type=cache,target=/link/a/cache --mount=type=cache,target=/link/b/ca
     }
   });
 
+  test('does not make a stack wait for the locked cache mount of another', async () => {
+    const locked = 'RUN --mount=type=cache,target=/c,sharing=locked';
+    const { output } = await buildForStack(
+      'shop',
+      `${locked} echo ready | rev; until [ -e /go ]; do sleep 0.1; done`,
+      'ydaer',
+    );
+    await buildForStack('blog', `${locked} true`);
+    await docker(`exec -d ${await docker('ps -q')} touch /go`);
+    expect(await output).toContain('Successfully built');
+  });
+
   test('gives a secret to its step, and stores it nowhere', async () => {
     const secret = randomBytes(16).toString('hex');
     const steps = `USER nobody
 RUN --mount=type=secret,id=token,uid=65534 --mount=type=secret,id=token,env=TOKEN \\
-  (rev /run/secrets/token; echo $TOKEN | rev) > /tmp/seen; echo ready | rev; until [ -e /tmp/go ]; do sleep 0.1; done
+  (rev /run/secrets/token; echo $TOKEN | rev) > /tmp/seen; echo $TOKEN; cat /run/secrets/token >&2; \\
+  echo ready | rev; until [ -e /tmp/go ]; do sleep 0.1; done
 RUN test ! -e /run/secrets && test -z "$TOKEN"`;
     const filesWithSecret = async (directory: string) =>
       (await run('grep', ['-rlF', '-e', secret, '-e', btoa(secret), directory])).stdout;

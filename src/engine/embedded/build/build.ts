@@ -16,7 +16,7 @@ export interface Build {
   readonly images: Images;
   readonly store: BuildStore;
   readonly cache: BuildCache;
-  /** Serializes the steps that have an exclusive cache mount among all builds. */
+  /** Serializes the steps that have an exclusive cache mount among the builds of a stack. */
   readonly mountLock: Semaphore;
   /** Sends output to the client, and resolves when the client has read it. */
   readonly write: (text: string) => Promise<void>;

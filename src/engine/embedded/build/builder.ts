@@ -45,7 +45,8 @@ export class Builder {
   readonly #slots = new Semaphore(MAX_CONCURRENT_BUILDS);
   /** Keeps builds from starting while the cache is being deleted. */
   readonly #lock = new Semaphore(1);
-  readonly #mountLock = new Semaphore(1);
+  /** Stacks share no cache mounts, so each has its own lock. The map is emptied whenever no build is running. */
+  readonly #mountLocks = new Map<string, Semaphore>();
   readonly #closing = new AbortController();
   readonly #requests = new Set<Promise<void>>();
   #running = 0;
@@ -156,7 +157,9 @@ export class Builder {
       emit({ stream });
       return abortable(request.drained(), signal);
     };
-    const shared = { engine: this.#context, images: this.#images, mountLock: this.#mountLock };
+    const mountLock = this.#mountLocks.get(options.stack) ?? new Semaphore(1);
+    this.#mountLocks.set(options.stack, mountLock);
+    const shared = { engine: this.#context, images: this.#images, mountLock };
     const build: Build = { ...shared, directory, options, secrets, signal, store, cache, write };
     const context = await BuildContext.receive(archive, directory, options.dockerfile, signal);
     const backend = new Backend(build, context, request);
@@ -185,5 +188,6 @@ export class Builder {
       this.#context.log.warn({ build: id, cause }, 'failed to clean up build'),
     );
     this.#running--;
+    if (this.#running === 0) this.#mountLocks.clear();
   }
 }

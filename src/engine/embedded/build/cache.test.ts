@@ -58,3 +58,10 @@ test('measures a mount again only after a step has used it', async () => {
   }
   expect(measured).toEqual(paths);
 });
+
+test('evicts a mount that cannot be measured, and spares the rest', async () => {
+  const { fill, trim } = await openCache();
+  const paths = [await fill('a', 1), await fill('b', -1)];
+  await trim(5);
+  expect(paths.map(existsSync)).toEqual([true, false]);
+});

@@ -100,7 +100,8 @@ export class BuildCache {
     return this.#lock.run(async () => {
       if (!this.#hasGrown) return false;
       this.#hasGrown = false;
-      const entries = await this.#idleEntries();
+      // A mount with too many files to measure would otherwise stay forever, and delay the end of every build.
+      const entries = await this.#idleEntries(maxBytes + 1);
       let excessBytes = entries.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes;
       if (excessBytes <= 0) return false;
       const ranked = [];
@@ -123,7 +124,7 @@ export class BuildCache {
     await removeTree(this.root);
   }
 
-  async #idleEntries(): Promise<Array<{ readonly path: string; readonly bytes: number }>> {
+  async #idleEntries(unknownBytes: number): Promise<Array<{ readonly path: string; readonly bytes: number }>> {
     const entries = [];
     for (const kind of ['records', 'layers', 'mounts']) {
       for (const name of (await ignoreMissing(readdir(join(this.root, kind)))) ?? []) {
@@ -131,7 +132,7 @@ export class BuildCache {
         if (this.#mounted.includes(path)) continue;
         const size = this.#sizes.get(path) ?? (kind === 'mounts' ? await this.#measure(path) : (await stat(path)).size);
         if (size >= 0) this.#sizes.set(path, size);
-        entries.push({ path, bytes: Math.max(size, MIN_ENTRY_BYTES) });
+        entries.push({ path, bytes: size < 0 ? unknownBytes : Math.max(size, MIN_ENTRY_BYTES) });
       }
     }
     return entries;

@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { chmod, chown, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { StringDecoder } from 'node:string_decoder';
 import { unreachable } from '../../../base/index.ts';
 import { computeDigest, type Digest } from '../../../images/index.ts';
 import { removeTree } from '../../../os/index.ts';
@@ -18,6 +17,7 @@ import type { Build } from './build.ts';
 import { unpackArchive } from './context.ts';
 import { buildError } from './errors.ts';
 import type { Ownership, StepMount } from './mounts.ts';
+import { SecretMask } from './secret-mask.ts';
 import { secretsRoot } from './secrets.ts';
 import { type RunStep, SCRIPT_PATH } from './steps.ts';
 
@@ -203,16 +203,18 @@ async function addSecretVariables(
 }
 
 /** Starts the container, sends its output to the client, and returns its exit status. */
-async function execute({ engine, signal, write }: Build, container: Container): Promise<number> {
+async function execute({ engine, secrets, signal, write }: Build, container: Container): Promise<number> {
   const streams = { stdin: false, stdout: true, stderr: true, logs: false, stream: true };
   const attached = await attachContainer(container, streams, signal);
   const close = () => attached.close();
   signal.addEventListener('abort', close);
   try {
     await startContainer(engine, container, signal);
-    const decoders = { stdout: new StringDecoder(), stderr: new StringDecoder() };
-    for await (const { stream, bytes } of attached.output) await write(decoders[stream].write(bytes));
+    const masks = { stdout: new SecretMask(secrets), stderr: new SecretMask(secrets) };
+    for await (const { stream, bytes } of attached.output) await write(masks[stream].write(bytes));
     signal.throwIfAborted();
+    const rest = masks.stdout.end() + masks.stderr.end();
+    if (rest !== '') await write(rest);
     return await waitContainer(container, 'not-running', signal);
   } finally {
     signal.removeEventListener('abort', close);
