@@ -36,6 +36,8 @@ export interface Builder extends Endpoint {
   readonly client: 'buildx' | 'docker' | 'ruche';
   /** The daemon's CPU architecture in the OCI spelling, such as `amd64`. */
   readonly architecture: string;
+  /** Absent unless the daemon is Ruche. */
+  readonly rucheVersion?: string | undefined;
 }
 
 export interface BuilderFlags extends ConnectionOptions {
@@ -47,7 +49,7 @@ export interface BuilderFlags extends ConnectionOptions {
 interface Version {
   readonly Os?: string;
   readonly Arch?: string;
-  readonly Components?: readonly { readonly Name: string }[];
+  readonly Components?: readonly { readonly Name: string; readonly Version?: string }[];
 }
 
 /**
@@ -149,7 +151,8 @@ async function describeBuilder(endpoint: Endpoint, version: Version, isCluster: 
   // The command chooses the platform. Attestations contain the time, and would make every build a new image.
   const { DOCKER_DEFAULT_PLATFORM, ...inherited } = endpoint.env;
   const env = { ...inherited, DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0', BUILDX_NO_DEFAULT_ATTESTATIONS: '1' };
-  return { ...endpoint, address, env, isCluster, kind, client, architecture: version.Arch ?? '' };
+  const rucheVersion = version.Components?.find(({ Name }) => Name === 'Ruche')?.Version;
+  return { ...endpoint, address, env, isCluster, kind, client, rucheVersion, architecture: version.Arch ?? '' };
 }
 
 async function methodOf({ address, env }: Endpoint, version: Version): Promise<Pick<Builder, 'kind' | 'client'>> {

@@ -62,14 +62,20 @@ async function* pack(root: string, rules: string, added: Readonly<Record<string,
   yield END_OF_ARCHIVE;
 }
 
-/** Yields the paths that are not ignored, each after its parents. It follows no symlinks. */
+/** Returns where a file of the context is. A name need not be UTF-8, so `rawPath` has one character for each byte, as in a tar header. */
+function locate(root: string, rawPath: string): Buffer {
+  return Buffer.concat([Buffer.from(`${root}/`), Buffer.from(rawPath, 'latin1')]);
+}
+
+/** Yields the raw paths that are not ignored, each after its parents. It follows no symlinks. */
 async function* listFiles(root: string, directory: string, ignored: PathPatterns): AsyncGenerator<string> {
-  const entries = await readdir(join(root, directory), { withFileTypes: true });
-  for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
-    const path = join(directory, entry.name);
-    let isListed = !ignored.matches(path);
+  const entries = await readdir(locate(root, directory), { withFileTypes: true, encoding: 'buffer' });
+  for (const entry of entries.sort((a, b) => a.name.compare(b.name))) {
+    const path = join(directory, entry.name.toString('latin1'));
+    const text = Buffer.from(path, 'latin1').toString();
+    let isListed = !ignored.matches(text);
     if (isListed) yield path;
-    if (!entry.isDirectory() || ignored.matchesTree(path)) continue;
+    if (!entry.isDirectory() || ignored.matchesTree(text)) continue;
     for await (const child of listFiles(root, path, ignored)) {
       if (!isListed) yield path;
       isListed = true;
@@ -80,10 +86,10 @@ async function* listFiles(root: string, directory: string, ignored: PathPatterns
 
 /** Sockets and devices are left out. */
 async function* packFile(root: string, name: string): AsyncGenerator<Buffer> {
-  const path = join(root, name);
+  const path = locate(root, name);
   const stats = await lstat(path);
   const modifiedAt = String(Math.max(0, Math.floor(stats.mtimeMs / 1000)));
-  const header = { ...BARE_HEADER, name: Buffer.from(name).toString('latin1'), mode: stats.mode & 0o7777, modifiedAt };
+  const header = { ...BARE_HEADER, name, mode: stats.mode & 0o7777, modifiedAt };
   if (stats.isDirectory()) yield encodeHeader({ ...header, kind: 'directory' });
   if (stats.isFIFO()) yield encodeHeader({ ...header, kind: 'fifo' });
   if (stats.isSymbolicLink())

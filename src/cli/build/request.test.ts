@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { skipUnless } from '../../../test/support/skip.ts';
 import { uploadTo } from '../../client/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
 import { type BuildOptions, parseBuildOptions } from '../../engine/embedded/build/options.ts';
@@ -13,7 +14,7 @@ import { chooseBuilder } from './builder.ts';
 import { requestBuild } from './request.ts';
 
 /** Creates a context with these files, and a daemon that decodes builds as the embedded engine does. */
-async function setUp(files: Record<string, string>, components = ['Ruche']) {
+async function setUp(files: Record<string, string>, components = ['Ruche'], Version = '0.4.0') {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-request-'));
   const context = join(directory, 'context');
   for (const [name, content] of Object.entries({ Dockerfile: 'FROM a', ...files })) {
@@ -27,7 +28,9 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
   const server = createServer(async (request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://localhost');
     if (pathname === '/version')
-      return void response.end(JSON.stringify({ Os: 'linux', Components: components.map((Name) => ({ Name })) }));
+      return void response.end(
+        JSON.stringify({ Os: 'linux', Components: components.map((Name) => ({ Name, Version })) }),
+      );
     response.flushHeaders();
     try {
       const options = parseBuildOptions(searchParams);
@@ -63,7 +66,7 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
     });
     return seen;
   }
-  return { context, socket, choose, send };
+  return { context, socket, choose, send, seen };
 }
 
 test('sends only what .dockerignore allows, and follows no symlink', async () => {
@@ -126,6 +129,25 @@ test('passes the options, the secrets and the logins', async () => {
   expect(options).toMatchObject({ ...common, stack: 'shop', alwaysPull: false, usesCache: false, hostConfig });
   expect([...(secrets ?? [])].map(String)).toEqual([`file,${large}`, 'variable,value']);
   expect(JSON.parse(atob(selectRegistryAuth(logins, 'example.com')))).toMatchObject({ username: 'a', password: 'b' });
+});
+
+test('sends no secret to a daemon that would store it', async () => {
+  const { send, seen } = await setUp({}, ['Ruche'], '0.3.0');
+  const secrets = [{ id: 'a', variable: 'A', content: Buffer.from('value') }];
+  await expect(send({ secrets })).rejects.toThrow('build secrets need Ruche 0.4');
+  expect(seen.secrets).toBeUndefined();
+  expect((await send()).files).toHaveProperty('Dockerfile');
+});
+
+const requiresRawNames = skipUnless(process.platform === 'linux', 'other systems need valid Unicode in file names');
+
+test('sends names that are not UTF-8, and ignores others by their text', requiresRawNames, async () => {
+  const { context, send } = await setUp({ '.dockerignore': 'ü', ü: '' });
+  await mkdir(Buffer.from(`${context}/café`, 'latin1'));
+  await writeFile(Buffer.from(`${context}/café/menu`, 'latin1'), 'tea');
+  const { files } = await send();
+  expect(files['caf\ufffd/menu']).toBe('tea');
+  expect(files).not.toHaveProperty('ü');
 });
 
 test('reports why the context cannot be read, instead of the broken connection', async () => {

@@ -24,9 +24,14 @@ export interface BuildRequest {
 
 /** Sends the context, prints the builder's output to the standard error, and returns the image ID that it reports. */
 export async function requestBuild(
-  { address, kind }: Builder,
+  { address, kind, rucheVersion = '' }: Builder,
   { build, stack, platform, signal }: BuildRequest,
 ): Promise<string> {
+  // These versions would take the secrets for the start of the context, and write them to their disk.
+  if (build.secrets.length > 0 && /^0\.[0-3]\./.test(rucheVersion))
+    throw deployBuildError('deploy-build-stopped', {
+      reason: `build secrets need Ruche 0.4, but the manager runs ${rucheVersion}; upgrade it, or build with Docker on this machine`,
+    });
   const { dockerfile, archive } = await packContext(build);
   const secrets = await encodeSecrets(build);
   const query = new URLSearchParams([
