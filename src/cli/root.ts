@@ -1,7 +1,6 @@
 import { Command } from 'commander';
-import type { ConnectionOptions } from './connection.ts';
 import { printableLines } from './output.ts';
-import { messageWithSuggestion } from './service-names.ts';
+import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 import { version } from './version.ts';
 
 /** Returns the `ruche` command without subcommands. */
@@ -15,17 +14,17 @@ export function createRoot(): Command {
 
 /** Runs the command line of this process. An error is printed and ends the process with status 1. */
 export function runProgram(program: Command): void {
-  let options: ConnectionOptions = {};
+  let running = program;
   program.hook('preAction', (_program, command) => {
-    options = command.opts();
+    running = command;
   });
-  program.parseAsync().catch((error: unknown) => exitWithError(error, options, 1));
+  program.parseAsync().catch((error: unknown) => exitWithError(error, running, 1));
 }
 
 /** Prints the error of a command, and ends this process with `status`. */
-export async function exitWithError(error: unknown, options: ConnectionOptions, status: number): Promise<void> {
+export async function exitWithError(error: unknown, command: Command, status: number): Promise<void> {
   process.exitCode = status;
-  const message = await messageWithSuggestion(error, options);
+  const message = await messageWithSuggestion(error, serviceArguments(command), command.opts());
   // Exit explicitly, because handles left open by a failed start would keep the process alive.
   process.stderr.write(`ruche: ${printableLines(message)}\n`, () => process.exit());
 }

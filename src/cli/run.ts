@@ -47,8 +47,8 @@ export function registerRun(program: Command): void {
     .option('--entrypoint <program>', 'Replace the entrypoint; an empty value removes it')
     .option('--node <node>', 'Node to run on (default: the one with the volumes, or else any)')
     .option('--slot <number>', 'Replica whose volumes to use (default: the first)', parseWholeNumber)
-    .action((name: string, words: readonly string[], flags: RunFlags) =>
-      runOnce(name, words, flags).catch((error: unknown) => exitWithError(error, flags, NO_RESULT_STATUS)),
+    .action((name: string, words: readonly string[], flags: RunFlags, command: Command) =>
+      runOnce(name, words, flags).catch((error: unknown) => exitWithError(error, command, NO_RESULT_STATUS)),
     );
 }
 

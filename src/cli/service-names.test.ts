@@ -1,32 +1,50 @@
+import { Command } from 'commander';
 import { expect, test, vi } from 'vitest';
 import { responseError } from '../client/index.ts';
 import { cliError } from './errors.ts';
-import { messageWithSuggestion } from './service-names.ts';
+import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 
 const notFound = (message: string) => responseError({ status: 404, message });
 const listServices = async () => ['shop_web', 'shop_cobweb', 'blog_web', 'shop_db'];
 
 test.each([
   notFound('service web not found'),
-  notFound('service web not found, and no node has logs of it'),
-  notFound('there is no service "web", and the history has no matching entries of an earlier one'),
+  notFound('any other wording'),
   cliError('target-unknown', { name: 'web' }),
 ])('suggests the services of stacks after: $message', async (error) => {
-  expect(await messageWithSuggestion(error, {}, listServices)).toBe(
+  expect(await messageWithSuggestion(error, ['web'], {}, listServices)).toBe(
     `${error.message}\nThe name of a service includes its stack. Did you mean blog_web, shop_web?`,
   );
 });
 
 test('keeps the message if no service matches, or if the lookup fails', async () => {
-  expect(await messageWithSuggestion(notFound('service api not found'), {}, listServices)).toBe(
+  expect(await messageWithSuggestion(notFound('service api not found'), ['api'], {}, listServices)).toBe(
     'service api not found',
   );
   const fail = () => Promise.reject(new Error('no leader'));
-  expect(await messageWithSuggestion(notFound('service web not found'), {}, fail)).toBe('service web not found');
+  expect(await messageWithSuggestion(notFound('service web not found'), ['web'], {}, fail)).toBe(
+    'service web not found',
+  );
 });
 
 test('makes no request for other errors', async () => {
   const list = vi.fn(listServices);
-  expect(await messageWithSuggestion(notFound('node web not found'), {}, list)).toBe('node web not found');
+  expect(await messageWithSuggestion(notFound('node web not found'), [], {}, list)).toBe('node web not found');
+  expect(await messageWithSuggestion(responseError({ status: 403, message: 'no' }), ['web'], {}, list)).toBe('no');
   expect(list).not.toHaveBeenCalled();
+});
+
+test('suggests nothing if the service exists, so that something else is missing', async () => {
+  expect(await messageWithSuggestion(notFound('no node'), ['web'], {}, async () => ['web', 'shop_web'])).toBe(
+    'no node',
+  );
+});
+
+test.each([
+  ['logs <services...>', ['web', 'db'], ['web', 'db']],
+  ['move [service] [node]', ['db.1', 'node2'], ['db']],
+  ['history [service]', [], []],
+  ['deploy [service...]', ['web'], []],
+])('finds the services in the arguments of: %s', (usage, words, expected) => {
+  expect(serviceArguments(new Command().command(usage).parse(words, { from: 'user' }))).toEqual(expected);
 });

@@ -1,3 +1,4 @@
+import type { Command } from 'commander';
 import { formatList, messageOf, RucheError } from '../base/index.ts';
 import { fetchApi, withoutFailover } from '../client/index.ts';
 import type { Service } from '../model/index.ts';
@@ -16,30 +17,38 @@ export async function serviceNames(options: ConnectionOptions): Promise<string[]
   return services.flatMap(({ Spec }) => Spec.Name ?? []);
 }
 
+/** Returns the services of the cluster that a command's arguments name. */
+export function serviceArguments(command: Command): string[] {
+  // A deployment names the services of a Compose file, which have no prefix.
+  if (command.name() === 'deploy') return [];
+  const values: string[] = command.registeredArguments.flatMap((argument, at) =>
+    argument.name().startsWith('service') ? (command.processedArgs[at] ?? []) : [],
+  );
+  // A replica such as `db.1` names its service too.
+  return values.map((value) => value.replace(/\.\d+$/, ''));
+}
+
 /**
- * Returns the message of an error. If the error is about an unknown service `web`, and a stack has a service of that
- * name, a second line suggests `shop_web`. It never rejects.
+ * Returns the message of an error. If something was not found, and one of the `requested` services, such as `web`, exists
+ * only in a stack, a second line suggests `shop_web`. It never rejects.
  */
 export async function messageWithSuggestion(
   error: unknown,
+  requested: readonly string[],
   options: ConnectionOptions,
   listServices = serviceNames,
 ): Promise<string> {
   const message = messageOf(error);
-  const name = unknownServiceOf(error);
-  if (name === undefined) return message;
+  if (requested.length === 0 || !isNotFound(error)) return message;
   // The original error matters more than a failure of this lookup.
-  const names = await listServices(options).catch(() => []);
-  const matches = names.filter((candidate) => candidate.endsWith(`_${name}`)).sort();
+  const names = await listServices(options).catch((): string[] => []);
+  const unknown = requested.filter((name) => !names.includes(name));
+  const matches = names.filter((candidate) => unknown.some((name) => candidate.endsWith(`_${name}`))).sort();
   if (matches.length === 0) return message;
   return `${message}\nThe name of a service includes its stack. Did you mean ${formatList(matches)}?`;
 }
 
-function unknownServiceOf(error: unknown): string | undefined {
-  if (!(error instanceof RucheError)) return undefined;
-  if (error.code === 'target-unknown') return String(error.params.name);
-  if (error.code !== 'daemon-rejected') return undefined;
-  // The API has no error codes. The first wording is Docker's, and the second is that of the history.
-  const match = /^service (\S+) not found/.exec(error.message) ?? /^there is no service "(\S+)"/.exec(error.message);
-  return match?.[1];
+function isNotFound(error: unknown): boolean {
+  if (!(error instanceof RucheError)) return false;
+  return error.code === 'target-unknown' || (error.code === 'daemon-rejected' && error.params.status === 404);
 }

@@ -599,6 +599,7 @@ export {
   serviceActions,
   stackId,
 } from './stack/stack.ts';
+export { commandFailure, withoutCommandOutput } from './task/command-output.ts';
 export {
   closedPortProblem,
   describeProbes,

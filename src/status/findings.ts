@@ -1,7 +1,14 @@
 import { maskPasswords } from '../base/index.ts';
 import type { ClusterStatus } from '../contract/index.ts';
 import { type Findings, stackOf } from '../control/index.ts';
-import { type ClusterProblem, nameOf, type Service, type StoredStack, stackId } from '../model/index.ts';
+import {
+  type ClusterProblem,
+  nameOf,
+  type Service,
+  type StoredStack,
+  stackId,
+  withoutCommandOutput,
+} from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { statusProblems } from './status-problems.ts';
 
@@ -15,20 +22,12 @@ export function findingsOf(view: View, status: ClusterStatus): Findings {
   };
 }
 
-/** These errors end with what a command has printed in a container. The group is the part that Ruche has written. */
-const COMMAND_OUTPUT = [
-  /(the health check failed [^,]+, most recently with exit code -?\d+): .*/s,
-  /(Health check exceeded timeout \([^)]*\)): .*/s,
-  /(the backup command exited with code \d+): .*/s,
-];
-
 /**
  * Removes the output of containers, and the passwords in URLs and mount options. Inside the cluster, only those who may read
  * logs see such text. A notification goes to a third party, and its readers need no account.
  */
 function withoutSecrets<Problem extends ClusterProblem>(problem: Problem): Problem {
-  const withoutOutput = COMMAND_OUTPUT.reduce((text, pattern) => text.replace(pattern, '$1'), problem.Message);
-  return { ...problem, Message: maskPasswords(withoutOutput) };
+  return { ...problem, Message: maskPasswords(withoutCommandOutput(problem.Message)) };
 }
 
 /** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. */

@@ -1,5 +1,12 @@
 import type { ContainerInspect } from '../../engine/index.ts';
-import { formatDuration, type Healthcheck, type Integer, msToNanos, nanosToMs } from '../../model/index.ts';
+import {
+  commandFailure,
+  formatDuration,
+  type Healthcheck,
+  type Integer,
+  msToNanos,
+  nanosToMs,
+} from '../../model/index.ts';
 
 /** The health check state that the agent needs. */
 export interface HealthInfo {
@@ -69,16 +76,15 @@ function milliseconds(duration: Integer | undefined): number {
   return Math.ceil(nanosToMs(duration ?? 0));
 }
 
-/** Notifications recognize this wording, in order to leave out the output. See `status/findings.ts`. */
 function describeFailure(
   streak: number,
   { ExitCode, Output }: { readonly ExitCode: number; readonly Output: string },
 ): string {
   const text = Output.trim();
   const output = text.length <= MAX_OUTPUT_CHARACTERS ? text : `${text.slice(0, MAX_OUTPUT_CHARACTERS - 1)}…`;
+  if (ExitCode !== -1) return commandFailure('health-check', [describeStreak(streak), String(ExitCode)], output);
   // A check that timed out or could not be run has no exit code. Its output explains why.
-  const exitDetail = ExitCode === -1 ? '' : ` with exit code ${ExitCode}`;
-  return `the health check failed ${describeStreak(streak)}, most recently${exitDetail}${output === '' ? '' : `: ${output}`}`;
+  return `the health check failed ${describeStreak(streak)}, most recently${output === '' ? '' : `: ${output}`}`;
 }
 
 function describeStreak(streak: number): string {

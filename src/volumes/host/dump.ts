@@ -1,7 +1,7 @@
 /** Runs a service's backup command in one of its containers. */
 import { randomUUID } from 'node:crypto';
 import { type Log, messageOf } from '../../base/index.ts';
-import type { ContainerId } from '../../model/index.ts';
+import { type ContainerId, commandFailure } from '../../model/index.ts';
 import { failed, refused } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import type { HostEngines } from './directories.ts';
@@ -49,7 +49,7 @@ export async function* dump(
         group = undefined;
         if (next.value === 0) break;
         // Notifications recognize this wording, in order to leave out the output.
-        throw failed(`the backup command exited with code ${next.value}${stderr.trim() && `: ${stderr.trim()}`}`);
+        throw failed(commandFailure('backup', [String(next.value)], stderr.trim()));
       }
       if (next.value.stream === 'stderr') {
         let text = Buffer.from(next.value.bytes).toString();

@@ -1,5 +1,5 @@
 import { type Cancel, messageOf, wallTime } from '../../../base/index.ts';
-import { formatDuration, msToNanos, parseInstant, timestamp } from '../../../model/index.ts';
+import { commandFailure, formatDuration, msToNanos, parseInstant, timestamp } from '../../../model/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import type { ExecTable } from '../exec/exec-table.ts';
@@ -101,8 +101,7 @@ class HealthProber {
 
 /** Returns Docker's timeout message, followed by the check's output so far. */
 function timeoutMessage({ timeoutMs }: HealthPlan, output: string): string {
-  const text = `Health check exceeded timeout (${formatDuration(msToNanos(timeoutMs))})`;
-  return output === '' ? text : `${text}: ${output}`;
+  return commandFailure('health-timeout', [formatDuration(msToNanos(timeoutMs))], output);
 }
 
 /** Manages the probers of all running containers that have a health check. */
