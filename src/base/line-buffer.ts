@@ -15,7 +15,9 @@ export class LineBuffer {
 
   /** Returns the lines that `text` completes, without their line feeds. */
   push(text: string): string[] {
-    const lines = (this.#partial + text).split('\n');
+    // Splitting only the new text keeps the work for a long line linear.
+    const lines = text.split('\n');
+    lines[0] = this.#partial + lines[0];
     this.#partial = (lines.pop() ?? '').slice(0, this.#maxPartialLength);
     return lines;
   }

@@ -127,9 +127,9 @@ export {
   type RestorePlanInfo,
   type RestoreRequest,
   type TransferPlan,
-  VOLUME_TRANSFER_PATH,
   type VolumeRecordInfo,
   type VolumeResetRequest,
+  volumeTransfer,
 } from './volumes.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export {

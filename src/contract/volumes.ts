@@ -328,7 +328,7 @@ const moveSchema = Type.Object(
 export type MoveInfo = Type.Static<typeof moveSchema>;
 
 /** Managers upgrade a tunnel with this request in order to run an operation on a node's volumes. */
-export const VOLUME_TRANSFER_PATH = '/ruche/volume-transfer';
+export const volumeTransfer = { endpoint: 'POST /ruche/volume-transfer' } as const;
 
 const volumeName = { name: text('The name of the volume.') };
 const exportQuery = { node: text('The node, if several have a volume of that name.') };

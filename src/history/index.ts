@@ -6,7 +6,7 @@
 export { MAX_AGE_MS } from './archive.ts';
 export { AuditLog, newest } from './audit-log.ts';
 export { History, type HistoryHealth } from './history.ts';
-export { fetchExcerpt, type IndexRange, RECORDS_PATH } from './peers.ts';
+export { excerptMethod, fetchExcerpt, type IndexRange } from './peers.ts';
 export { type Group, groupOfKind, groups, parseShareKey, type Share } from './shares.ts';
 export { lastIndexOf, mergeRecords, mostRecent } from './timeline.ts';
 export { NODE_SERIES, UsageArchive } from './usage/archive.ts';

@@ -3,10 +3,20 @@
  * - `Peers` provides calls and streams over mutual TLS or in memory. `clusterMethods` lists every method and its
  *   allowed callers.
  * - Agents talk to managers through a `Transport`, either in memory or over a `Peers` stream.
+ * - `node-calls/` lets a manager call any node, including a worker, through a tunnel to its API.
  * - Every message is encoded and decoded, even in memory. Formats are versioned, and all sizes and queues are bounded.
  */
 
 export { rpcError } from './errors.ts';
+export { callNode, connectToNode, type NodeTarget, streamFromNode } from './node-calls/client.ts';
+export {
+  decodeMessages,
+  matching,
+  type NodeEndpoint,
+  type NodeMethod,
+  nodeReason,
+  parseNodeJson,
+} from './node-calls/method.ts';
 export type { CallerInfo } from './protocol/caller.ts';
 export {
   type AttachableNetwork,

@@ -1,13 +1,19 @@
 import { readFileSync } from 'node:fs';
-import { API, type Checker, SymbolFlags, type Type, type TypeReference } from 'typescript/unstable/sync';
+import { API, type Checker, type Project, SymbolFlags, type Type, type TypeReference } from 'typescript/unstable/sync';
+import { beforeAll } from 'vitest';
 import type { StateChange } from '../../src/agent/state/state.ts';
+import type { execRecordMethod } from '../../src/api/lookup/execs.ts';
+import type { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
 import { assert } from '../../src/base/index.ts';
 import type { ContainerRecord } from '../../src/engine/embedded/containers/record.ts';
 import type { VolumeRecord } from '../../src/engine/embedded/volumes/volume-record.ts';
+import type { excerptMethod } from '../../src/history/index.ts';
 import type { KindObjects } from '../../src/model/index.ts';
 import type { Member } from '../../src/node/lifecycle/member-file.ts';
+import type { NodeMethod } from '../../src/rpc/index.ts';
 import { clusterMethods } from '../../src/rpc/protocol/cluster-methods.ts';
 import type { Precondition } from '../../src/store/index.ts';
+import type { NodeRequest, VolumeResults } from '../../src/volumes/transport/operations.ts';
 import { goldenJson } from './golden.ts';
 
 /** The types whose field names are written to disk. They have no runtime schemas, so the test reads them from the compiler. */
@@ -22,19 +28,42 @@ export interface PersistedTypes {
   };
 }
 
-goldenJson('persisted-types', () => {
-  const file = import.meta.filename;
+type Call<Method> =
+  Method extends NodeMethod<infer Request, infer Message> ? { request: Request; message: Message } : never;
+
+/** What managers and nodes exchange through API tunnels. */
+export interface NodeCallTypes {
+  logList: Call<typeof logListMethod>;
+  logScan: Call<typeof logScanMethod>;
+  history: Call<typeof excerptMethod>;
+  /** The type of `subject` includes service specs, which an exec never has. */
+  exec: {
+    request: ExecCall['request'];
+    message: Omit<ExecCall['message'], 'Location'>;
+    location: Omit<ExecCall['message']['Location'], 'subject'>;
+  };
+  volumes: { request: NodeRequest; results: VolumeResults };
+}
+type ExecCall = Call<typeof execRecordMethod>;
+
+const file = import.meta.filename;
+let project: Project | undefined;
+
+beforeAll(() => {
   const api = new API({ cwd: import.meta.dirname });
-  try {
-    const project = api.updateSnapshot({ openFiles: [file] }).getDefaultProjectForFile(file);
-    assert(project !== undefined, 'tsconfig.json includes this file');
-    const symbol = project.checker.getSymbolAtPosition(file, readFileSync(file, 'utf8').indexOf('PersistedTypes'));
-    assert(symbol !== undefined, 'the compiler finds the interface');
-    return describeType(project.checker, project.checker.getDeclaredTypeOfSymbol(symbol));
-  } finally {
-    api.close();
-  }
-});
+  project = api.updateSnapshot({ openFiles: [file] }).getDefaultProjectForFile(file);
+  return () => api.close();
+}, 120_000);
+
+goldenJson('persisted-types', () => describeInterface('PersistedTypes'));
+goldenJson('node-call-types', () => describeInterface('NodeCallTypes'));
+
+function describeInterface(name: string): unknown {
+  assert(project !== undefined, 'tsconfig.json includes this file');
+  const symbol = project.checker.getSymbolAtPosition(file, readFileSync(file, 'utf8').indexOf(name));
+  assert(symbol !== undefined, 'the compiler finds the interface');
+  return describeType(project.checker, project.checker.getDeclaredTypeOfSymbol(symbol));
+}
 
 goldenJson('rpc-methods', () => {
   const seen = new Map<object, string>();

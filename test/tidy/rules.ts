@@ -19,8 +19,8 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   replication: ['base', 'os', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
   manager: ['base', 'model', 'store', 'control', 'raft', 'ca', 'rpc', 'replication'],
   status: ['base', 'model', 'store', 'control', 'contract'],
-  history: ['base', 'model', 'os', 'store', 'control', 'contract'],
-  volumes: ['base', 'model', 'os', 'store', 'control', 'contract', 'engine', 'agent', 'images'],
+  history: ['base', 'model', 'os', 'store', 'control', 'contract', 'rpc'],
+  volumes: ['base', 'model', 'os', 'store', 'control', 'contract', 'engine', 'agent', 'images', 'rpc'],
   distribution: [
     'base',
     'model',
@@ -34,7 +34,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'replication',
     'manager',
   ],
-  api: ['status', 'os', 'contract', 'history', 'base', 'ca', 'model', 'store', 'control', 'engine'],
+  api: ['status', 'os', 'contract', 'history', 'base', 'ca', 'model', 'store', 'control', 'engine', 'rpc'],
   sim: [
     'volumes',
     'contract',

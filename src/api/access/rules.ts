@@ -47,8 +47,8 @@ type Rules<Key extends string> = Readonly<Partial<Record<Key, Rule | 'public'>>>
 const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   system: { read: anyUser },
   audit: { list: adminOnly },
-  // The handler leaves out the entries of other stacks. Only the transfer between managers has them all.
-  history: { logs: anyUser, export: adminOnly },
+  // The handler leaves out the entries of other stacks.
+  history: { logs: anyUser },
   event: { list: allStacks },
   cluster: { read: allStacks, create: adminOnly, update: adminOnly, export: adminOnly },
   node: { list: anyUser, read: anyUser, update: nodes, delete: nodes, export: adminOnly },

@@ -2,22 +2,20 @@
  * What managers know about exec instances. Each request of a client may reach another manager, for example through a DNS
  * name with several addresses. A manager therefore asks the others about an instance that it has not created or started.
  */
-import { type IncomingMessage, request } from 'node:http';
-import { addAbortSignal, type Duplex } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { withTimeout } from '../../base/index.ts';
 import type { Node } from '../../model/index.ts';
+import { callNode, type NodeMethod } from '../../rpc/index.ts';
 import { apiError } from '../errors.ts';
-import { type ApiResponse, json } from '../http/response.ts';
-import { type Route, route } from '../http/route.ts';
-import type { ApiPorts, TunnelsPort } from '../ports.ts';
+import { nodeRoute } from '../http/node-route.ts';
+import type { ApiResponse } from '../http/response.ts';
+import type { Route } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
 import type { ContainerLocation } from './location.ts';
 
 /** How many exec instances a manager remembers. It forgets the least recently used one first. */
 const MAX_EXECS = 10_000;
 /** How long a manager waits for the others. The wait ends as soon as one of them knows the instance. */
 const PEER_TIMEOUT_MS = 5_000;
-const RECORD_PATH = '/ruche/execs';
 
 const isExecId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
 
@@ -38,6 +36,12 @@ interface PeerRecord {
   readonly IsStarted: boolean;
   readonly Failure?: string | undefined;
 }
+
+export const execRecordMethod: NodeMethod<{ id: string }, PeerRecord> = {
+  endpoint: 'GET /ruche/execs/{id}',
+  // Managers trust each other.
+  decode: (value) => value as PeerRecord,
+};
 
 export type ExecPorts = Pick<ApiPorts, 'swarm' | 'tunnels' | 'clock'>;
 
@@ -120,17 +124,15 @@ export class ExecRegistry {
 
   /** Returns the route that answers the other managers. It does not exist for clients. */
   peerRoute(): Route {
-    return route(`GET ${RECORD_PATH}/{id}`, 'cluster', 'read', (exchange) => {
-      const id = exchange.param('id');
-      const entry = exchange.caller.kind === 'node' ? this.#entries.get(id) : undefined;
+    return nodeRoute(execRecordMethod, ({ id }) => {
+      const entry = this.#entries.get(id);
       if (entry?.location === undefined) throw apiError('api-no-such-exec', { id });
       const { location, isStartedHere = false, failure, isCutOff } = entry;
-      const record: PeerRecord = {
+      return {
         Location: { ...location, remoteNode: location.remoteNode ?? this.#ownId() },
         IsStarted: isStartedHere,
         Failure: failure?.message ?? (isCutOff ? 'the connection to the client closed early' : undefined),
       };
-      return json(record);
     });
   }
 
@@ -160,7 +162,8 @@ export class ExecRegistry {
     if (tunnels === undefined || peers.length === 0) return undefined;
     const finished = new AbortController();
     const query = async (peer: Node) => {
-      const record = await readRecord(tunnels, peer, id, finished.signal);
+      const openTunnel = (inner: AbortSignal) => tunnels.openTunnel(peer, inner);
+      const record = await callNode({ clock, openTunnel }, execRecordMethod, { id }, finished.signal);
       if (!accepts(record)) throw new Error('the manager has not started the instance');
       return record;
     };
@@ -175,17 +178,4 @@ export class ExecRegistry {
       finished.abort();
     }
   }
-}
-
-/** Rejects if the manager is unreachable, does not know the instance, or is too old to have the route. */
-async function readRecord(tunnels: TunnelsPort, manager: Node, id: string, signal: AbortSignal): Promise<PeerRecord> {
-  const tunnel: Duplex = await tunnels.openTunnel(manager, signal);
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    addAbortSignal(signal, tunnel.on('error', reject));
-    const outgoing = request({ createConnection: () => tunnel, path: `${RECORD_PATH}/${id}` }, resolve);
-    outgoing.on('error', reject).end();
-  });
-  const body = await text(response);
-  if (response.statusCode !== 200) throw new Error(`the manager responded with status ${response.statusCode}`);
-  return JSON.parse(body); // Managers trust each other.
 }

@@ -228,7 +228,7 @@ function openHistory(
     replaceFile,
     readTail: tailReader(taskLogs),
     fetchExcerpt: (manager, range, signal) =>
-      fetchExcerpt(clock, (inner) => openApiTunnel(peers, nodeId, manager, inner), range, signal),
+      fetchExcerpt({ clock, openTunnel: (inner) => openApiTunnel(peers, nodeId, manager, inner) }, range, signal),
   });
 }
 

@@ -92,39 +92,25 @@ const nodeVolume = Type.Object({
   SizeBytes: Type.Optional(Type.Integer({ minimum: 0 })),
 });
 export type NodeVolume = Type.Static<typeof nodeVolume>;
-export const listResponseSchema = Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES });
 
-/** Returns the schema of the result of a check of `count` volumes. */
-export const checkResponseSchema = (count: number) =>
-  Type.Array(
-    Type.Object({
-      problem: Type.Optional(
-        Type.Union([Type.Literal('missing'), Type.Literal('replaced'), Type.Literal('superseded')]),
-      ),
-      generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
-    }),
-    { minItems: count, maxItems: count },
-  );
+const volumeCheck = Type.Object({
+  problem: Type.Optional(Type.Union([Type.Literal('missing'), Type.Literal('replaced'), Type.Literal('superseded')])),
+  generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
+});
 
-export const probeSchema = Type.Union([Type.Literal('missing'), Type.Literal('empty'), Type.Literal('filled')]);
+const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
 
-export const adoptionSchema = Type.Boolean();
-
-export const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
-
-export const sizeSchema = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
-
-export const digestSchema = Type.String({ pattern: '^[0-9a-f]{64}$' });
+const digestSchema = Type.String({ pattern: '^[0-9a-f]{64}$' });
 
 /** Only a read-only pass can have a difference, and only its receipt is meant for a swap. */
-export const syncResponseSchema = Type.Union([
+const syncResponseSchema = Type.Union([
   Type.Object({ receipt: receiptSchema }, { additionalProperties: false }),
   Type.Object({ difference: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),
 ]);
 export type SyncResponse = Type.Static<typeof syncResponseSchema>;
 
 /** The name `refusal` is part of the protocol of version 0.3. */
-export const swapResponseSchema = Type.Union([
+const swapResponseSchema = Type.Union([
   Type.Object(
     { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_SWAPPED_VOLUMES }) },
     { additionalProperties: false },
@@ -132,3 +118,19 @@ export const swapResponseSchema = Type.Union([
   Type.Object({ refusal: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),
 ]);
 export type SwapResponse = Type.Static<typeof swapResponseSchema>;
+
+/** The result of each operation that has one. */
+export const resultSchemas = {
+  list: Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES }),
+  probe: Type.Union([Type.Literal('missing'), Type.Literal('empty'), Type.Literal('filled')]),
+  adopt: Type.Boolean(),
+  import: receiptSchema,
+  verify: receiptSchema,
+  measure: Type.Integer({ minimum: 0, maximum: 2 ** 48 }),
+  digest: digestSchema,
+  'digest-staged': digestSchema,
+  swap: swapResponseSchema,
+  check: Type.Array(volumeCheck),
+  receive: syncResponseSchema,
+} satisfies Partial<Record<NodeRequest['operation'], Type.TSchema>>;
+export type VolumeResults = { [Name in keyof typeof resultSchemas]: Type.Static<(typeof resultSchemas)[Name]> };

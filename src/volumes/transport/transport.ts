@@ -9,14 +9,12 @@
  * - The result of a node is validated, and its error messages are sanitized. Its bytes are as untrusted as the volume.
  * - Methods throw `volume-node-unreachable`, which is retryable and leaves the outcome unknown, or `volume-node-failed`.
  *
- * To add an operation, extend `VolumeRequest`, implement it in `VolumeHost`, and add a method here.
+ * To add an operation, extend `VolumeRequest` and `resultSchemas`, implement it in `VolumeHost`, and add a method here.
  */
 import { once } from 'node:events';
-import { request as httpRequest } from 'node:http';
 import { type Duplex, PassThrough } from 'node:stream';
-import type { Static, TSchema } from 'typebox';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
-import { VOLUME_TRANSFER_PATH } from '../../contract/index.ts';
+import { volumeTransfer } from '../../contract/index.ts';
 import {
   findViolation,
   type Node,
@@ -26,30 +24,24 @@ import {
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
+import { connectToNode } from '../../rpc/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import {
   type AdoptionRequest,
-  adoptionSchema,
-  checkResponseSchema,
-  digestSchema,
-  listResponseSchema,
   type NodeRequest,
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
-  probeSchema,
   type RunOperation,
-  receiptSchema,
+  resultSchemas,
   type Staging,
   type SwapRequest,
   type SwapResponse,
   type SyncRequest,
   type SyncResponse,
-  sizeSchema,
-  swapResponseSchema,
-  syncResponseSchema,
   type TaskPreview,
+  type VolumeResults,
 } from './operations.ts';
 import { callOperation } from './wire.ts';
 
@@ -58,7 +50,6 @@ type Bytes = AsyncIterable<Uint8Array>;
 /** After an election, a node needs a few seconds to open a new session. */
 const CONNECT_ATTEMPTS = 10;
 const CONNECT_RETRY_MS = 1_000;
-const CONNECT_TIMEOUT_MS = 20_000;
 /** It keeps a request below the size limit of a message. */
 const MAX_BINDINGS_PER_REQUEST = 100;
 const HEARTBEAT_MS = PAUSE_LEASE_MS / 6;
@@ -80,7 +71,7 @@ export class VolumeTransport {
 
   /** Lists a node's volumes. Sizes can be a few seconds old, and only plain local volumes have one. */
   async list(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
-    const volumes = await this.#result(listResponseSchema, nodeId, { operation: 'list', withSizes }, signal);
+    const volumes = await this.#result(nodeId, { operation: 'list', withSizes }, signal);
     return volumes.map(({ Name, Driver, Stack, SizeBytes, IsShared, IsSuperseded }) => ({
       Name: sanitizeLine(Name),
       Driver: sanitizeLine(Driver),
@@ -96,9 +87,9 @@ export class VolumeTransport {
     const checks: VolumeCheck[] = [];
     for (let at = 0; at < bindings.length; at += MAX_BINDINGS_PER_REQUEST) {
       const volumes = bindings.slice(at, at + MAX_BINDINGS_PER_REQUEST);
-      checks.push(
-        ...(await this.#result(checkResponseSchema(volumes.length), nodeId, { operation: 'check', volumes }, signal)),
-      );
+      const found = await this.#result(nodeId, { operation: 'check', volumes }, signal);
+      if (found.length !== volumes.length) throw this.#invalidResult(nodeId);
+      checks.push(...found);
     }
     return checks;
   }
@@ -115,15 +106,13 @@ export class VolumeTransport {
     paths: readonly string[],
     signal: AbortSignal,
   ): Promise<Array<{ Name: string; IsEmpty: boolean }>> {
-    const states = await Array.fromAsync(paths, (path) =>
-      this.#result(probeSchema, nodeId, { operation: 'probe', path }, signal),
-    );
+    const states = await Array.fromAsync(paths, (path) => this.#result(nodeId, { operation: 'probe', path }, signal));
     return paths.flatMap((Name, at) => (states[at] === 'missing' ? [] : { Name, IsEmpty: states[at] === 'empty' }));
   }
 
   /** See `adoptAnonymous` in `host/staging.ts`. */
   adoptAnonymous(nodeId: NodeId, request: AdoptionRequest, signal: AbortSignal): Promise<boolean> {
-    return this.#result(adoptionSchema, nodeId, { operation: 'adopt', ...request }, signal);
+    return this.#result(nodeId, { operation: 'adopt', ...request }, signal);
   }
 
   /** Has a node drop the mark of a volume, and optionally delete the volume. It succeeds if there is neither. */
@@ -181,27 +170,27 @@ export class VolumeTransport {
     archive: Bytes,
     signal: AbortSignal,
   ): Promise<string> {
-    return this.#result(receiptSchema, nodeId, { operation: 'import', sizeBytes, ...staging }, signal, archive);
+    return this.#result(nodeId, { operation: 'import', sizeBytes, ...staging }, signal, archive);
   }
 
   /** Compares the staged files with an archive, and returns the receipt for `swap`. */
   verify(nodeId: NodeId, staging: Staging, archive: Bytes, signal: AbortSignal): Promise<string> {
-    return this.#result(receiptSchema, nodeId, { operation: 'verify', ...staging }, signal, archive);
+    return this.#result(nodeId, { operation: 'verify', ...staging }, signal, archive);
   }
 
   /** Returns the disk usage of a volume in bytes. */
   measure(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<number> {
-    return this.#result(sizeSchema, nodeId, { operation: 'measure', volume }, signal);
+    return this.#result(nodeId, { operation: 'measure', volume }, signal);
   }
 
   /** Returns a digest of the contents of a volume's files. It throws unless every container that can write to it is stopped throughout. */
   digest(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<string> {
-    return this.#result(digestSchema, nodeId, { operation: 'digest', volume }, signal);
+    return this.#result(nodeId, { operation: 'digest', volume }, signal);
   }
 
   /** Like `digest`, for a staged volume. */
   digestStaged(nodeId: NodeId, staging: Staging, signal: AbortSignal): Promise<string> {
-    return this.#result(digestSchema, nodeId, { operation: 'digest-staged', ...staging }, signal);
+    return this.#result(nodeId, { operation: 'digest-staged', ...staging }, signal);
   }
 
   /** Has a node get the image of a future task. It throws if the node could not start that task. */
@@ -248,7 +237,7 @@ export class VolumeTransport {
       ]);
       if (hasSent !== true)
         throw volumeDataError('volume-node-failed', { node: this.#nameOf(from), reason: 'rsync has failed' });
-      const response = this.#validate(syncResponseSchema, to, result);
+      const response = this.#validate('receive', to, result);
       return 'difference' in response ? { difference: sanitizeLine(response.difference) } : response;
     } finally {
       ended.abort(failed('the transfer has ended'));
@@ -261,7 +250,7 @@ export class VolumeTransport {
    * After a refusal, nothing has changed. After an error, repeat the call until it has a result.
    */
   swap(nodeId: NodeId, request: SwapRequest, signal: AbortSignal): Promise<SwapResponse> {
-    return this.#result(swapResponseSchema, nodeId, { operation: 'swap', ...request }, signal);
+    return this.#result(nodeId, { operation: 'swap', ...request }, signal);
   }
 
   /** Deletes staged data, if there is any. */
@@ -269,19 +258,22 @@ export class VolumeTransport {
     await resultOf(this.#call(nodeId, { operation: 'discard', ...staging }, signal));
   }
 
-  async #result<Schema extends TSchema>(
-    schema: Schema,
+  async #result<Name extends keyof VolumeResults>(
     nodeId: NodeId,
-    request: NodeRequest,
+    request: NodeRequest & { readonly operation: Name },
     signal: AbortSignal,
     input?: Bytes,
-  ): Promise<Static<Schema>> {
-    return this.#validate(schema, nodeId, await resultOf(this.#call(nodeId, request, signal, input)));
+  ): Promise<VolumeResults[Name]> {
+    return this.#validate<Name>(request.operation, nodeId, await resultOf(this.#call(nodeId, request, signal, input)));
   }
 
-  #validate<Schema extends TSchema>(schema: Schema, nodeId: NodeId, result: unknown): Static<Schema> {
-    if (findViolation(schema, result) === undefined) return result as Static<Schema>;
-    throw volumeDataError('volume-node-failed', { node: this.#nameOf(nodeId), reason: 'the result is invalid' });
+  #validate<Name extends keyof VolumeResults>(operation: Name, nodeId: NodeId, result: unknown): VolumeResults[Name] {
+    if (findViolation(resultSchemas[operation], result) !== undefined) throw this.#invalidResult(nodeId);
+    return result as VolumeResults[Name];
+  }
+
+  #invalidResult(nodeId: NodeId): Error {
+    return volumeDataError('volume-node-failed', { node: this.#nameOf(nodeId), reason: 'the result is invalid' });
   }
 
   async *#call(nodeId: NodeId, request: NodeRequest, signal: AbortSignal, input: Bytes = noInput()): OperationStream {
@@ -307,7 +299,7 @@ export class VolumeTransport {
       if (node === undefined) throw new Error('it is not in the swarm');
       if (node.Status.State === 'down') throw new Error('it is down');
       try {
-        return await upgrade(await openTunnel(node, signal), clock, signal);
+        return await connectToNode({ clock, openTunnel: (inner) => openTunnel(node, inner) }, volumeTransfer, signal);
       } catch (error) {
         if (attempt === CONNECT_ATTEMPTS || signal.aborted) throw error;
       }
@@ -323,31 +315,4 @@ export class VolumeTransport {
 
 async function* noInput(): AsyncGenerator<Uint8Array> {
   yield* [];
-}
-
-/** Switches a tunnel to a node's API to the raw stream of its volume operations. The tunnel is closed if that fails. */
-async function upgrade(tunnel: Duplex, clock: Clock, signal: AbortSignal): Promise<Duplex> {
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const onAbort = () => reject(signal.reason);
-  signal.addEventListener('abort', onAbort);
-  const cancel = clock.after(CONNECT_TIMEOUT_MS, () => reject(new Error('it does not respond')));
-  const headers = { connection: 'Upgrade', upgrade: 'tcp' };
-  httpRequest({ createConnection: () => tunnel, method: 'POST', path: VOLUME_TRANSFER_PATH, headers })
-    .on('error', reject)
-    .once('response', ({ statusCode }) => reject(new Error(`it has responded with status ${statusCode}`)))
-    // The node sends nothing before it has the request.
-    .once('upgrade', () => resolve())
-    .end();
-  try {
-    signal.throwIfAborted();
-    await promise;
-    return tunnel;
-  } catch (error) {
-    void Promise.allSettled([promise]);
-    tunnel.destroy();
-    throw error;
-  } finally {
-    cancel();
-    signal.removeEventListener('abort', onAbort);
-  }
 }

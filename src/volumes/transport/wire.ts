@@ -6,7 +6,8 @@
  * connection, which also cancels the operation.
  */
 import type { Duplex } from 'node:stream';
-import { FRAME_HEADER_BYTES, FrameParser, messageOf, sanitizeLine } from '../../base/index.ts';
+import { FRAME_HEADER_BYTES, FrameParser, messageOf } from '../../base/index.ts';
+import { nodeReason, parseNodeJson } from '../../rpc/index.ts';
 import { failed } from '../errors.ts';
 import type { NodeRequest, OperationStream, RunOperation } from './operations.ts';
 
@@ -94,8 +95,7 @@ export async function* callOperation(
     close();
   }
   if ('result' in response) return response.result;
-  const reason = 'error' in response && typeof response.error === 'string' ? response.error : 'the response is invalid';
-  throw failed(sanitizeLine(reason.slice(0, MAX_ERROR_CHARACTERS)));
+  throw failed(nodeReason('error' in response && response.error, MAX_ERROR_CHARACTERS));
 }
 
 async function* readFrames(connection: Duplex) {
@@ -106,7 +106,7 @@ async function* readFrames(connection: Duplex) {
 }
 
 function decode(payload: Uint8Array): unknown {
-  return JSON.parse(Buffer.from(payload).toString());
+  return parseNodeJson(Buffer.from(payload).toString());
 }
 
 function writeMessage(connection: Duplex, message: object): Promise<void> {

@@ -123,8 +123,11 @@ describe('an upgrade from the real version 0.3.0', withRelease('0.3.0'), () => {
     await deploy(oldRelease, 'first');
     const source = await currentHost();
     const target = source === 'node2' ? 'node3' : 'node2';
-    await install(newRelease, 'node1');
     await install(newRelease, target);
+    // The old manager calls the new worker. Both commands fail if a node does not respond.
+    await expect.poll(() => ruche('logs', 'shop_db')).toContain('started first');
+    await expect.poll(() => ruche('volume', 'ls')).toContain('shop_data');
+    await install(newRelease, 'node1');
     await deploy(newRelease, 'mixed');
     expect(await ruche('logs', 'shop_db')).toMatch(/started first.*started mixed/s);
     await ruche('volume', 'move', '--yes', 'shop_db', target);

@@ -11,6 +11,7 @@ import {
 } from '../../../contract/index.ts';
 import { stackOf, visibleView } from '../../../control/index.ts';
 import {
+  excerptMethod,
   type Group,
   groupOfKind,
   groups,
@@ -21,15 +22,15 @@ import {
   mergeRecords,
   mostRecent,
   parseShareKey,
-  RECORDS_PATH,
   type Share,
 } from '../../../history/index.ts';
 import { clockOffsetMs, nameOf, type Permissions, parseInstant, stackId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import { nodeStreamRoute } from '../../http/node-route.ts';
 import { json } from '../../http/response.ts';
-import { type Route, unboundedRoute } from '../../http/route.ts';
+import type { Route } from '../../http/route.ts';
 import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
@@ -65,19 +66,15 @@ export function historyHandlers({ swarm }: ApiPorts) {
 
 /** Returns the route from which another manager copies the records that it has missed. */
 export function historyTransferRoute({ swarm }: ApiPorts): Route {
-  return unboundedRoute(`GET ${RECORDS_PATH}`, 'history', 'export', ({ query }) => {
-    const history = requireHistory(swarm);
-    const range = { After: Number(query.get('after')), Through: Number(query.get('through')) };
-    return { kind: 'stream', status: 200, contentType: 'application/jsonl', chunks: excerptLines(history, range) };
-  });
+  return nodeStreamRoute(excerptMethod, ({ after, through }) =>
+    readExcerpt(requireHistory(swarm), { After: Number(after), Through: Number(through) }),
+  );
 }
 
-async function* excerptLines(history: History, { After, Through }: IndexRange): AsyncGenerator<string> {
-  yield `${JSON.stringify(history.coverage)}\n`;
-  for await (const records of history.read(groups)) {
-    const selected = records.filter((record) => lastIndexOf(record) > After && record.Index <= Through);
-    if (selected.length > 0) yield selected.map((record) => `${JSON.stringify(record)}\n`).join('');
-  }
+async function* readExcerpt(history: History, { After, Through }: IndexRange) {
+  yield [history.coverage];
+  for await (const records of history.read(groups))
+    yield records.filter((record) => lastIndexOf(record) > After && record.Index <= Through);
 }
 
 /** Returns a warning for `ruche status` if this manager cannot store its history. */

@@ -1,22 +1,19 @@
 import { jsonLineChunks } from '../../../base/index.ts';
 import { JSON_LINES, type LogMessage } from '../../../contract/index.ts';
-import type { LogScan, TaskLogs } from '../../../engine/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { json } from '../../http/response.ts';
-import { type Route, route, unboundedRoute } from '../../http/route.ts';
+import { nodeRoute, nodeStreamRoute } from '../../http/node-route.ts';
+import type { Route } from '../../http/route.ts';
 import { tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 import { followLines } from './follow.ts';
-import { LIST_PATH, SCAN_PATH } from './node-client.ts';
+import { logListMethod, logScanMethod } from './node-client.ts';
 import { parseLogQuery } from './query.ts';
 import { LogSearch } from './search.ts';
 
 /** A search starts a process on each node that has its logs. One user must not use all that a node allows. */
 const MAX_SEARCHES_PER_USER = 6;
-/** Enough for the largest list of logs. */
-const MAX_NODE_REQUEST_BYTES = 2 * 1024 ** 2;
 
 export function logSearchHandlers(ports: ApiPorts) {
   const searchesByUser = new Map<string, number>();
@@ -56,21 +53,11 @@ async function* encode(batches: AsyncIterable<readonly LogMessage[]>): AsyncGene
   for await (const messages of batches) yield* jsonLineChunks(messages);
 }
 
-/** The routes through which managers search this node's logs. For every other caller, they do not exist. */
+/** The routes through which managers search this node's logs. */
 export function nodeLogRoutes({ taskLogs }: ApiPorts): readonly Route[] {
-  const readRequest = async <Request>(exchange: Exchange): Promise<readonly [TaskLogs, Request]> => {
-    if (exchange.caller.kind !== 'node' || taskLogs === undefined) throw apiError('page-not-found');
-    // Only managers can open a tunnel, and they are trusted.
-    return [taskLogs, JSON.parse((await exchange.readBody(MAX_NODE_REQUEST_BYTES)).toString()) as Request];
-  };
+  if (taskLogs === undefined) return [];
   return [
-    route(`POST ${LIST_PATH}`, 'node', 'export', async (exchange) => {
-      const [logs, services] = await readRequest<readonly string[]>(exchange);
-      return json(await logs.list(services, exchange.signal));
-    }),
-    unboundedRoute(`POST ${SCAN_PATH}`, 'node', 'export', async (exchange) => {
-      const [logs, scan] = await readRequest<LogScan>(exchange);
-      return { kind: 'stream', status: 200, contentType: JSON_LINES, chunks: logs.scan(scan, exchange.signal) };
-    }),
+    nodeRoute(logListMethod, (services, signal) => taskLogs.list(services, signal)),
+    nodeStreamRoute(logScanMethod, (scan, signal) => taskLogs.scan(scan, signal)),
   ];
 }

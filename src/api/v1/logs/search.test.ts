@@ -8,7 +8,7 @@ import { assert } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
 import type { LogScan, TaskLog } from '../../../engine/index.ts';
 import { type Node, Permissions, STACK_LABEL } from '../../../model/index.ts';
-import { LIST_PATH, type NodePorts } from './node-client.ts';
+import { logListMethod, type NodePorts } from './node-client.ts';
 import { parseLogQuery } from './query.ts';
 import { LogSearch } from './search.ts';
 
@@ -50,7 +50,8 @@ function setUp(nodes: Readonly<Record<string, FakeNode>>) {
       const body = await text(request);
       if (isSilent) return;
       response.statusCode = status;
-      if (request.url === LIST_PATH) return void response.end(`${JSON.stringify({ now: timeOf(99), logs })}\n`);
+      if (`POST ${request.url}` === logListMethod.endpoint)
+        return void response.end(`${JSON.stringify({ now: timeOf(99), logs })}\n`);
       const requested = (JSON.parse(body) as LogScan).logs.map(({ containerId }) => containerId);
       const lines = logs
         .filter(({ containerId }) => requested.includes(containerId))

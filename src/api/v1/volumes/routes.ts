@@ -1,6 +1,6 @@
-import { VOLUME_TRANSFER_PATH } from '../../../contract/index.ts';
-import { apiError } from '../../errors.ts';
-import { failWith, type Route, unboundedRoute } from '../../http/route.ts';
+import { volumeTransfer } from '../../../contract/index.ts';
+import { nodeConnectionRoute } from '../../http/node-route.ts';
+import type { Route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import { backupHandlers } from './backups.ts';
@@ -25,22 +25,10 @@ export function volumeHandlers(ports: ApiPorts) {
   };
 }
 
-/** The route through which managers reach this node's volumes. For every other caller, it does not exist. */
+/** The route through which managers reach this node's volumes. */
 export function volumeTransferRoute(ports: ApiPorts): Route {
-  const notFound = () => apiError('page-not-found');
-  return {
-    ...unboundedRoute(`POST ${VOLUME_TRANSFER_PATH}`, 'node', 'export', failWith(notFound)),
-    async upgrade({ caller }) {
-      if (caller.kind !== 'node') throw notFound();
-      const volumes = requireVolumes(ports);
-      return {
-        kind: 'upgrade',
-        status: 101,
-        statusText: 'UPGRADED',
-        headers: { Connection: 'Upgrade', Upgrade: 'tcp' },
-        // A manager sends its request only after this response.
-        takeOver: (connection) => volumes.serveTransfer(connection),
-      };
-    },
-  };
+  return nodeConnectionRoute(volumeTransfer, () => {
+    const volumes = requireVolumes(ports);
+    return (connection) => volumes.serveTransfer(connection);
+  });
 }

@@ -2,7 +2,6 @@ import type { RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
-import { VOLUME_TRANSFER_PATH } from '../../../contract/index.ts';
 import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
 import { backupWarnings } from '../../../status/backups.ts';
 import { invalid } from '../../http/errors.ts';
@@ -194,7 +193,7 @@ test('reports an overdue backup in the status of its stack only', async () => {
 test('serves the transfer route to no user, not even an administrator', async () => {
   const admin = await api.user('root', { Role: 'admin' });
   const client = { headers: { ...admin.headers, connection: 'Upgrade', upgrade: 'tcp' } };
-  expect((await api.send(client, 'POST', VOLUME_TRANSFER_PATH)).status).toBe(404);
+  expect((await api.send(client, 'POST', '/ruche/volume-transfer')).status).toBe(404);
 });
 
 test('exports a volume only to an operator who could mount it, and only with a confirmation', async () => {
