@@ -1,3 +1,4 @@
+import { TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from '../support/timing.ts';
 import type { Difference } from './difference.ts';
 import { differences } from './differences.ts';
 import { evaluateRun, type Verdict } from './evaluate-run.ts';
@@ -36,7 +37,8 @@ const skippedWaits = ['docker_gwbridge', 'network allocated (may never be)', 'ta
 /** Long enough for a 5 s monitor period plus a rollout, the slowest supported operation. */
 const WAIT_LIMIT_MS = 12_000;
 
-const RUN_LIMIT_MS = 170_000;
+/** Ends a hanging player before the test's own deadline, so that the error has its output. */
+const RUN_LIMIT_MS = TEST_TIMEOUT_MS - WAIT_TIMEOUT_MS;
 
 export const cleanVerdict: Verdict = { unexpected: [], stale: [], unused: [] };
 

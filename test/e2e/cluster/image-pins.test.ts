@@ -14,7 +14,6 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { sendRegistryError, TestRegistry } from '../../support/images/registry.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
-const slow = { timeout: 240_000 };
 const patiently = { interval: 500, timeout: 90_000 };
 const QUICK =
   '--stop-signal KILL --update-parallelism 0 --update-monitor 1s --rollback-parallelism 0 --rollback-monitor 1s --restart-delay 1s';
@@ -123,7 +122,7 @@ for (const engine of ['embedded', 'docker'] as const)
     const everywhere = (version: string) => swarm.hosts.map(() => version).join(' ');
     const worker = () => swarm.workers[0] ?? '';
 
-    test('a rebuilt tag reaches all replicas with --force, and with nothing else', slow, async () => {
+    test('a rebuilt tag reaches all replicas with --force, and with nothing else', async () => {
       await build(worker(), 'app:1', 'stale');
       await build('node1', 'app:1', 'monday');
       await create('web', '--no-resolve-image --replicas 2 --constraint node.role==worker', 'app:1');
@@ -143,7 +142,7 @@ for (const engine of ['embedded', 'docker'] as const)
       await expectVersions('web', 'monday monday monday monday');
     });
 
-    test('a global job runs the pinned image on a node with a stale tag', slow, async () => {
+    test('a global job runs the pinned image on a node with a stale tag', async () => {
       await build(worker(), 'job:1', 'stale');
       await build('node1', 'job:1', 'fresh');
       await docker(
@@ -153,30 +152,26 @@ for (const engine of ['embedded', 'docker'] as const)
       expect(await docker('ps -f name=job --format {{.Image}}')).toBe('job:1');
     });
 
-    test(
-      "a registry's image replaces a local build in no mode of stack deploy, until the name is pulled",
-      slow,
-      async () => {
-        const { image, publish, lookups } = await startRegistry(5001, swarm.hosts);
-        publish('registry');
-        await build('node1', image, 'local');
-        const file = join(directory, 'stack.yml');
-        const app = { image, command: ['sleep', '999'], stop_signal: 'KILL', deploy: { mode: 'global' } };
-        await writeFile(file, JSON.stringify({ version: '3.8', services: { app } }));
-        for (const mode of ['always', 'changed', 'never']) {
-          await docker(`stack deploy --resolve-image ${mode} -c ${file} ${mode}`);
-          await expectVersions(`${mode}_app`, everywhere('local'));
-          await docker(`stack deploy --resolve-image ${mode} -c ${file} ${mode}`);
-        }
-        expect(lookups()).toBe(0);
-        await docker(`pull ${image}`);
-        await docker('service update -d --force --update-parallelism 0 --no-resolve-image never_app');
-        await expectVersions('never_app', everywhere('registry'));
-        await expectVersions('always_app', everywhere('local'));
-      },
-    );
+    test("a registry's image replaces a local build in no mode of stack deploy, until the name is pulled", async () => {
+      const { image, publish, lookups } = await startRegistry(5001, swarm.hosts);
+      publish('registry');
+      await build('node1', image, 'local');
+      const file = join(directory, 'stack.yml');
+      const app = { image, command: ['sleep', '999'], stop_signal: 'KILL', deploy: { mode: 'global' } };
+      await writeFile(file, JSON.stringify({ version: '3.8', services: { app } }));
+      for (const mode of ['always', 'changed', 'never']) {
+        await docker(`stack deploy --resolve-image ${mode} -c ${file} ${mode}`);
+        await expectVersions(`${mode}_app`, everywhere('local'));
+        await docker(`stack deploy --resolve-image ${mode} -c ${file} ${mode}`);
+      }
+      expect(lookups()).toBe(0);
+      await docker(`pull ${image}`);
+      await docker('service update -d --force --update-parallelism 0 --no-resolve-image never_app');
+      await expectVersions('never_app', everywhere('registry'));
+      await expectVersions('always_app', everywhere('local'));
+    });
 
-    test('a tag in a registry is pinned, a slow registry is waited for, and an outage is reported', slow, async () => {
+    test('a tag in a registry is pinned, a slow registry is waited for, and an outage is reported', async () => {
       const { image, publish, behavior } = await startRegistry(5002, swarm.hosts);
       publish('old');
       await create('pulled', '--no-resolve-image --constraint node.role==worker', image);
@@ -198,7 +193,7 @@ for (const engine of ['embedded', 'docker'] as const)
       await expect.poll(() => errorsOf('pulled'), patiently).toContain('keeps its previous image');
     });
 
-    test('nodes resolve a tag that no manager can, wait for its registry, and report what differs', slow, async () => {
+    test('nodes resolve a tag that no manager can, wait for its registry, and report what differs', async () => {
       const { image, publish, behavior } = await startRegistry(5003, swarm.workers);
       publish('old');
       await create('alone', '--no-resolve-image --constraint node.role==worker', image);
@@ -218,7 +213,7 @@ for (const engine of ['embedded', 'docker'] as const)
       await expect.poll(() => errorsOf('alone'), patiently).toContain('may be outdated');
     });
 
-    test('ruche.image.watch follows a tag, but not to a digest that was rolled back', slow, async () => {
+    test('ruche.image.watch follows a tag, but not to a digest that was rolled back', async () => {
       const { image, publish, lookups } = await startRegistry(5004, swarm.hosts);
       publish('one');
       await create('watched', '--label ruche.image.watch=1s --constraint node.role==worker', image);
@@ -237,7 +232,7 @@ for (const engine of ['embedded', 'docker'] as const)
     });
 
     if (engine === 'embedded')
-      test('a new leader finishes a resolution that its predecessor began', slow, async () => {
+      test('a new leader finishes a resolution that its predecessor began', async () => {
         const { image, publish, behavior } = await startRegistry(5005, swarm.hosts);
         publish('old');
         behavior.held = [];

@@ -51,7 +51,7 @@ const REMOVE_VXLAN_DEVICES = `for namespace in "$0"/run/netns/*; do
 done`;
 const IMPORT = 'ruche migrate import swarm.export --passphrase-file passphrase';
 
-describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_000 }, () => {
+describe('a migration from Docker Swarm', requiresMicromamba, () => {
   const cleanups: Array<() => Promise<unknown>> = [];
   let directory: string;
   let searchPath: string;

@@ -157,7 +157,7 @@ describe('tasks on other nodes', requiresDockerd, () => {
     expect(await echo(80)).toBe('hi');
   });
 
-  test.for(['node3', 'node4'])('pg_dump works on %s', { ...requiresPostgres, timeout: 240_000 }, async (node) => {
+  test.for(['node3', 'node4'])('pg_dump works on %s', requiresPostgres, async (node) => {
     // The worker fetches the image from the manager.
     postgresImported ??= importPostgres(swarm.socketOf('node1'), 'postgres:15');
     await postgresImported;

@@ -47,7 +47,7 @@ async function checkVolumesAndImages(docker: Cli, { directory }: Daemon): Promis
 /** The groups of `cli-walk.sh` that decode most kinds of swarm objects and wait for no rollout. */
 const SWARM_GROUPS = ['node', 'secret', 'config', 'network', 'logs', 'stack'];
 
-describe.concurrent('Docker CLI 29', { ...requiresMicromamba, timeout: 600_000 }, () => {
+describe.concurrent('Docker CLI 29', requiresMicromamba, () => {
   test.each(engineKinds)('runs everyday commands on the %s engine', async (engine) => {
     const cli = join(await installFromConda('docker-cli=29'), 'bin/docker');
     const { daemon, dispose } = await createDaemonFixture(engine, { network: await NetworkNamespace.create() });

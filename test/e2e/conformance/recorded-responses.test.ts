@@ -7,7 +7,7 @@ import { NetworkNamespace } from '../../support/network-namespace.ts';
 // All groups run in order on each engine, because they depend on each other. The engines run concurrently, because most
 // of the time is spent waiting for monitor periods.
 describe.concurrent('responses of all implemented endpoints match the recording', () => {
-  test.each(engineKinds)('the daemon on the %s engine', { timeout: 240_000 }, checkEngine);
+  test.each(engineKinds)('the daemon on the %s engine', checkEngine);
 });
 
 async function checkEngine(engine: EngineKind): Promise<void> {

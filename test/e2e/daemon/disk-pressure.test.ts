@@ -204,7 +204,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       expect(await tasks('app')).toMatch(/^worker Running/);
     });
 
-    test('reports the pressure and accepts no new tasks until it ends', { timeout: 240_000 }, async () => {
+    test('reports the pressure and accepts no new tasks until it ends', async () => {
       expect(await workerRow()).toMatch(/^Ready Active \S+ \(disk pressure\)$/);
       const reason = `disk pressure: the file system of ${disk} is almost out of space`;
       expect(await docker('node', 'inspect', '--format', '{{.Status.Message}}', 'worker')).toContain(reason);
@@ -219,7 +219,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       await waitForTask('late', /^worker Running/);
     });
 
-    test('gives up a task that it cannot start, so that another node runs it', { timeout: 240_000 }, async () => {
+    test('gives up a task that it cannot start, so that another node runs it', async () => {
       // The task is assigned before the worker can notice that its disk is full.
       await docker('node', 'update', '--availability', 'pause', 'manager');
       await docker('swarm', 'update', '--task-history-limit', '5', '--dispatcher-heartbeat', HEARTBEAT_PERIODS.longest);

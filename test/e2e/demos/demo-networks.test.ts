@@ -27,7 +27,7 @@ const SERVE = `trap "exit 0" TERM; echo Hostname: $HOSTNAME > /tmp/index.html; h
 const [WHOAMI, CURL] = ['localhost/whoami', 'localhost/curl'];
 const WAIT_TIMEOUT_MS = 90_000;
 
-describe('network demos from the talks, on 3 managers and 5 workers', { ...requiresDockerd, timeout: 300_000 }, () => {
+describe('network demos from the talks, on 3 managers and 5 workers', requiresDockerd, () => {
   let swarm: LabSwarm;
   beforeAll(async () => {
     swarm = await LabSwarm.up(`talks-g-${process.pid}`, { managers: 3, workers: 5, heartbeat: 'long' });

@@ -12,7 +12,7 @@ import { requiresPostgres } from '../../support/postgres.ts';
 const STEP = /```sh\n(.*?)\n```(?:\n\n```text\n(.*?)\n```)?/gs;
 
 // Debian's docker CLI is too old for `stack deploy --detach` and for jobs in stack files.
-describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 }, () => {
+describe('the README of the example', requiresMicromamba, () => {
   let swarm: LabSwarm;
   let directory: string;
   let searchPath: string;

@@ -28,7 +28,7 @@ const CHANGE_FILES = `cd /w
 line' ü "$(printf 'bad\\377')" ${'x'.repeat(200)}; do echo odd > "./$name"; done
   echo own > /etc/own; echo mounted > /volume/file; echo mounted > /scratch/file; echo 1.2.3.4 name >> /etc/hosts`;
 
-describe('docker commit and docker diff', { ...requiresDockerd, timeout: 180_000 }, () => {
+describe('docker commit and docker diff', requiresDockerd, () => {
   let fixture: DaemonFixture;
   let dockerd: Dockerd;
   let archivePath: string;

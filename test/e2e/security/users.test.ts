@@ -229,7 +229,7 @@ test('a restored cluster accepts earlier certificates and passwords, and single 
   expect(await failure('docker service ls')).toContain('revoked');
 });
 
-test("a Docker Engine's responses are filtered too", { ...requiresDockerd, timeout: 180_000 }, async () => {
+test("a Docker Engine's responses are filtered too", requiresDockerd, async () => {
   const dockerd = await startDockerd('users');
   onTestFinished(() => dockerd.stop());
   const daemon = await Daemon.start({ engine: 'docker', dockerSocket: dockerd.socket });

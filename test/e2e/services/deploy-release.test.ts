@@ -69,7 +69,7 @@ create table if not exists migrations (version int);
 insert into migrations values (${version});
 `;
 
-describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgres, timeout: 600_000 }, () => {
+describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgres }, () => {
   let swarm: LabSwarm;
   let dockerd: Dockerd;
   let directory: string;

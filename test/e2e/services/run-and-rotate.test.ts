@@ -13,7 +13,6 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 
 const RUCHE = `${process.execPath} ${resolve('dist/ruche.mjs')}`;
 const IDLE = 'trap "exit 0" TERM; echo started; sleep 1000 & wait';
-const slow = { timeout: 240_000 };
 
 function composeFile(version: number): string {
   const common = { image: 'busybox', secrets: ['token'], environment: { VERSION: String(version) } };
@@ -91,7 +90,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     ['embedded', 'node2'],
     ['docker', 'node3'],
   ])('ruche run on the %s engine', (key, node) => {
-    test("has the service's environment, files, volume and network, and the command's exit status", slow, async () => {
+    test("has the service's environment, files, volume and network, and the command's exit status", async () => {
       const script =
         'echo $VERSION $A $PWD $(cat /run/secrets/token /page /data/id); nslookup web. >/dev/null && echo found >&2; exit 9';
       const result = await sh(`${RUCHE} run -e 'A={{b}}' -w /tmp shop_${key} sh -c '${script}'`);
@@ -100,19 +99,19 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
       expect(await runs()).toEqual([]);
     });
 
-    test('passes piped input, and delivers all output to a slow reader', slow, async () => {
+    test('passes piped input, and delivers all output to a slow reader', async () => {
       await ok(`${RUCHE} run shop_${key} cat < data | (sleep 8; cat) | cmp - data`);
       expect(await sh(`${RUCHE} run shop_${key} head -c 3 /page < data`)).toMatchObject({ status: 0, stdout: 'pag' });
     });
 
-    test('has a terminal of the right size', slow, async () => {
+    test('has a terminal of the right size', async () => {
       const session = start(`script -qec 'stty rows 30 cols 90; ${RUCHE} run shop_${key} sh' /dev/null`);
       await session.see('/ #');
       session.child.stdin.write('until stty size | grep 30; do sleep 1; done; exit 4\n');
       expect(await session.result).toMatchObject({ status: 4, output: expect.stringContaining('30 90') });
     });
 
-    test('suggests the full name of a service that is named without its stack', slow, async () => {
+    test('suggests the full name of a service that is named without its stack', async () => {
       for (const command of ['run', 'exec', 'explain', 'logs', 'history', 'rollout status']) {
         const { status, stderr } = await sh(`${RUCHE} ${command} ${key}`);
         const expected = [command, command === 'run' ? 125 : 1, expect.stringContaining(`Did you mean shop_${key}?`)];
@@ -120,13 +119,13 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
       }
     });
 
-    test('reports a command that cannot start', slow, async () => {
+    test('reports a command that cannot start', async () => {
       const { status, stderr } = await sh(`${RUCHE} run shop_${key} no-such-program`);
       expect([status, stderr]).toEqual([125, expect.stringMatching(/did not run to its end.*no-such-program/)]);
       expect(stderr).not.toContain('Waiting for the manager');
     });
 
-    test('fails if the cluster stops the command, although that exits with 0', slow, async () => {
+    test('fails if the cluster stops the command, although that exits with 0', async () => {
       const session = start(`${RUCHE} run shop_${key} sh -c '${IDLE}'`);
       await session.see('started');
       await ok(`docker service rm ${await runs()}`);
@@ -134,33 +133,27 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     });
   });
 
-  test(
-    'a run gets no traffic, is no change of its stack, and is removed after its client is killed',
-    slow,
-    async () => {
-      const session = start(`${RUCHE} run shop_web sh -c 'httpd -p 80 -h /run/secrets; ${IDLE}'`);
-      await session.see('started');
-      const [name] = await runs();
-      const format = '{{index (index .NetworksAttachments 0).Addresses 0}}';
-      const [address] = (await ok(`docker inspect -f '${format}' $(docker service ps -q ${name})`, asRoot())).split(
-        '/',
-      );
-      const probe = `for host in web web shop_web tasks.shop_web ${address}; do wget -qO- $host/token || echo refused; done`;
-      expect((await sh(`${RUCHE} exec shop_embedded sh -c '${probe}'`)).stdout).toBe(`${'refused\n'.repeat(4)}one`);
-      expect(await deploy(1)).toContain('is unchanged');
-      session.child.kill('SIGKILL');
-      await waitFor('the run is removed', async () => (await runs()).length === 0);
-    },
-  );
+  test('a run gets no traffic, is no change of its stack, and is removed after its client is killed', async () => {
+    const session = start(`${RUCHE} run shop_web sh -c 'httpd -p 80 -h /run/secrets; ${IDLE}'`);
+    await session.see('started');
+    const [name] = await runs();
+    const format = '{{index (index .NetworksAttachments 0).Addresses 0}}';
+    const [address] = (await ok(`docker inspect -f '${format}' $(docker service ps -q ${name})`, asRoot())).split('/');
+    const probe = `for host in web web shop_web tasks.shop_web ${address}; do wget -qO- $host/token || echo refused; done`;
+    expect((await sh(`${RUCHE} exec shop_embedded sh -c '${probe}'`)).stdout).toBe(`${'refused\n'.repeat(4)}one`);
+    expect(await deploy(1)).toContain('is unchanged');
+    session.child.kill('SIGKILL');
+    await waitFor('the run is removed', async () => (await runs()).length === 0);
+  });
 
-  test('an interrupted client removes its run', slow, async () => {
+  test('an interrupted client removes its run', async () => {
     const session = start(`${RUCHE} run shop_web sh -c '${IDLE}'`);
     await session.see('started');
     session.child.kill('SIGINT');
     expect([(await session.result).status, await runs()]).toEqual([130, []]);
   });
 
-  test('a rotation outlasts an unchanged file and a rollback, but not an edited file', slow, async () => {
+  test('a rotation outlasts an unchanged file and a rollback, but not an edited file', async () => {
     const token = () => ok(`${RUCHE} exec shop_docker cat /run/secrets/token`);
     await ok(`printf rotated | ${RUCHE} secret rotate shop_token -`);
     expect(await token()).toBe('rotated');
@@ -173,7 +166,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     expect(await token()).toBe('edited');
   });
 
-  test('a rotation that a service does not survive exits with 1', slow, async () => {
+  test('a rotation that a service does not survive exits with 1', async () => {
     const { status, stdout } = await sh(`printf broken | ${RUCHE} secret rotate shop_token -`);
     expect([status, stdout]).toEqual([1, expect.stringContaining('Not all tasks of shop_web run')]);
   });

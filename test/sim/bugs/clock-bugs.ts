@@ -15,6 +15,7 @@ export const clockBugs: readonly Bug[] = [
   {
     name: 'clock-read-once',
     description: 'the daemon reads the time of day when it starts, and never notices that the clock was set',
+    seed: 18,
     seams: () => ({ clock: (clock) => ({ ...clock, wall: () => clock.now() }) }),
   },
 ];

@@ -106,7 +106,7 @@ export const engineBugs: readonly Bug[] = [
   {
     name: 'ignored-health',
     description: 'an unhealthy container is left running',
-    seed: 2,
+    seed: 1,
     seams: () => ({ engine: (engine) => mapInspections(engine, reportAsHealthy('unhealthy')) }),
   },
 ];

@@ -96,7 +96,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'forgotten-preconditions',
     description: 'transactions are committed even though their preconditions no longer hold',
-    seed: 5,
+    seed: 1,
     seams: () => ({
       loops: mapTransactions((transactions) =>
         transactions.map((transaction) => ({ ...transaction, preconditions: [] })),
@@ -141,7 +141,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'resurrected-tasks',
     description: 'a task with desired state shutdown is occasionally set back to running',
-    seed: 21,
+    seed: 10,
     seams: (random) => ({
       loops: mapWrittenTasks((task, view) => {
         const before = view.get('task', task.ID);
@@ -154,7 +154,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'endless-update',
     description: 'a missed update deadline is never recorded',
-    seed: 4,
+    seed: 6,
     emphasizedFaults: ['registryDown', 'registryHangs', 'engineHangs'],
     seams: () => ({ loops: (loops) => withOverrides(loops, dropDeadlineReports) }),
   },

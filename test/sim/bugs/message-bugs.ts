@@ -22,7 +22,7 @@ export const messageBugs: readonly Bug[] = [
     name: 'lost-increment',
     description: 'an incremental update is occasionally dropped, and later updates hide the gap',
     faultPhaseMs: 30_000,
-    seed: 11,
+    seed: 1,
     // Keep faults rare, because a new session resends the lost assignments.
     emphasizedFaults: [],
     seams: (random) => {
