@@ -221,3 +221,14 @@ test("tries the cluster's login after the service's own credentials have failed"
   expect(pinDigest(await resolve())).toBe(digest('e'));
   expect(registryRequests).toEqual([{ RegistryAuth: 'auth' }, { RegistryAuth: 'stored' }]);
 });
+
+test('keeps the build of a manager that is down if another one has a copy', async () => {
+  const { resolve, world } = setUp({ image: built('1', 5) }, { image: built('2', 6) });
+  const pin = await resolve();
+  const [self = expect.unreachable(), builder = expect.unreachable()] = world.view.list('node');
+  world.changeNode(self.ID, (node) => ({ ...node, ManagerStatus: { Reachability: 'reachable', Addr: '' } }));
+  const image = { ID: digest('2'), Platform: 'linux/amd64', SizeBytes: 1 };
+  write(world.store, recordCopy(world.store, image.ID, self.ID, { kind: 'stored', image }, 0)?.changes ?? []);
+  world.setState(builder.ID, 'down');
+  expect(await resolve(pin)).toEqual(pin);
+});

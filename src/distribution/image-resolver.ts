@@ -1,5 +1,11 @@
 import { type Clock, compareText, type Log, messageOf, RucheError, withTimeout } from '../base/index.ts';
-import { clusterCredentials, findUpload, type ImageQuery, type ImageResolver } from '../control/index.ts';
+import {
+  clusterCredentials,
+  findUpload,
+  type ImageQuery,
+  type ImageResolver,
+  managersWithCopy,
+} from '../control/index.ts';
 import type { ImageLookup } from '../engine/index.ts';
 import {
   buildKey,
@@ -109,16 +115,26 @@ export class ManagerImageResolver implements ImageResolver {
     const isLostBuild = ({ NodeID, TaggedAt }: ImageOrigin) =>
       !copies.some(({ nodeId }) => nodeId === NodeID) && (newest?.taggedAt ?? -1) < TaggedAt;
     const isPinnedImageNewest = query.lastPin !== undefined && pinDigest(query.lastPin) === newest?.id;
-    if (origin !== undefined && isLostBuild(origin) && !isPinnedImageNewest)
+    if (origin !== undefined && isLostBuild(origin) && !isPinnedImageNewest) {
+      if (query.lastPin !== undefined && this.#outlivesManager(query.lastPin, origin))
+        return { pin: this.#lostBuild(query.reference, copies) ?? query.lastPin };
       throw distributionError('image-origin-unavailable', {
         nodeId: origin.NodeID,
         isUntagged: responded.has(origin.NodeID),
       });
+    }
     const lostBuild = isPinnedImageNewest ? undefined : this.#lostBuild(query.reference, copies);
     if (lostBuild !== undefined) return { pin: lostBuild };
     if (newest === undefined) return upload === undefined ? {} : { pin: uploadPin(upload) };
     const isPublished = copies.some(({ id, followsRegistry }) => id === newest.id && followsRegistry);
     return isPublished ? { registryCopy: newest } : { pin: clusterPin(newest) };
+  }
+
+  /** Reports whether the manager of a build is known to be lost, while another one has a copy. A slow manager may have a newer build. */
+  #outlivesManager(pin: ImagePin, { NodeID }: ImageOrigin): boolean {
+    if ([this.#options.nodeId, ...this.#otherManagers()].includes(NodeID)) return false;
+    const view = this.#options.view();
+    return managersWithCopy(view, view.get('replicatedImage', pinDigest(pin))).some(({ ID }) => ID !== NodeID);
   }
 
   /** A rejected upload is ignored, so that an operator cannot block a service either. The status reports it. */

@@ -3,6 +3,7 @@ import { clusterPin, ImageWorld, registryPin } from '../../../test/support/contr
 import { type ImagePin, imageReferenceOf, pinDigest, type ServiceSpec } from '../../model/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { serviceUpdate } from '../writes/index.ts';
+import { imageRecheckJob } from './recheck-job.ts';
 import { imageResolutionJob } from './resolution-job.ts';
 import { imageWatchJob } from './watch-job.ts';
 
@@ -46,6 +47,23 @@ describe('resolution', () => {
       undefined,
       [],
     ]);
+  });
+
+  test.each([
+    ['the same image', MONDAY, undefined],
+    ['another image', TUESDAY, expect.stringContaining('now names another one')],
+  ])('stops reporting a failed lookup when the tag resolves to %s, and keeps the tasks', (_what, pin, Warning) => {
+    const world = new ImageWorld();
+    world.create('app:1');
+    finish(world, resolution, MONDAY);
+    world.update(withTask({ ForceUpdate: 1 }));
+    finish(world, resolution, new Error('unreachable'));
+    const tasks = world.runningIds();
+    const recheck = imageRecheckJob(resolver);
+    expect(finish(world, recheck, new Error('unreachable'))).toBe(false);
+    finish(world, recheck, pin);
+    expect(world.stored().Internal.Image).toEqual({ State: 'pinned', Pin: MONDAY, Warning });
+    expect(world.runningIds()).toEqual(tasks);
   });
 
   test('reaches tasks whose template is neither the current nor the previous one', () => {

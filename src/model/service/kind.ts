@@ -94,6 +94,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         (Internal.Rebalance ?? Spec.Labels?.['ruche.rebalance']) === undefined ? undefined : 'rebalance',
         (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
+        Internal.Image?.State === 'pinned' ? Internal.Image.Warning && 'imageWarning' : undefined,
         Internal.Run && 'run',
         Internal.RouteTransfer && 'routeTransfer',
         Spec.Labels?.['ruche.backup.schedule'] && 'backup',

@@ -52,6 +52,11 @@ export async function resolveTags(
           permits.run(() => pinFor(resolver, lookup, inner), inner),
         );
         if (pin !== undefined) pins.set(lookup.service, pin);
+        const builder = pin?.Source === 'cluster' ? view.get('node', pin.Origin?.NodeID ?? '') : undefined;
+        if (builder?.Status.State === 'down')
+          warnings.add(
+            `${image} comes from ${builder.Description?.Hostname}, which is down, so its last deployed build is used`,
+          );
       } catch (error) {
         if (error instanceof RucheError && error.code === 'stack-image-absent')
           return rejectedUploadError(view, lookup) ?? error;
