@@ -39,6 +39,7 @@ services:
       labels:
         ruche.backup.schedule: "@daily"
         ruche.backup.command: pg_dump -U postgres --clean --if-exists
+        ruche.backup.restore-command: psql -U postgres -v ON_ERROR_STOP=1
 volumes:
   data:
 secrets:

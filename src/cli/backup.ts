@@ -2,7 +2,7 @@ import { constants, existsSync } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, downloadTo, formatAddress } from '../client/index.ts';
 import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
@@ -10,7 +10,9 @@ import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { version } from './version.ts';
+import { usageError } from './volume/errors.ts';
 import { registerRepository } from './volume/repository.ts';
+import { type VerifyFlags, verifyRepository } from './volume/verify.ts';
 
 interface PassphraseOption {
   readonly passphraseFile?: string;
@@ -35,11 +37,16 @@ export function registerBackup(program: Command): void {
       await downloadTo(file, daemon, '/ruche/backup', { Passphrase });
       process.stdout.write(`Backup written to ${file}. ${verifyInstructions(file, daemon, options)}\n`);
     });
-  backup
-    .command('verify <file>')
-    .description('Check the integrity of a backup and summarize its contents')
-    .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
-    .action(async (file: string, options: PassphraseOption) => {
+  withConnection(backup.command('verify [file]'))
+    .description('Read all data in the backup repository, or check a backup file and summarize its contents')
+    .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required with a file)")
+    .option('--repair', 'Delete the damaged data of the repository, with the snapshots that need it')
+    .option('-y, --yes', 'Do not prompt before deleting damaged snapshots')
+    .addOption(new Option('--cancel', 'Cancel the verification of the repository').conflicts(['repair', 'yes']))
+    .action(async (file: string | undefined, options: PassphraseOption & VerifyFlags) => {
+      if (file === undefined && options.passphraseFile !== undefined) throw usageError('name the backup file to check');
+      if (file === undefined) return await verifyRepository(options);
+      if (options.repair || options.cancel) throw usageError('--repair and --cancel apply only to the repository');
       await requireReadable('backup', file);
       const summary = await readBackup(file, await readPassphrase(options));
       process.stdout.write(`${file} is valid: ${formatSummary(summary)}\n`);

@@ -105,7 +105,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche audit --result denied --json',
   ],
   'ruche backup create': ['ruche backup create swarm.backup --passphrase-file passphrase'],
-  'ruche backup verify': ['ruche backup verify swarm.backup --passphrase-file passphrase'],
+  'ruche backup verify': [
+    'ruche backup verify',
+    'ruche backup verify --repair',
+    'ruche backup verify swarm.backup --passphrase-file passphrase',
+  ],
   'ruche backup repository set': [
     'ruche backup repository set /mnt/backups --password-file password --keep-daily 14',
     'ruche backup repository set s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret',
@@ -118,6 +122,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche volume restore': [
     'ruche volume restore shop_data',
     'ruche volume restore shop_data --snapshot 4f2a9c1e --node node3',
+    'ruche volume restore shop_db --snapshot latest',
     'ruche volume restore shop_db --snapshot latest --output dump.sql',
   ],
   'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],

@@ -74,11 +74,39 @@ const repositorySchema = Type.Object(
     ClusterSchedule: Type.Optional(Type.String()),
     MaintainedAt: Type.Optional(time('When the leader last tried to expire snapshots and to check the repository.')),
     MaintenanceError: Type.Optional(Type.String()),
+    PendingVerification: Type.Optional(text('The ID of a verification that has not ended.')),
+    ServedVerification: Type.Optional(text('The ID of the verification, if the last check was one.')),
+    Damage: Type.Optional(
+      Type.Object({
+        Reason: Type.String(),
+        Snapshots: Type.Array(
+          Type.Object({ ID: Type.String(), Time: time('When its backup started.'), Path: Type.String() }),
+          { description: 'The snapshots that cannot be read. Only a verification looks for them.' },
+        ),
+      }),
+    ),
     IsNew: Type.Optional(Type.Boolean({ description: 'Whether this request has created the repository.' })),
   },
   { title: 'BackupRepository' },
 );
 export type RepositoryInfo = Type.Static<typeof repositorySchema>;
+
+const verificationRequestSchema = Type.Object(
+  {
+    Repair: Type.Optional(
+      Type.Object(
+        {
+          Snapshots: Type.Array(Type.String({ pattern: '^[0-9a-f]{64}$', description: 'the ID of a snapshot' }), {
+            maxItems: 500,
+            description: 'up to 500 snapshots to delete if they cannot be read',
+          }),
+        },
+        strict('RepairRequest', 'Snapshots'),
+      ),
+    ),
+  },
+  strict('VerificationRequest', 'Repair'),
+);
 
 const backupRequestSchema = Type.Object(
   { CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })) },
@@ -96,6 +124,7 @@ const backupStatusSchema = Type.Object(
       'The result of the last attempt, or why the next one is missing.',
     ),
     Problem: Type.Optional(Type.String()),
+    Warnings: Type.Optional(Type.Array(text('Why the last backup may be incomplete or unreadable.'))),
     SucceededAt: Type.Optional(time('When the last complete backup started.')),
     NextAt: Type.Optional(time('When the next scheduled attempt or retry starts.')),
     PendingRequest: Type.Optional(text('The ID of a requested backup that has not ended.')),
@@ -150,10 +179,16 @@ const restoreRequestSchema = Type.Object(
     }),
     Node: Type.Optional(Type.String({ maxLength: 255, description: 'the name or ID of a node' })),
     Name: Type.Optional(Type.String({ maxLength: 255, description: 'another name for the volume' })),
+    Volumes: Type.Optional(
+      Type.Array(Type.String({ maxLength: 255, description: 'the name of a volume' }), {
+        maxItems: MAX_RESTORED_VOLUMES,
+        description: 'the volumes that a dump replaces, if its replica has several',
+      }),
+    ),
     Confirmed: Type.Optional(Type.Boolean({ description: 'true to allow replacing data and stopping tasks' })),
     DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
   },
-  strict('RestoreRequest', 'Snapshots, Node, Name, Confirmed and DryRun'),
+  strict('RestoreRequest', 'Snapshots, Node, Name, Volumes, Confirmed and DryRun'),
 );
 export type RestoreRequest = Type.Static<typeof restoreRequestSchema>;
 
@@ -164,6 +199,7 @@ const restorePlanSchema = Type.Object(
     Hostname: Type.String(),
     Volumes: Type.Array(Type.Object({ Name: Type.String(), Snapshot: Type.String(), Exists: Type.Boolean() })),
     Services: Type.Array(Type.String(), { description: 'The services that use the volumes, now or afterward.' }),
+    Loader: Type.Optional(text('The replica that loads a dump. All of Services are stopped meanwhile.')),
     Restarted: Type.Array(Type.String(), { description: 'The replicas that restart on the node.' }),
     Moved: Type.Array(Type.String(), { description: 'The replicas that come from another node.' }),
     Warnings: Type.Array(Type.String()),
@@ -178,10 +214,25 @@ const restoreSchema = Type.Object(
     ID: Type.String(),
     Hostname: Type.String(),
     Volumes: Type.Array(Type.String()),
-    Phase: choice(['staging', 'stopping', 'swapping', 'complete', 'failed'], 'Data changes only while swapping.'),
+    Phase: choice(
+      [
+        'staging',
+        'stopping',
+        'swapping',
+        'starting',
+        'loading',
+        'restarting',
+        'resuming',
+        'reverting',
+        'complete',
+        'failed',
+      ],
+      'No data changes before swapping. Only a dump has the phases from starting to reverting.',
+    ),
     Error: Type.Optional(text('Why the restore has failed, or why its phase is being repeated.')),
     ProgressBytes: Type.Integer({
-      description: 'The node receives each snapshot twice: to unpack it, and to verify it.',
+      description:
+        'The node receives each snapshot twice: to unpack it, and to verify it. For a dump, it counts one phase.',
     }),
     TotalBytes: Type.Integer(),
     KeptVolumes: Type.Array(Type.String(), { description: 'The volumes that have the replaced data.' }),
@@ -489,6 +540,20 @@ export const volumeOperations = {
     permission: ['backupRepository', 'delete'],
     response: emptySchema,
   },
+  'POST /backup-repository/verification': {
+    id: 'startVerification',
+    summary:
+      'Ask the leader to read all data, optionally after a repair. It has ended when ServedVerification has its ID.',
+    permission: ['backupRepository', 'update'],
+    request: verificationRequestSchema,
+    response: repositorySchema,
+  },
+  'DELETE /backup-repository/verification': {
+    id: 'cancelVerification',
+    summary: 'Cancel the verification of the backup repository',
+    permission: ['backupRepository', 'update'],
+    response: emptySchema,
+  },
   'GET /snapshots': {
     id: 'listSnapshots',
     summary: 'List the snapshots in the backup repository, oldest first',
@@ -520,7 +585,7 @@ export const volumeOperations = {
   },
   'POST /restores/{id}/cancel': {
     id: 'cancelRestore',
-    summary: 'Cancel a restore that has not replaced any data',
+    summary: 'Cancel a restore that has not replaced any data, or that is loading a dump',
     permission: ['volumeRestore', 'update'],
     query: { force: flag('Also abandons a restore whose node has not confirmed the swap.') },
     response: restoreSchema,

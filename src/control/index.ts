@@ -47,6 +47,9 @@ export {
   backupStateOf,
   backupSubjects,
   findRepository,
+  loadStart,
+  type MaintenanceIo,
+  type MaintenanceResult,
   planBackup,
   planImport,
   planRestore,
@@ -63,6 +66,7 @@ export {
   storedError,
   UPLOAD_LEASE_MS,
   uploadRenewal,
+  verificationUpdate,
 } from './backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
 export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';
@@ -233,6 +237,7 @@ export {
   hostnameOfData,
   implicitMounts,
   isLeftBehind,
+  isLoadingDump,
   locateData,
   nameOfReplica,
   type Replica,

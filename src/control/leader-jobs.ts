@@ -1,5 +1,12 @@
 import { autoscaleJob, type UsageReader } from './autoscale/index.ts';
-import { type BackupIo, backupJob, maintenanceJob, type RestoreIo, restoreJob } from './backups/index.ts';
+import {
+  type BackupIo,
+  backupJob,
+  type MaintenanceIo,
+  maintenanceJob,
+  type RestoreIo,
+  restoreJob,
+} from './backups/index.ts';
 import { credentialRefreshJob } from './image-catalog/index.ts';
 import type { RunCredentialHelper } from './image-catalog/registry-logins.ts';
 import { type ImageResolver, imageJobs } from './images/index.ts';
@@ -26,7 +33,7 @@ export interface LeaderIo {
 export interface VolumeIo {
   /** A node can become the leader while it still opens, so the jobs wait for this. */
   readonly ready: Promise<void>;
-  readonly backups: BackupIo;
+  readonly backups: BackupIo & MaintenanceIo;
   readonly restores: RestoreIo;
   readonly moves: MoveIo;
   readonly checks: VolumeCheckIo;

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 
 /** The fixed shell and Perl programs in the folder `scripts`. They take their input as arguments or on standard input. */
 export const SCRIPT_NAMES = [
+  'backup-command.sh',
   'copy-if-empty.sh',
   'detect-wireguard.sh',
   'enter-jail.sh',

@@ -1,4 +1,4 @@
-import type { Instant } from '../base/index.ts';
+import { formatBytes, type Instant } from '../base/index.ts';
 import type { BackupStatus, ClusterStatus } from '../contract/index.ts';
 import {
   type BackupState,
@@ -25,6 +25,9 @@ import {
 import type { View } from '../store/index.ts';
 import { moveWarnings } from './moves.ts';
 
+const DAMAGE =
+  'the backup repository is damaged, so old and new snapshots may be unreadable; run: ruche backup verify --repair';
+
 type LastBackup = Pick<BackupStatus['Snapshots'][number], 'Time' | 'Kind'>;
 
 /** Describes the backups of the services that have a schedule or an earlier backup, and those of the cluster state. */
@@ -40,10 +43,16 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const { service, schedule, record, pendingRequest, dueAt } = state;
   const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
   const Stack = service && stackOf(service);
+  const Name = service === undefined ? 'the cluster state' : nameOf('service', service);
+  const { shrinkage, pipeline } = doubtsAbout(Name, state);
+  const Warnings = [shrinkage, pipeline, findRepository(view)?.Internal.Damage && DAMAGE].filter(
+    (text) => text !== undefined,
+  );
   const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
   return {
     ...(service && { ServiceID: service.ID }),
-    Name: service === undefined ? 'the cluster state' : nameOf('service', service),
+    Name,
+    ...(Warnings.length > 0 && { Warnings }),
     ...(Stack !== undefined && { Stack }),
     ...(schedule && { Schedule: zone + schedule.expression }),
     ...healthOf(view, state, now, timeOf),
@@ -51,9 +60,12 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
     ...(dueAt !== undefined && { NextAt: timeOf(dueAt) }),
     ...(pendingRequest && { PendingRequest: pendingRequest.ID, ProgressBytes: record?.ProgressBytes ?? 0 }),
     ...(record?.Attempt?.RequestID !== undefined && { ServedRequest: record.Attempt.RequestID }),
-    Snapshots: (record?.Snapshots ?? []).map(({ At, Volumes, VolumeIDs: _ids, ...snapshot }) => ({
-      ...snapshot,
-      Hostname: view.get('node', snapshot.NodeID)?.Description?.Hostname ?? '',
+    Snapshots: (record?.Snapshots ?? []).map(({ ID, Kind, NodeID, SizeBytes, At, Volumes }) => ({
+      ID,
+      Kind,
+      NodeID,
+      SizeBytes,
+      Hostname: view.get('node', NodeID)?.Description?.Hostname ?? '',
       Volumes: [...Volumes],
       Time: timeOf(At),
     })),
@@ -73,6 +85,21 @@ export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBack
       .sort((a, b) => b.At - a.At)[0];
   const newest = volume?.LastBackup?.Location === location ? volume?.LastBackup : searchServices();
   return newest && { Time: timestamp(Math.round(newest.At + clockOffsetMs(view))), Kind: newest.Kind };
+}
+
+/** Says why a backup that has succeeded may still be incomplete. */
+function doubtsAbout(name: string, state: BackupState | undefined) {
+  const snapshots = state?.record?.Snapshots ?? [];
+  const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);
+  const unchecked = snapshots.find(({ HasUncheckedPipeline }) => HasUncheckedPipeline);
+  return {
+    shrinkage:
+      shrunk &&
+      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche volume backup ${name}`,
+    pipeline:
+      unchecked &&
+      `the backup of ${name} may be incomplete, because its image has no shell that detects a failure in a pipeline; remove the pipeline from ruche.backup.command`,
+  };
 }
 
 function healthOf(
@@ -107,6 +134,9 @@ export function backupWarnings(
   notes.push(...untrackedDataWarnings(view, permissions));
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
+    const { shrinkage, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));
+    if (shrinkage) problems.push({ Key: `backup-size/${ServiceID}`, Message: shrinkage, ...(Stack && { Stack }) });
+    if (pipeline) notes.push({ Message: pipeline, ...(Stack && { Stack }) });
     // Without a schedule, the user has asked for the backup and has seen its error.
     if (Problem === undefined || Schedule === undefined) continue;
     const verb = problemVerbs[State] ?? 'cannot run';
@@ -116,6 +146,8 @@ export function backupWarnings(
       ...(Stack && { Stack }),
     });
   }
+  if (findRepository(view)?.Internal.Damage !== undefined && (permissions?.viewsAllStacks ?? true))
+    problems.push({ Key: 'backup-damage', Message: DAMAGE });
   const maintenanceError = findRepository(view)?.Internal.Maintenance?.Error;
   if (maintenanceError !== undefined && (permissions?.viewsAllStacks ?? true))
     problems.push({

@@ -22,6 +22,11 @@ export const volumeDataError = defineErrors({
     message: () =>
       'wrong password for the existing backup repository: use the password that it was created with, or choose an empty location for a new repository',
   },
+  'restic-damaged': {
+    kind: 'conflict',
+    message: ({ id, reason }: { id: string; reason: string }) =>
+      `snapshot ${id.slice(0, 8)} is damaged (${reason}); choose another one, and find all damaged ones with "ruche backup verify"`,
+  },
   'restic-failed': {
     kind: 'unavailable',
     retryable: true,

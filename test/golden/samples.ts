@@ -413,6 +413,12 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
         Sftp: { PrivateKey: 'key', KnownHosts: 'hosts' },
       },
       SetAt: 1,
+      Checks: 3,
+      Damage: {
+        Reason: 'a pack is missing',
+        Snapshots: [{ ID: 'abc', Time: '2030-01-02T03:04:05Z', Path: '/data.tar' }],
+      },
+      Verification: { ID: 'verification', Repair: { Snapshots: ['abc'] } },
       Maintenance: { At: 2, Error: 'error' },
     },
   },

@@ -53,7 +53,7 @@ async function createRootfs(root: string): Promise<void> {
     await mkdir(join(root, folder), { recursive: true });
   await chmod(join(root, 'tmp'), 0o1777);
   await succeed('chown', ['999:999', join(root, 'data')]);
-  for (const applet of ['sh', 'cat']) await symlink('busybox', join(root, 'bin', applet));
+  for (const applet of ['sh', 'cat', 'sed']) await symlink('busybox', join(root, 'bin', applet));
   await writeFile(join(root, 'bin/entrypoint'), ENTRYPOINT, { mode: 0o755 });
   await writeFile(join(root, 'etc/passwd'), 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n');
   await writeFile(join(root, 'etc/group'), 'root:x:0:\npostgres:x:999:\n');

@@ -48,6 +48,7 @@ export async function backUp(service: string | undefined, flags: BackupFlags): P
     const what = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
     printPlain(`Saved ${what} from ${Hostname} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
   }
+  printWarnings([status]);
 }
 
 /** Returns the status once the request in `started` has been served. */
@@ -87,4 +88,9 @@ async function listBackups(daemon: DaemonAddress, flags: BackupFlags): Promise<v
   ]);
   printTable(['SERVICE', 'SCHEDULE', 'STATE', 'LAST SUCCESS (UTC)', 'NEXT (UTC)'], rows);
   printPlain(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
+  printWarnings(statuses);
+}
+
+function printWarnings(statuses: readonly BackupStatus[]): void {
+  for (const warning of new Set(statuses.flatMap(({ Warnings = [] }) => Warnings))) printPlain(`Warning: ${warning}`);
 }

@@ -56,13 +56,18 @@ export function registerVolume(program: Command): void {
     .option('--json', 'Print the result as JSON')
     .action(backUp);
   withConnection(volume.command('restore [volume-or-service]'))
-    .description('List snapshots, restore them to volumes, or save one to a file')
+    .description('List snapshots, restore files or a dump, or save one to a file')
     .option(
       '--snapshot <id>',
       'Snapshot to restore, or "latest". Repeat it to restore several volumes together',
       collect,
     )
     .option('--node <node>', 'Node to restore to; the service follows its data (default: where the volume is)')
+    .addOption(
+      new Option('--volume <name>', 'Volume that a dump replaces, if its service has several. Repeat it for more')
+        .argParser(collect)
+        .conflicts(['as', 'output', 'cancel']),
+    )
     .option('--as <name>', 'Restore to a volume with another name')
     .addOption(
       new Option('-o, --output <file>', 'Save the dump or the tar archive to a file').conflicts([

@@ -7,6 +7,14 @@ export const volumeCliError = defineErrors({
     message: ({ service, reason }: { service: string; reason: string }) =>
       `the backup of ${service} has failed: ${reason}`,
   },
+  'backup-verification-failed': {
+    kind: 'internal',
+    message: ({ reason }: { reason: string }) => `the repository could not be verified: ${reason}`,
+  },
+  'backup-repository-damaged': {
+    kind: 'internal',
+    message: ({ advice }: { advice: string }) => `the repository is damaged, and new snapshots may be too; ${advice}`,
+  },
   'volume-restore-failed': {
     kind: 'internal',
     message: ({ operation, reason }: { operation: string; reason: string }) => `the ${operation} has failed: ${reason}`,

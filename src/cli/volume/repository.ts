@@ -53,6 +53,7 @@ export function registerRepository(backup: Command): void {
       const maintenance = `Last pruned and checked (UTC): ${formatUtcTime(info.MaintainedAt)}`;
       const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
       printPlain(`Location: ${info.Location}`, ...describeSettings(info), maintenance + failure);
+      if (info.Damage) printPlain(`It is damaged: ${info.Damage.Reason}`, 'Run: ruche backup verify --repair');
     });
   withConnection(repository.command('rm'))
     .description('Forget the repository and its credentials. Its snapshots remain')

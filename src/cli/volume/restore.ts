@@ -2,7 +2,13 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes, formatList } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
-import { type RestoreInfo, type RestorePlanInfo, type RestoreRequest, v1 } from '../../contract/index.ts';
+import {
+  type RestoreInfo,
+  type RestorePlanInfo,
+  type RestoreRequest,
+  type VolumeRecordInfo,
+  v1,
+} from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -17,6 +23,7 @@ interface RestoreFlags extends ConnectionOptions {
   readonly snapshot?: readonly string[];
   readonly node?: string;
   readonly as?: string;
+  readonly volume?: string[];
   readonly output?: string;
   readonly dryRun?: true;
   readonly yes?: true;
@@ -27,14 +34,15 @@ interface RestoreFlags extends ConnectionOptions {
 export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   if (flags.cancel !== undefined) return printPlain(await cancel(daemon, flags.cancel, flags.yes === true));
-  const hasRestoreOption = (flags.node ?? flags.as ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined;
+  const hasRestoreOption =
+    (flags.node ?? flags.as ?? flags.volume ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined;
   if (hasRestoreOption && flags.snapshot === undefined)
     throw usageError('choose what to restore with --snapshot; without any option, this command lists the snapshots');
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
   const all = await fetchApi(daemon, v1('GET /snapshots'), { since: '0.3', timeoutMs: 0 });
-  const matching = all.filter(({ Volume, Service }) => name === undefined || Volume === name || Service === name);
+  const matching = name === undefined ? all : await snapshotsOf(daemon, all, name);
   if (flags.snapshot === undefined) return flags.json ? printJson(matching) : printSnapshots(matching);
   const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name));
   if (flags.output === undefined) return await restoreVolumes(daemon, snapshots, flags);
@@ -44,6 +52,23 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   process.stderr.write(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
   await downloadTo(flags.output, daemon, v1('POST /snapshots/{id}/export', { id: snapshot.ID }).path, {});
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
+}
+
+/** Returns the snapshots of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
+async function snapshotsOf(
+  daemon: DaemonAddress,
+  all: readonly BackupSnapshot[],
+  name: string,
+): Promise<BackupSnapshot[]> {
+  const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
+  const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
+  return all.filter(({ Volume, Service = '', VolumeIDs = [] }) => {
+    // A service that still shares the volume has snapshots of its own.
+    const isInherited = (record: VolumeRecordInfo) =>
+      usersOf(record).includes(name) && !usersOf(record).includes(Service);
+    const saved = records.filter(({ ID }) => VolumeIDs.includes(ID));
+    return Volume === name || Service === name || saved.some((record) => record.Name === name || isInherited(record));
+  });
 }
 
 /**
@@ -116,6 +141,7 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
     const body = {
       Snapshots: snapshots.map(({ ID }) => ID),
       ...(flags.as !== undefined && { Name: flags.as }),
+      ...(flags.volume !== undefined && { Volumes: flags.volume }),
       ...options,
     };
     return fetchApi(daemon, v1('POST /restores', { body }), { timeoutMs: 0 });
@@ -149,18 +175,27 @@ export async function awaitRestore(daemon: DaemonAddress, id: string, operation:
 }
 
 function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[]): string[] {
-  const { Hostname, Volumes, Restarted, Moved, Services, Warnings } = plan;
-  const volumes = snapshots.map((snapshot, at) => {
-    const { Name, Exists } = Volumes[at] ?? {};
-    return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot)}.`;
-  });
-  return [
-    ...volumes,
-    ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []),
+  const { Hostname, Volumes, Restarted, Moved, Services, Warnings, Loader } = plan;
+  const consequences = [
     ...(Moved.length > 0 ? [`Move ${formatList(Moved)} to ${Hostname}.`] : []),
     ...(Services.length === 0 ? [`No service uses the data on ${Hostname}.`] : []),
     ...Warnings.map((warning) => `Warning: ${warning}.`),
   ];
+  if (Loader !== undefined)
+    return [
+      `Stop ${formatList(Services)} until the restore has ended.`,
+      `Start ${Loader} on ${Hostname} with nothing in ${describeVolumes(Volumes.map(({ Name }) => Name))}.`,
+      ...snapshots.map((snapshot) => `Load ${describeSnapshot(snapshot)} with its restore command.`),
+      ...(Volumes.some(({ Exists }) => Exists)
+        ? ['Keep the current files, including any that the dump does not cover, in another volume.']
+        : []),
+      ...consequences,
+    ];
+  const volumes = snapshots.map((snapshot, at) => {
+    const { Name, Exists } = Volumes[at] ?? {};
+    return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot)}.`;
+  });
+  return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
 }
 
 async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
@@ -169,10 +204,16 @@ async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
     const status = await retryDuringOutage('restore', () => fetchApi(daemon, v1('GET /restores/{id}', { id })));
     const { Phase, ProgressBytes, TotalBytes, Error: problem } = status;
     if (Phase === 'complete' || Phase === 'failed') return status;
+    const percent = Math.floor((100 * ProgressBytes) / Math.max(1, TotalBytes));
     const steps = {
-      staging: `Unpacking and verifying: ${Math.floor((100 * ProgressBytes) / Math.max(1, TotalBytes))}%`,
+      staging: `Reading and verifying: ${percent}%`,
       stopping: 'Stopping the tasks',
       swapping: 'Replacing the data',
+      starting: 'Waiting for the task to become ready',
+      loading: `Loading the dump: ${percent}%`,
+      restarting: 'Restarting the task',
+      resuming: 'Restarting the task',
+      reverting: 'Putting the previous data back',
     };
     report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
     await sleep(POLL_MS);
@@ -181,5 +222,7 @@ async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
 
 async function cancel(daemon: DaemonAddress, id: string, isForced: boolean): Promise<string> {
   const request = v1('POST /restores/{id}/cancel', { id, query: { force: isForced } });
-  return `Restore ${id} has ended: ${(await fetchApi(daemon, request)).Error}.`;
+  const { Phase, Error: reason } = await fetchApi(daemon, request);
+  if (Phase === 'reverting') return `Restore ${id} is canceled. The tasks start once the previous data is back.`;
+  return `Restore ${id} has ended: ${reason}.`;
 }

@@ -1,19 +1,21 @@
 import type { Instant } from '../../base/index.ts';
-import { BACKUP_REPOSITORY_ID, backupRecordId, type SavedSnapshot } from '../../model/index.ts';
+import { backupRecordId, type SavedSnapshot, type Service, STACK_LABEL } from '../../model/index.ts';
 import type { Commit, Transaction, View } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../runtime/writes.ts';
+import { activeDumpRestores } from '../volumes/index.ts';
 import { storedError } from './errors.ts';
 import { backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
-const MAINTENANCE_INTERVAL_MS = 24 * HOUR_MS;
 /** It includes the wait for other backups. */
 const BACKUP_TIMEOUT_MS = 12 * HOUR_MS;
 /** These limits keep a record small. They do not limit what is saved. */
 const MAX_RECORDED_SNAPSHOTS = 200;
 const MAX_RECORDED_VOLUMES = 16;
+/** The size of a smaller snapshot can halve by chance. */
+const MIN_COMPARED_BYTES = 1_024;
 /** Each is one change in a transaction. */
 const MAX_UPDATED_VOLUMES = 100;
 
@@ -28,8 +30,6 @@ export interface BackupResult {
 /** The I/O of backups. It reads the repository's settings and the plan when it starts, and it limits its own concurrency. */
 export interface BackupIo {
   backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult>;
-  /** Expires this cluster's snapshots, deletes unused data and checks the repository. */
-  maintain(signal: AbortSignal): Promise<void>;
 }
 
 type BackupInput =
@@ -44,7 +44,7 @@ type BackupInput =
     };
 
 /** Runs the scheduled and the requested backups, and deletes the records of removed services. Its keys are subjects. */
-export function backupJob(io: Pick<BackupIo, 'backUp'>): LeaderJob<BackupInput, BackupResult | undefined> {
+export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | undefined> {
   return {
     name: 'backups',
     timeoutMs: BACKUP_TIMEOUT_MS,
@@ -59,6 +59,7 @@ export function backupJob(io: Pick<BackupIo, 'backUp'>): LeaderJob<BackupInput, 
       const repository = findRepository(view);
       const request = state.record?.Request;
       if (repository === undefined || (state.schedule === undefined && request === undefined)) return undefined;
+      if (state.service !== undefined && awaitsRestore(view, state.service)) return undefined;
       // `copiesFiles` is the exception to the rule that `record` does not change the input. It does so after the attempt.
       const copiesFiles = state.pendingRequest?.CopiesFiles ?? false;
       const repositoryVersion = repository.Version.Index;
@@ -76,7 +77,9 @@ export function backupJob(io: Pick<BackupIo, 'backUp'>): LeaderJob<BackupInput, 
 
 function* changedSubjects({ changes }: Commit, view: View): Generator<string> {
   for (const changed of changes) {
-    if (changed.table === 'backupRepository') yield* backupSubjects(view);
+    const isNewPhase =
+      changed.table === 'volumeRestore' && changed.before?.Status.Phase !== changed.after?.Status.Phase;
+    if (changed.table === 'backupRepository' || isNewPhase) yield* backupSubjects(view);
     else if (changed.table === 'backupRecord' && changed.after !== undefined) yield changed.after.Spec.Subject;
     else if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec) yield changed.id;
   }
@@ -108,7 +111,9 @@ function recordAttempt(
     Failures: hasFailed ? (previous?.Failures ?? 0) + 1 : 0,
   };
   const SucceededAt = hasFailed ? lastSuccess : result.startedAt;
-  const saved = result.snapshots.map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }));
+  const saved = result.snapshots
+    .map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }))
+    .map((one) => withFormerSize(one, earlier, state.pendingRequest !== undefined));
   const keyOf = ({ NodeID, Volumes }: SavedSnapshot) => `${NodeID}/${Volumes}`;
   const superseded = new Set(saved.map(keyOf));
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
@@ -125,32 +130,33 @@ function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSn
   );
   return [...byVolume].slice(0, MAX_UPDATED_VOLUMES).flatMap(([id, { Kind, At }]) => {
     const volume = view.get('volumeRecord', id);
-    return volume === undefined
+    return volume === undefined || Kind === 'cluster'
       ? []
       : putIfUnchanged('volumeRecord', { ...volume, LastBackup: { Location, Kind, At } });
   });
 }
 
-/** Applies the retention and checks the repository: when it is set, and then once a day. */
-export function maintenanceJob(io: Pick<BackupIo, 'maintain'>): LeaderJob<number, void> {
-  return {
-    name: 'backup-maintenance',
-    timeoutMs: BACKUP_TIMEOUT_MS,
-    backoff: { initialMs: 60_000, maxMs: HOUR_MS },
-    concurrency: 1,
-    keys: () => [BACKUP_REPOSITORY_ID],
-    changedKeys: ({ changes }) => changes.filter(({ table }) => table === 'backupRepository').map(({ id }) => id),
-    input: (view) => findRepository(view)?.Version.Index,
-    dueAt(view) {
-      const last = findRepository(view)?.Internal.Maintenance;
-      return last === undefined || last.Error !== undefined ? 0 : last.At + MAINTENANCE_INTERVAL_MS;
-    },
-    perform: (_version, signal) => io.maintain(signal),
-    record(view, _key, outcome, { now }) {
-      const repository = findRepository(view);
-      if (repository === undefined) return undefined;
-      const Maintenance = { At: now, ...(outcome.kind === 'failed' && { Error: storedError(outcome.error) }) };
-      return putIfUnchanged('backupRepository', { ...repository, Internal: { ...repository.Internal, Maintenance } });
-    },
-  };
+/**
+ * Notes that a snapshot is much smaller than the last one of the same data, as after a database has started empty. Scheduled backups carry
+ * the note on until the size recovers. A requested one accepts the size of its predecessor.
+ */
+function withFormerSize(
+  snapshot: SavedSnapshot,
+  earlier: readonly SavedSnapshot[],
+  isRequested: boolean,
+): SavedSnapshot {
+  const alike = earlier.filter(({ Kind, Volumes }) => Kind === snapshot.Kind && `${Volumes}` === `${snapshot.Volumes}`);
+  const previous = alike.length === 1 ? alike[0] : alike.find(({ NodeID }) => NodeID === snapshot.NodeID);
+  if (previous === undefined || snapshot.Kind === 'cluster') return snapshot;
+  const FormerSizeBytes = isRequested ? previous.SizeBytes : (previous.FormerSizeBytes ?? previous.SizeBytes);
+  const hasShrunk = FormerSizeBytes >= MIN_COMPARED_BYTES && snapshot.SizeBytes < FormerSizeBytes / 2;
+  return hasShrunk ? { ...snapshot, FormerSizeBytes } : snapshot;
+}
+
+/** A backup waits for the restore of a dump, during which the data is incomplete and the stack's other tasks are stopped. */
+function awaitsRestore(view: View, { ID, Spec: { Labels } }: Service): boolean {
+  return activeDumpRestores(view).some(({ Spec: { Stack, MovedSlots }, Status }) => {
+    const isInStack = Stack !== undefined && Stack === Labels?.[STACK_LABEL];
+    return Status.Phase !== 'staging' && (isInStack || MovedSlots.some(({ ServiceID }) => ServiceID === ID));
+  });
 }

@@ -10,13 +10,14 @@ import {
   type NodeId,
   type ServiceSpec,
 } from '../../model/index.ts';
-import { lastBackupOf } from '../../status/index.ts';
+import { backupWarnings, lastBackupOf } from '../../status/backups.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import {
   backupJob,
   backupRequest,
   backupStateOf,
+  maintenanceJob,
   planBackup,
   planImport,
   planRestore,
@@ -27,13 +28,14 @@ import {
   stagingCompletion,
   UPLOAD_LEASE_MS,
   uploadRenewal,
+  verificationUpdate,
 } from './index.ts';
 import { OVERDUE_GRACE_MS } from './state.ts';
 
 const HOUR_MS = 3_600_000;
 const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
 const backups = backupJob({ backUp: noIo });
-const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo });
+const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
 
 function database(Labels: Record<string, string> = {}, replicas = 1, Source = 'data', Name = 'db'): ServiceSpec {
   const ContainerSpec = { Image: 'web:1', Mounts: [{ Type: 'volume', Source, Target: '/data' }] } as const;
@@ -149,6 +151,53 @@ describe('the schedule', () => {
   });
 });
 
+describe('the status', () => {
+  function begin() {
+    const context = start(database({ 'ruche.backup.schedule': '@hourly' }));
+    const { world, ID, now, record, home } = context;
+    const VolumeIDs = Array.from(world.view.list('volumeRecord'), (volume) => volume.ID);
+    const problems = () => backupWarnings(world.view, now(), undefined).problems.map(({ Message }) => Message);
+    const save = (SizeBytes: number) => {
+      const snapshot = {
+        ID: 'a',
+        Kind: 'dump',
+        NodeID: home.ID,
+        Volumes: ['data'],
+        VolumeIDs,
+        SizeBytes,
+        At: now(),
+      } as const;
+      record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots: [snapshot], errors: [] } });
+      return problems().length;
+    };
+    return { ...context, problems, save };
+  }
+
+  test('reports a backup that has shrunk until it recovers, or until a user repeats it', () => {
+    const { world, ID, now, apply, save, problems } = begin();
+    expect([9_000, 8_000, 700, 700, 8_000, 700].map(save)).toEqual([0, 0, 1, 1, 0, 1]);
+    expect(problems()).toEqual([expect.stringContaining('has shrunk')]);
+    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
+    expect(save(700)).toBe(0);
+  });
+
+  test('reports damage through new settings and failed checks, and then the backups that the repair has deleted', () => {
+    const { world, home, apply, record, setRepository, save, problems } = begin();
+    const job = maintenanceJob({ maintain: noIo, verify: noIo });
+    save(1);
+    record(job, '', { kind: 'succeeded', result: { damage: { Reason: 'broken', Snapshots: [] } } });
+    setRepository('/backups');
+    record(job, '', { kind: 'failed', error: new Error('unreachable'), failures: 1 });
+    expect(problems()).toContainEqual(expect.stringContaining('ruche backup verify --repair'));
+    apply(verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } }));
+    expect(() => verificationUpdate(world.view, { ID: 'w' })).toThrow('already being verified');
+    record(job, '', { kind: 'succeeded', result: {} });
+    expect(problems()).toEqual([expect.stringContaining('a repair has deleted it')]);
+    expect(lastBackupOf(world.view, home.ID, 'data')).toBeUndefined();
+    expect(save(1)).toBe(0);
+  });
+});
+
 describe('the plan of a backup', () => {
   const volumesOf = ({ world, ID }: ReturnType<typeof start>) =>
     planBackup(world.view, world.service(ID), false).targets.flatMap(({ volumes }) => volumes.map(({ Name }) => Name));
@@ -210,7 +259,8 @@ describe('a restore', () => {
       succeed();
     };
     const fail = () => record(restores, 'r', { kind: 'failed', error: new Error('lost'), failures: 1 });
-    const cancel = (isForced: boolean) => apply(restoreCancellation(world.view, stored(), isForced, now()));
+    const cancel = (isForced: boolean) =>
+      apply(restoreCancellation(world.view, stored(), isForced, { now: now(), random: world.random }));
     return { spec, stored, succeed, reachSwap, fail, cancel };
   }
   const nodesOf = ({ world, ID }: ReturnType<typeof start>) => world.running(ID).map(({ NodeID }) => NodeID);

@@ -19,6 +19,10 @@ export const backupError = defineErrors({
     kind: 'conflict',
     message: ({ service }: { service: string }) => `no requested backup of ${service} is in progress`,
   },
+  'backup-verification-busy': {
+    kind: 'conflict',
+    message: () => 'the repository is already being verified; wait for that, or run: ruche backup verify --cancel',
+  },
   'restore-impossible': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'restore-too-many': {
     kind: 'conflict',
@@ -29,6 +33,8 @@ export const backupError = defineErrors({
     message: ({ id, reason }: { id: string; reason: string }) => `restore ${id} cannot be canceled, because ${reason}`,
   },
 });
+
+export const impossible = (reason: string) => backupError('restore-impossible', { reason });
 
 const MAX_ERROR_CHARACTERS = 800;
 

@@ -2,7 +2,7 @@ import { formatList } from '../../base/index.ts';
 import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { findClaim, hasVolumeHost, hostnameOfData, isLeftBehind, replicasWithVolumes } from '../volumes/index.ts';
-import { backupError } from './errors.ts';
+import { impossible } from './errors.ts';
 import { planReplacement, type RestorePlan } from './restore-plan.ts';
 
 export interface ImportTarget {
@@ -12,8 +12,6 @@ export interface ImportTarget {
   /** The owner of a new volume. It is never guessed from the name, because a volume of the wrong stack would be ignored. */
   readonly stack: string | undefined;
 }
-
-const impossible = (reason: string) => backupError('restore-impossible', { reason });
 
 /**
  * Plans an import, which is a restore from an uploaded archive. It does not authorize. It continues the record of the volume if there is

@@ -1,15 +1,23 @@
-import { isRetryable, unreachable } from '../../base/index.ts';
-import { isImport, isRestoreFinished, type VolumeRecord, type VolumeRestore } from '../../model/index.ts';
+import { type Instant, isRetryable, unreachable } from '../../base/index.ts';
+import {
+  type DumpPhase,
+  isDumpPhase,
+  isImport,
+  isRestoreFinished,
+  type VolumeRecord,
+  type VolumeRestore,
+} from '../../model/index.ts';
 import type { Commit, Transaction, View } from '../../store/index.ts';
-import { holdRelease, holdStatus } from '../holds/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf } from '../runtime/writes.ts';
 import { slotKey } from '../tasks/index.ts';
 import { dataRelocation, findVolumeRecord, recordsOfSlot } from '../volumes/index.ts';
 import type { WriteContext } from '../writes/write.ts';
+import { dumpAbandonment, emptyStart, phaseCompletion, reversal, startOfReplica } from './dump-restore.ts';
 import { storedError } from './errors.ts';
 import { findOriginal } from './restore-plan.ts';
-import { restoreFailure, restoreUpdate, stagingCompletion, stagingFailure } from './writes.ts';
+import { hasStoppingTasks, releaseAll, restoreFailure, restoreUpdate } from './restore-status.ts';
+import { stagingCompletion, stagingFailure } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
 const RESTORE_HISTORY_MS = 24 * HOUR_MS;
@@ -23,19 +31,34 @@ export type SwapResult = { readonly keptVolumes: readonly string[] } | { readonl
 
 /** The I/O of restores. Each method is safe to repeat. */
 export interface RestoreIo {
-  /** Unpacks and verifies the snapshots on the node. Returns a receipt for each volume. */
+  /** Unpacks and verifies the snapshots on the node, or reads a dump and prepares empty volumes. Returns a receipt for each volume. */
   stage(restore: Restore, signal: AbortSignal): Promise<readonly string[]>;
   /** If it rejects, the outcome is unknown. */
   swap(restore: Restore, receipts: readonly string[], signal: AbortSignal): Promise<SwapResult>;
   discard(restore: Restore, signal: AbortSignal): Promise<void>;
+  /** Commits `loadStart`, and then passes the dump to the restore command in a container. */
+  load(restore: Restore, containerId: string, signal: AbortSignal): Promise<void>;
+  /** Undoes a swap that has returned `keptVolumes`. */
+  revert(restore: Restore, keptVolumes: readonly string[], signal: AbortSignal): Promise<void>;
 }
 
-type Step = 'stage' | 'await-upload' | 'await-stop' | 'swap' | 'abandon' | 'discard' | 'expire';
+type Step =
+  | 'stage'
+  | 'await-upload'
+  | 'await-stop'
+  | 'swap'
+  | DumpPhase
+  | 'interrupt'
+  | 'abandon'
+  | 'discard'
+  | 'expire';
 
 interface RestoreInput {
   readonly step: Step;
   readonly restore: Restore;
   readonly receipts: readonly string[];
+  readonly containerId: string;
+  readonly keptVolumes: readonly string[];
 }
 
 interface StepResult {
@@ -63,19 +86,18 @@ export function restoreJob(io: RestoreIo): LeaderJob<RestoreInput, StepResult> {
       const restore = view.get('volumeRestore', id);
       if (restore === undefined) return undefined;
       const { ID, Spec, Status } = restore;
-      return { step: stepOf(view, restore), restore: { ID, Spec }, receipts: Status.Receipts ?? [] };
+      const { Receipts: receipts = [], ContainerID: containerId = '', KeptVolumes: keptVolumes = [] } = Status;
+      return { step: stepOf(view, restore), restore: { ID, Spec }, receipts, containerId, keptVolumes };
     },
     dueAt(view, id) {
       const restore = view.get('volumeRestore', id);
-      const step = restore && stepOf(view, restore);
-      if (step === 'await-upload') return restore?.Status.UploadDeadline;
-      if (step === 'expire') return (restore?.Status.FinishedAt ?? 0) + RESTORE_HISTORY_MS;
-      if (step === 'discard' && view.get('node', restore?.Spec.NodeID ?? '')?.Status.State === 'down') return undefined;
-      return step === 'await-stop' && holdStatus(view, id)?.stopping.length ? undefined : 0;
+      return restore && dueTimeOf(view, restore);
     },
-    async perform({ step, restore, receipts }, signal) {
+    async perform({ step, restore, receipts, containerId, keptVolumes }, signal) {
       if (step === 'stage') return { receipts: await io.stage(restore, signal) };
       if (step === 'swap') return { swap: await io.swap(restore, receipts, signal) };
+      if (step === 'loading') await io.load(restore, containerId, signal);
+      if (step === 'reverting') await io.revert(restore, keptVolumes, signal);
       if (step === 'discard') await io.discard(restore, signal);
       return {};
     },
@@ -84,6 +106,20 @@ export function restoreJob(io: RestoreIo): LeaderJob<RestoreInput, StepResult> {
       return restore && recordStep(view, restore, outcome, context);
     },
   };
+}
+
+function dueTimeOf(view: View, restore: VolumeRestore): Instant | undefined {
+  const { Spec, Status } = restore;
+  const step = stepOf(view, restore);
+  if (step === 'await-upload') return Status.UploadDeadline;
+  if (step === 'expire') return (Status.FinishedAt ?? 0) + RESTORE_HISTORY_MS;
+  if (step === 'discard' && view.get('node', Spec.NodeID)?.Status.State === 'down') return undefined;
+  if (step === 'starting' || step === 'resuming') {
+    const start = startOfReplica(view, restore);
+    return start.state === 'waiting' ? start.deadline : 0;
+  }
+  const needsStop = step === 'await-stop' || step === 'restarting' || step === 'reverting';
+  return needsStop && hasStoppingTasks(view, restore) ? undefined : 0;
 }
 
 function changedRestores({ changes }: Commit, view: View): string[] {
@@ -95,9 +131,13 @@ function changedRestores({ changes }: Commit, view: View): string[] {
 
 function stepOf(view: View, restore: VolumeRestore): Step {
   const { Phase, NeedsCleanup } = restore.Status;
-  const hasNode = view.get('node', restore.Spec.NodeID) !== undefined;
+  const node = view.get('node', restore.Spec.NodeID);
+  const hasNode = node !== undefined;
   if (Phase === 'complete' || Phase === 'failed') return NeedsCleanup && hasNode ? 'discard' : 'expire';
   if (!hasNode) return 'abandon';
+  // The connection to a node that has lost power can stay open for a long time.
+  if (Phase === 'loading' && node.Status.State === 'down') return 'interrupt';
+  if (isDumpPhase(Phase)) return Phase;
   if (Phase === 'staging') return isImport(restore.Spec) ? 'await-upload' : 'stage';
   return Phase === 'stopping' ? 'await-stop' : 'swap';
 }
@@ -116,6 +156,7 @@ function recordStep(
     const reason = storedError(outcome.error);
     const isFinal = !isRetryable(outcome.error) || outcome.failures >= MAX_STAGING_ATTEMPTS;
     if (step === 'stage' && isFinal) return failUnchanged(reason);
+    if (step === 'loading') return reversal(view, restore, reason, now);
     if (isRestoreFinished(restore) || Status.Error === reason) return undefined;
     return restoreUpdate(restore, { ...Status, Error: reason });
   }
@@ -131,7 +172,16 @@ function recordStep(
       if (swap === undefined) return undefined;
       if ('refusal' in swap) return failUnchanged(storedError(swap.refusal));
       return completion(view, restore, swap.keptVolumes, context);
+    case 'starting':
+    case 'loading':
+    case 'restarting':
+    case 'resuming':
+    case 'reverting':
+      return phaseCompletion(view, restore, step, context);
+    case 'interrupt':
+      return reversal(view, restore, `${Spec.Hostname} went down while it loaded the dump`, now);
     case 'abandon':
+      if (isDumpPhase(Status.Phase)) return dumpAbandonment(view, restore, `${Spec.Hostname} was removed`, context);
       return restoreFailure(view, restore, { Error: `${Spec.Hostname} was removed`, NeedsCleanup: false }, now);
     case 'discard':
       return restoreUpdate(restore, { ...Status, NeedsCleanup: false });
@@ -151,7 +201,7 @@ function completion(
 ): Transaction {
   const { Spec } = restore;
   const Status = { Phase: 'complete', KeptVolumes, FinishedAt: context.now } as const;
-  const update = restoreUpdate(restore, Status, holdRelease(view, restore.ID));
+  const update = restoreUpdate(restore, Status, releaseAll(view, restore));
   const node = view.get('node', Spec.NodeID);
   if (node === undefined) return update;
   const slots = Spec.MovedSlots.flatMap(({ ServiceID, Slot: slot }) => {
@@ -163,7 +213,9 @@ function completion(
     record: continuedRecord(view, Spec, Volume.Name, RecordID),
     formerId: RecordID,
   }));
-  return allOf([update, dataRelocation(view, { node, relocated, slots }, context)]);
+  const relocation = dataRelocation(view, { node, relocated, slots }, context);
+  if (Spec.Dump !== undefined) return emptyStart(view, restore, KeptVolumes, relocation, context.now);
+  return allOf([update, relocation]);
 }
 
 /** Returns the record whose data a restored volume replaces: that of its replicas, or else the one that a later deployment would use. */

@@ -24,7 +24,8 @@ import {
   replicasWithVolumes,
   volumeMountsOn,
 } from '../volumes/index.ts';
-import { backupError } from './errors.ts';
+import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake } from './dump-plan.ts';
+import { impossible } from './errors.ts';
 
 /** Each moved slot is one change in the last transaction of a restore. */
 const MAX_HELD_SLOTS = 100;
@@ -35,12 +36,14 @@ export interface RestoreRequest {
   readonly node: Node | undefined;
   /** Another name for the volume of a single snapshot. */
   readonly name: string | undefined;
+  /** The volumes that a dump replaces. It is needed only if the replica has other data on the node too. */
+  readonly volumes?: readonly string[] | undefined;
 }
 
 export interface RestorePlan {
   readonly spec: VolumeRestore['Spec'];
   readonly node: Node;
-  /** The services that use the volumes, now or afterward. */
+  /** The services that use the volumes, now or afterward. For a dump, the one that loads it is first, and its whole stack follows. */
   readonly services: readonly Service[];
   /** The names of the replicas that restart where they are, and of those that come from another node. */
   readonly restarted: readonly string[];
@@ -48,7 +51,6 @@ export interface RestorePlan {
   readonly warnings: readonly string[];
 }
 
-const impossible = (reason: string) => backupError('restore-impossible', { reason });
 const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => Source);
 
 /**
@@ -61,7 +63,6 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
  */
 export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   const { snapshots } = request;
-  const names = targetNames(request);
   const [first] = snapshots;
   if (first === undefined) throw impossible('name at least one snapshot');
   if (
@@ -72,13 +73,12 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
     throw impossible('the snapshots must come from the same replica of one service');
 
   const replicas = replicasWithVolumes(view);
+  if (first.Kind === 'dump') return planDump(view, replicas, first, request);
+  const names = targetNames(request);
   const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
   // The service may have been renamed since the backup.
   const claimant = original && replicas.find(({ key, slot }) => slot !== undefined && findClaim(original, key));
-  const namesake = replicas.find(
-    ({ service: { Spec }, slot }) =>
-      Spec.Name === first.Service && Spec.Labels?.[STACK_LABEL] === first.Stack && slot === first.Slot,
-  );
+  const namesake = findNamesake(replicas, first);
   const origin = original?.ID === first.VolumeIDs?.[0] ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, original ?? first);
   const volumes = snapshots.map(({ ID, Path, SizeBytes, Volume, VolumeIDs: [RecordID] = [] }, at) => ({
@@ -87,6 +87,30 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
     Snapshot: { ID, Path, SizeBytes },
   }));
   return planReplacement(replicas, { node, origin, stack: first.Stack, volumes });
+}
+
+function planDump(
+  view: View,
+  replicas: readonly Replica[],
+  snapshot: BackupSnapshot,
+  request: RestoreRequest,
+): RestorePlan {
+  if (request.snapshots.length > 1) throw impossible('a dump must be restored on its own');
+  if (request.name !== undefined) throw impossible('--as does not work with a dump; save it to a file with --output');
+  const { replica, Dump } = findLoader(view, replicas, snapshot);
+  const node = request.node ?? defaultNode(view, replica, snapshot);
+  const names = chooseEmptiedVolumes(replica, node, request.volumes);
+  const { Stack: stack } = snapshot;
+  const plan = planReplacement(replicas, { node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
+  // The task must be able to start even if it stays on its node.
+  checkMove(replica, node, []);
+  const ofStack = stack === undefined ? [] : [...view.find('service', 'stack', stack)];
+  return {
+    ...plan,
+    spec: { ...plan.spec, Dump },
+    services: [...new Set([replica.service, ...plan.services, ...ofStack])],
+    warnings: [...plan.warnings, ...dumpWarnings(replica)],
+  };
 }
 
 interface Replacement {
@@ -158,7 +182,8 @@ export function findOriginal(
   return copies.length === 1 ? copies[0] : copies.find(({ ID }) => ID === id);
 }
 
-function targetNames({ snapshots, name }: RestoreRequest): string[] {
+function targetNames({ snapshots, name, volumes }: RestoreRequest): string[] {
+  if (volumes !== undefined) throw impossible('--volume applies only to a dump');
   const other = snapshots.find(({ Kind }) => Kind !== 'files');
   if (other !== undefined)
     throw impossible(

@@ -4,23 +4,23 @@ import {
   type BackupRecord,
   type BackupRepository,
   backupRecordId,
-  describeVolumes,
+  isDumpPhase,
   isImport,
   isReadingSnapshots,
   isRestoreFinished,
   nameOf,
-  nameOfRestore,
   type RepositoryCredentials,
   type Service,
   type VolumeRestore,
 } from '../../model/index.ts';
-import type { Change, Transaction, View } from '../../store/index.ts';
+import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
-import { holdCreation, holdRelease } from '../holds/index.ts';
 import { allOf, putIfUnchanged, unchanged } from '../runtime/writes.ts';
 import { findConflictingOperation, restoreClaims } from '../volumes/index.ts';
-import { initialMeta } from '../writes/write.ts';
+import { initialMeta, type WriteContext } from '../writes/write.ts';
+import { dumpAbandonment, reversal } from './dump-restore.ts';
 import { backupError } from './errors.ts';
+import { holdAll, restoreFailure, restoreUpdate } from './restore-status.ts';
 import { backupStateOf, findRepository, requireRepository } from './state.ts';
 
 /** The limit for one stack, so that its operators cannot keep others from restoring. */
@@ -46,7 +46,10 @@ export function repositoryUpdate(
   const preconditions = stored === undefined ? [] : [unchanged('backupRepository', stored)];
   if (settings === undefined)
     return { preconditions, changes: [{ kind: 'remove', table: 'backupRepository', id: ID }] };
-  const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now };
+  // New settings do not repair anything.
+  const { Damage, Checks } = stored?.Spec.Location === settings.Spec.Location ? stored.Internal : {};
+  const findings = { ...(Damage && { Damage }), ...(Checks !== undefined && { Checks }) };
+  const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now, ...findings };
   const object = { ...(stored ?? { ID, ...initialMeta(view, now) }), Spec: settings.Spec, Internal };
   return { preconditions, changes: [{ kind: 'put', table: 'backupRepository', object, newVersion: true }] };
 }
@@ -122,11 +125,7 @@ export function stagingCompletion(
   Receipts: readonly string[],
   now: Instant,
 ): Transaction {
-  const { ID, Spec } = restore;
-  const volumes = describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name));
-  const Reason = `${nameOfRestore(restore)} to replace the data in ${volumes} on ${Spec.Hostname}`;
-  const hold = holdCreation(view, ID, { Slots: Spec.HeldSlots, Reason }, now);
-  return restoreUpdate(restore, { Phase: 'stopping', Receipts }, [hold]);
+  return restoreUpdate(restore, { Phase: 'stopping', Receipts }, holdAll(view, restore, now));
 }
 
 /** Returns the transaction that ends a restore which has replaced nothing. The leader then deletes the staged data. */
@@ -139,37 +138,24 @@ export function uploadRenewal(restore: VolumeRestore, now: Instant): Transaction
   return restoreUpdate(restore, { ...restore.Status, UploadDeadline: now + UPLOAD_LEASE_MS });
 }
 
-/** Returns the transaction that replaces the status of a restore, together with other changes. */
-export function restoreUpdate(
-  restore: VolumeRestore,
-  Status: VolumeRestore['Status'],
-  others: readonly Change[] = [],
-): Transaction {
-  const { preconditions, changes } = putIfUnchanged('volumeRestore', { ...restore, Status });
-  return { preconditions, changes: [...changes, ...others] };
-}
-
-/** Returns the transaction that ends a restore with an error, and lets its tasks start again. */
-export function restoreFailure(
-  view: View,
-  restore: VolumeRestore,
-  failure: { readonly Error: string; readonly NeedsCleanup: boolean },
-  now: Instant,
-): Transaction {
-  return restoreUpdate(restore, { Phase: 'failed', ...failure, FinishedAt: now }, holdRelease(view, restore.ID));
-}
-
 /**
- * Returns the transaction that cancels a restore. A swap can be abandoned only after it has failed, and only by force, because
+ * Returns the transaction that cancels a restore. A swap or its reversal can be abandoned only after it has failed, and only by force, because
  * its node may have replaced some of the data.
  *
  * @throws {RucheError} `restore-not-cancelable`
  */
-export function restoreCancellation(view: View, restore: VolumeRestore, isForced: boolean, now: Instant): Transaction {
+export function restoreCancellation(
+  view: View,
+  restore: VolumeRestore,
+  isForced: boolean,
+  context: WriteContext,
+): Transaction {
+  const { now } = context;
   const { ID: id, Status, Spec } = restore;
   const refuse = (reason: string) => backupError('restore-not-cancelable', { id, reason });
   if (isRestoreFinished(restore)) throw refuse('it has ended');
-  if (Status.Phase !== 'swapping')
+  if (isDumpPhase(Status.Phase) && Status.Phase !== 'reverting') return reversal(view, restore, 'it was canceled', now);
+  if (Status.Phase !== 'swapping' && Status.Phase !== 'reverting')
     return restoreFailure(
       view,
       restore,
@@ -179,12 +165,13 @@ export function restoreCancellation(view: View, restore: VolumeRestore, isForced
   if (Status.Error === undefined) throw refuse('it is already replacing the data');
   if (!isForced) throw refuse(`${Spec.Hostname} may have replaced some of the data; add --yes to abandon it anyway`);
   const reason = `it was abandoned while it replaced the data, so check the volumes on ${Spec.Hostname}`;
+  if (Status.Phase === 'reverting') return dumpAbandonment(view, restore, reason, context);
   return restoreFailure(view, restore, { Error: reason, NeedsCleanup: false }, now);
 }
 
-/** Returns the transaction that stores the progress of a restore, if it is still staging. */
+/** Returns the transaction that stores the progress of a restore, if it is still staging or loading. */
 export function restoreProgress(view: View, id: string, bytes: number): Transaction | undefined {
   const restore = view.get('volumeRestore', id);
-  if (restore?.Status.Phase !== 'staging') return undefined;
+  if (restore?.Status.Phase !== 'staging' && restore?.Status.Phase !== 'loading') return undefined;
   return restoreUpdate(restore, { ...restore.Status, ProgressBytes: bytes });
 }

@@ -1,7 +1,7 @@
 import type { Instant } from '../../base/index.ts';
-import { isTerminal, type Task, type VolumeHold } from '../../model/index.ts';
+import { isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
-import { isAssigned, isLive, mayStillRun, parseSlotKey, type SlotKey, tasksInSlot } from '../tasks/index.ts';
+import { isAssigned, isLive, mayStillRun, parseSlotKey, type SlotKey, slotKeyOf, tasksInSlot } from '../tasks/index.ts';
 import { initialMeta } from '../writes/write.ts';
 
 const holdId = (owner: string) => `hold:${owner}`;
@@ -25,7 +25,18 @@ export function holdRelease(view: View, owner: string): Change[] {
 /** Returns one of the holds on a slot. */
 export function findHold(view: View, slot: SlotKey): VolumeHold | undefined {
   const [hold] = view.find('volumeHold', 'slot', slot);
-  return hold;
+  if (hold !== undefined || view.count('volumeHold') === 0) return hold;
+  const stack = view.get('service', parseSlotKey(slot).serviceId)?.Spec.Labels?.[STACK_LABEL];
+  const ofStack = stack === undefined ? [] : [...view.find('volumeHold', 'stack', stack)];
+  return ofStack.some(({ Spec }) => Spec.ExemptSlot === slot) ? undefined : ofStack[0];
+}
+
+/** Returns the slots that a hold names, and those that its stack has now, including exempt ones. */
+export function slotsOfHold(view: View, { Spec: { Slots, Stack } }: VolumeHold): Set<SlotKey> {
+  const services = Stack === undefined ? [] : [...view.find('service', 'stack', Stack)];
+  const ofStack = services.flatMap(({ ID }) => Array.from(view.tasksOfService(ID), slotKeyOf));
+  // `holdCreation` takes only the keys of slots.
+  return new Set([...(Slots as readonly SlotKey[]), ...ofStack]);
 }
 
 export interface HoldStatus {
@@ -41,10 +52,13 @@ export function holdStatus(view: View, owner: string): HoldStatus | undefined {
   if (hold === undefined) return undefined;
   const stopping: Task[] = [];
   const unreachable: Task[] = [];
-  // `holdCreation` takes only the keys of slots.
-  for (const { serviceId, slotRef } of hold.Spec.Slots.map((key) => parseSlotKey(key as SlotKey))) {
+  for (const key of slotsOfHold(view, hold)) {
+    // If holds overlap, this is the one that the loop acts on.
+    const effective = findHold(view, key);
+    if (effective === undefined) continue;
+    const { serviceId, slotRef } = parseSlotKey(key);
     for (const task of tasksInSlot(view, serviceId, slotRef)) {
-      if (isTerminal(task.Status.State) || isWaiting(task, hold)) continue;
+      if (isTerminal(task.Status.State) || isWaiting(task, effective)) continue;
       if (mayStillRun(view, task) || isLive(task)) stopping.push(task);
       else if (isAssigned(task)) unreachable.push(task);
     }

@@ -7,8 +7,8 @@
  * 3. Commit `holdRelease`. Add `slotRelocation` to the same transaction if the replacements must start on another node.
  *
  * A hold has no deadline, and it survives a change of leader. Its owner must release it on every path, and must give the user a way
- * to cancel. Holds may overlap. They cover replicated and global services, but not jobs or standalone containers. A task whose
- * assignment raced with the hold can also run briefly, so the node must check that no container runs before it changes data.
+ * to cancel. Holds may overlap. They do not cover standalone containers. A job that is stopped runs again afterward, unless its restart
+ * policy forbids that. A task whose assignment raced with the hold can also run briefly, so the node must check that no container runs before it changes data.
  */
 export { findHold, holdCreation, holdRelease, holdStatus } from './hold.ts';
 export { holdLoop } from './loop.ts';

@@ -1,12 +1,15 @@
-import { isTerminal, type Task, type VolumeHold } from '../../model/index.ts';
+import { isJob, isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
+import { shouldRestart } from '../restart/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
-import { eachInSteps } from '../runtime/steps.ts';
+import { eachInSteps, runToCompletion } from '../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../runtime/worklist.ts';
 import {
   createTask,
+  isAssigned,
+  isInCurrentIteration,
   isLive,
   newestOf,
   parseSlotKey,
@@ -21,39 +24,51 @@ import {
   withDesiredState,
   withObservedStatus,
 } from '../tasks/index.ts';
-import { findHold, isWaiting } from './hold.ts';
+import { findHold, isWaiting, slotsOfHold } from './hold.ts';
+
+/** The key that stands for a change of the holds themselves. */
+const HOLDS = 'holds';
 
 /** Creates the loop that replaces the tasks of held slots with tasks that wait. */
 export function holdLoop(): Loop {
-  const keys = new Worklist<SlotKey>('holds');
-  /** The slots that may be held. The changes of all other tasks are ignored. */
-  const tracked = new Set<SlotKey>();
+  const keys = new Worklist<SlotKey | typeof HOLDS>('holds');
+  /** The services that may be held. The changes of all other tasks are ignored. */
+  const tracked = new Set<string>();
+  const stacks = new Set<string>();
 
-  const track = (hold: VolumeHold | undefined) => {
-    // `holdCreation` takes only the keys of slots.
-    for (const key of (hold?.Spec.Slots ?? []) as readonly SlotKey[]) {
-      tracked.add(key);
+  const track = (view: View, hold: VolumeHold) => {
+    for (const key of slotsOfHold(view, hold)) {
+      tracked.add(parseSlotKey(key).serviceId);
       keys.mark(key);
     }
+    const { Stack } = hold.Spec;
+    if (Stack === undefined) return;
+    stacks.add(Stack);
+    for (const { ID } of view.find('service', 'stack', Stack)) tracked.add(ID);
+  };
+  const trackAll = (view: View) => {
+    tracked.clear();
+    stacks.clear();
+    return eachInSteps(view.list('volumeHold'), (hold) => track(view, hold));
   };
 
   return keyedLoop({
     name: 'holds',
     keys,
-    start(view) {
-      tracked.clear();
-      return eachInSteps(view.list('volumeHold'), track);
-    },
+    start: trackAll,
     mark(changed) {
-      if (changed.table === 'volumeHold') track(changed.after ?? changed.before);
+      if (changed.table === 'volumeHold') keys.mark(HOLDS);
+      if (changed.table === 'service' && stacks.has(changed.after?.Spec.Labels?.[STACK_LABEL] ?? '')) keys.mark(HOLDS);
       const task = tracked.size > 0 && changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
-      if (task !== undefined && tracked.has(slotKeyOf(task))) keys.mark(slotKeyOf(task));
+      if (task !== undefined && tracked.has(task.ServiceID)) keys.mark(slotKeyOf(task));
     },
     decide(view, key, context) {
+      if (key === HOLDS) {
+        runToCompletion(trackAll(view));
+        return settled;
+      }
       const hold = findHold(view, key);
-      if (hold !== undefined) return decideSlot(view, key, hold, context);
-      tracked.delete(key);
-      return settled;
+      return hold === undefined ? settled : decideSlot(view, key, hold, context);
     },
   });
 }
@@ -69,8 +84,11 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
   if (newest === undefined) return { transactions: live.flatMap((task) => explainWait(task, hold, context)) };
 
   const hasReplacement = live.length > active.length;
+  const mayRepeatJob = () =>
+    isInCurrentIteration(service, newest) && (!isAssigned(newest) || shouldRestart(view, service, newest));
+  const isFinal = isJob(service.Spec) && !mayRepeatJob();
   const startDelay = startDelayFor(view, newest, context.now, 0);
-  const replacements = hasReplacement ? [] : [createTask(service, { slotRef, startDelay }, context)];
+  const replacements = hasReplacement || isFinal ? [] : [createTask(service, { slotRef, startDelay }, context)];
   const shutdowns = active.map((task) => put(withDesiredState(task, 'shutdown')));
   const preconditions = [specUnchanged(service), ...live.map(taskUnchanged)];
   return { transactions: [{ preconditions, changes: [...shutdowns, ...replacements] }] };

@@ -8,4 +8,13 @@
 export { decideReplacement, isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
 export { hasSuccessor, startMove } from './migration.ts';
-export { countedAttempts, finalTask, findCompletion, isFinalTask, lastTask, retryLimit, taskSpec } from './policy.ts';
+export {
+  countedAttempts,
+  finalTask,
+  findCompletion,
+  isFinalTask,
+  lastTask,
+  retryLimit,
+  shouldRestart,
+  taskSpec,
+} from './policy.ts';

@@ -17,6 +17,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import {
+  activeDumpRestores,
   copiesOf,
   describeRecordProblem,
   describeSplit,
@@ -220,4 +221,12 @@ export function checkDataIsUsable({ view, conflict }: Candidate, changes: readon
       if (problem !== undefined) throw controlError('stack-conflict', { reason: `${name}: ${problem}` });
     }
   }
+}
+
+/** @throws {RucheError} `stack-conflict` while a dump is restored in a stack, because none of its tasks could start. */
+export function checkNoDumpRestore(view: View, stack: string): void {
+  const restore = activeDumpRestores(view).find(({ Spec }) => Spec.Stack === stack);
+  if (restore === undefined) return;
+  const reason = `a dump is being restored in the stack ${stack}; wait for that, or run: ruche volume restore --cancel ${restore.ID}`;
+  throw controlError('stack-conflict', { reason });
 }

@@ -10,7 +10,7 @@ import {
 import type { View } from '../../store/index.ts';
 import type { LeaderJob } from '../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../runtime/writes.ts';
-import { findConflictingOperation } from './operations.ts';
+import { activeDumpRestores, findConflictingOperation, restoreClaims } from './operations.ts';
 import { isLeftBehind, RecordWrites, tasksOfRecord } from './records.ts';
 
 const CHECK_INTERVAL_MS = 60_000;
@@ -56,7 +56,7 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
       const node = view.get('node', id);
       if (node?.Status.State !== 'ready' || !hasVolumeHost(node)) return undefined;
       const current = checkedRecords(view, id).map(bindingOf);
-      const superseded = sortedById(view.find('volumeRecord', 'oldCopy', id)).map(bindingOf);
+      const superseded = supersededRecords(view, id).map(bindingOf);
       return current.length + superseded.length === 0 ? undefined : { nodeId: node.ID, current, superseded };
     },
     dueAt(view, id, lastSuccessAt) {
@@ -76,7 +76,7 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
         if (check !== undefined) recordCheck(writes, record, check);
         return writes.transactions();
       });
-      const marked = Array.from(view.find('volumeRecord', 'oldCopy', id), (record) =>
+      const marked = supersededRecords(view, id).map((record) =>
         putIfUnchanged('volumeRecord', {
           ...record,
           OldCopies: (record.OldCopies ?? []).filter((other) => other !== id),
@@ -99,6 +99,14 @@ function nodesOf(record: VolumeRecord | undefined): NodeId[] {
 
 function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
   return [...records].sort((a, b) => compareText(a.ID, b.ID));
+}
+
+/** The previous copy stays valid while a dump is loaded, because the replica returns to it after a failure. */
+function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
+  const loading = activeDumpRestores(view).flatMap(({ Spec }) => restoreClaims(Spec));
+  return sortedById(view.find('volumeRecord', 'oldCopy', nodeId)).filter(
+    ({ NodeID, Name }) => !loading.includes(`${NodeID}/${Name}`),
+  );
 }
 
 /** A volume that is about to be created, or whose data is being replaced, would give a false alarm. */

@@ -24,7 +24,14 @@ export {
   type SlotSite,
 } from './locate.ts';
 export { volumeLocationLoop } from './location-loop.ts';
-export { findAwaitedRestore, findConflictingOperation, moveClaims, restoreClaims } from './operations.ts';
+export {
+  activeDumpRestores,
+  findAwaitedRestore,
+  findConflictingOperation,
+  isLoadingDump,
+  moveClaims,
+  restoreClaims,
+} from './operations.ts';
 export {
   bindVolumes,
   copiesOf,

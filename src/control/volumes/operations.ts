@@ -1,4 +1,5 @@
 import {
+  isDumpPhase,
   isMoveFinished,
   isRestoreFinished,
   STACK_LABEL,
@@ -59,4 +60,19 @@ export function findAwaitedRestore(view: View, task: Task): VolumeRestore | unde
       return newUses.some((use) => use.name === Name && !isForeign(owner, use));
     });
   });
+}
+
+/** Returns the restores of dumps that have not ended. */
+export function activeDumpRestores(view: View): VolumeRestore[] {
+  return [...view.list('volumeRestore')].filter(
+    (restore) => restore.Spec.Dump !== undefined && !isRestoreFinished(restore),
+  );
+}
+
+/** Reports whether a task is in a slot that is loading a dump. It gets no traffic, because its data is incomplete and may be discarded. */
+export function isLoadingDump(view: View, { ServiceID, Slot }: Task): boolean {
+  if (view.count('volumeRestore') === 0) return false;
+  return activeDumpRestores(view).some(
+    ({ Spec: { Dump }, Status }) => Dump?.ServiceID === ServiceID && Dump.Slot === Slot && isDumpPhase(Status.Phase),
+  );
 }

@@ -44,6 +44,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     ...volumeWarnings(spec),
     ...volumeAffinityWarnings(spec),
     ...backupWarnings(spec),
+    ...restoreWarnings(spec),
     ...attachmentWarnings(spec),
     ...logWarnings(spec),
   ];
@@ -140,6 +141,13 @@ function volumeAffinityWarnings(spec: ServiceSpec): readonly string[] {
   return [
     'ruche.volume.affinity=require has no effect, because the service has no named local volume and no host path with data',
   ];
+}
+
+/** By default, psql exits with 0 even if every statement has failed. */
+function restoreWarnings({ Labels = {} }: ServiceSpec): readonly string[] {
+  const command = Labels['ruche.backup.restore-command'] ?? '';
+  if (!/\bpsql\b/.test(command) || command.includes('ON_ERROR_STOP')) return [];
+  return ['ruche.backup.restore-command can report success after an error: add "-v ON_ERROR_STOP=1" to psql'];
 }
 
 /** Names the writable mounts that a scheduled copy of the files leaves out. */

@@ -4,6 +4,7 @@ import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
+import type { VolumeRecord } from '../volume/volume-record.ts';
 import type { VolumeReference } from '../volume/volume-reference.ts';
 
 export const BACKUP_REPOSITORY_ID = 'backup-repository';
@@ -26,6 +27,20 @@ export interface RepositoryCredentials {
   readonly Sftp?: { readonly PrivateKey: string; readonly KnownHosts: string };
 }
 
+export interface RepositoryDamage {
+  /** What restic has reported. */
+  readonly Reason: string;
+  /** The snapshots that cannot be read. Only a verification looks for them. */
+  readonly Snapshots: ReadonlyArray<Pick<BackupSnapshot, 'ID' | 'Time' | 'Path'>>;
+}
+
+/** A user's pending request to read all data. */
+export interface VerificationRequest {
+  readonly ID: string;
+  /** Repairs the repository first. That deletes those of the snapshots with these IDs that still cannot be read. */
+  readonly Repair?: { readonly Snapshots: readonly string[] };
+}
+
 /** The cluster's one restic repository. */
 export interface BackupRepository extends Meta {
   readonly ID: string;
@@ -40,11 +55,20 @@ export interface BackupRepository extends Meta {
     readonly Credentials: RepositoryCredentials;
     readonly SetAt: Instant;
     /** The last attempt to expire snapshots and to check the repository. */
-    readonly Maintenance?: { readonly At: Instant; readonly Error?: string };
+    readonly Maintenance?: { readonly At: Instant; readonly Error?: string; readonly RequestID?: string };
+    /** The number of regular checks so far. It selects the share of the data that the next one reads. */
+    readonly Checks?: number;
+    /** It stays until a check of all data finds none. */
+    readonly Damage?: RepositoryDamage;
+    readonly Verification?: VerificationRequest;
   };
 }
 
-export const backupRepositoryKind: Kind<BackupRepository> = { level: LEVEL_0_3, indexes: {} };
+export const backupRepositoryKind: Kind<BackupRepository> = {
+  level: LEVEL_0_3,
+  features: ({ Internal }) => (Internal.Verification ? [{ name: 'verifying the backups', level: LEVEL_0_4 }] : []),
+  indexes: {},
+};
 
 /** The subject of the backups of the cluster state. All other subjects are service IDs. */
 export const CLUSTER_BACKUP = 'cluster';
@@ -65,6 +89,10 @@ export interface SavedSnapshot {
   /** The IDs of their records. Version 0.3 has stored none. */
   readonly VolumeIDs?: readonly string[];
   readonly SizeBytes: number;
+  /** The size of an earlier snapshot of the same data, if that was much larger. */
+  readonly FormerSizeBytes?: number;
+  /** It is the output of a pipeline, and the image has no shell that notices a failure in the middle of one. */
+  readonly HasUncheckedPipeline?: true;
   readonly At: Instant;
 }
 
@@ -127,8 +155,31 @@ export interface BackupSnapshot {
 /**
  * `staging` unpacks and verifies the snapshots beside the volumes while the tasks still run. `stopping` waits for the held tasks.
  * `swapping` puts the new data in place. Nothing that a task can see changes before that phase.
+ *
+ * For a dump, that new data is an empty volume, and the phases of `DumpPhase` follow.
  */
-export type RestorePhase = 'staging' | 'stopping' | 'swapping' | 'complete' | 'failed';
+export type RestorePhase = 'staging' | 'stopping' | 'swapping' | DumpPhase | 'complete' | 'failed';
+
+/**
+ * `starting` waits for the replica's task, and `loading` runs the command in it. `restarting` stops that task, because it may have cached
+ * the empty state, and `resuming` waits for the next one. If any of them fails, `reverting` puts the previous data back.
+ */
+const dumpPhases = ['starting', 'loading', 'restarting', 'resuming', 'reverting'] as const;
+export type DumpPhase = (typeof dumpPhases)[number];
+
+export function isDumpPhase(phase: RestorePhase): phase is DumpPhase {
+  return dumpPhases.some((each) => each === phase);
+}
+
+/** A dump, and the replica that loads it. */
+export interface RestoredDump {
+  readonly Snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
+  readonly ServiceID: ServiceId;
+  readonly Slot: number;
+  /** The command was authorized for the task template with this version, and it runs in no other. */
+  readonly SpecVersion: number;
+  readonly Command: string;
+}
 
 /** A restore of one or more volumes on one node. The leader deletes it a day after it has ended. */
 export interface VolumeRestore extends Meta {
@@ -141,9 +192,10 @@ export interface VolumeRestore extends Meta {
       readonly Volume: VolumeReference;
       /** The record that the snapshot was taken of, unless it is restored under another name. */
       readonly RecordID?: string;
-      /** It is absent in an import, whose archive a client uploads. */
+      /** It is absent in an import, whose archive a client uploads, and for the empty volumes that a dump is loaded into. */
       readonly Snapshot?: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
     }>;
+    readonly Dump?: RestoredDump;
     /** The keys of the slots whose tasks stop for the swap. */
     readonly HeldSlots: readonly string[];
     /** The slots that start on the node afterward, wherever they ran before. */
@@ -161,6 +213,16 @@ export interface VolumeRestore extends Meta {
     readonly Receipts?: readonly string[];
     /** The volumes that have the replaced data. */
     readonly KeptVolumes?: readonly string[];
+    /** When the current `DumpPhase` began. */
+    readonly PhaseStartedAt?: Instant;
+    /** The container that loads the dump. */
+    readonly ContainerID?: string;
+    /** The command may have run. It is never repeated, because it could load rows twice. */
+    readonly HasLoadStarted?: true;
+    /** The volume records as they were before the swap, until the dump is loaded. */
+    readonly FormerRecords?: readonly VolumeRecord[];
+    /** Why the restore is reverting. */
+    readonly Failure?: string;
     /** Whether staged data may remain on the node. */
     readonly NeedsCleanup?: boolean;
     readonly FinishedAt?: Instant;
@@ -170,16 +232,20 @@ export interface VolumeRestore extends Meta {
 
 export const volumeRestoreKind: Kind<VolumeRestore> = {
   level: LEVEL_0_3,
-  features: ({ Spec }) => (isImport(Spec) ? [{ name: 'importing a volume', level: LEVEL_0_4 }] : []),
+  *features({ Spec }) {
+    if (isImport(Spec)) yield { name: 'importing a volume', level: LEVEL_0_4 };
+    if (Spec.Dump !== undefined) yield { name: 'restoring a dump', level: LEVEL_0_4 };
+  },
   indexes: {},
 };
 
-export function isImport({ Volumes }: VolumeRestore['Spec']): boolean {
-  return Volumes.some(({ Snapshot }) => Snapshot === undefined);
+export function isImport({ Volumes, Dump }: VolumeRestore['Spec']): boolean {
+  return Dump === undefined && Volumes.some(({ Snapshot }) => Snapshot === undefined);
 }
 
 /** Reports whether a restore still needs the backup repository. */
 export function isReadingSnapshots({ Spec, Status }: VolumeRestore): boolean {
+  if (Spec.Dump !== undefined) return ['staging', 'stopping', 'swapping', 'starting', 'loading'].includes(Status.Phase);
   return Status.Phase === 'staging' && !isImport(Spec);
 }
 

@@ -1,4 +1,4 @@
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { LabelRule } from '../labels/rule.ts';
 import type { LabelType } from '../labels/value-types.ts';
 import { cronType } from '../schedule/cron.ts';
@@ -20,7 +20,15 @@ export const backupLabels = {
     privilege: 'none',
     defaultText: 'the files of the volumes',
     description:
-      'Backs up the output of this command, such as pg_dumpall, instead of the files. It runs with /bin/sh in each task. The snapshot is stored only if the command exits with 0.',
+      'Backs up the output of this command, such as pg_dumpall, instead of the files. It runs with /bin/sh in each task. The snapshot is stored only if every part of the command succeeds.',
+  },
+  'ruche.backup.restore-command': {
+    scope: 'service',
+    type: commandType,
+    level: LEVEL_0_4,
+    privilege: 'none',
+    description:
+      "Loads the output of ruche.backup.command from its standard input. A restore runs it with /bin/sh in a task that has started with an empty volume, while the stack's other services are stopped.",
   },
   'ruche.backup.schedule': {
     scope: 'service',

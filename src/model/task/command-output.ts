@@ -8,6 +8,7 @@ const wordings = {
   // A Docker Engine has the same wording.
   'health-timeout': (duration: string) => `Health check exceeded timeout (${duration})`,
   backup: (exitCode: string) => `the backup command exited with code ${exitCode}`,
+  restore: (exitCode: string) => `the restore command exited with code ${exitCode}`,
 };
 type Kind = keyof typeof wordings;
 

@@ -1,4 +1,4 @@
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 
@@ -8,13 +8,18 @@ export interface VolumeHold extends Meta {
   readonly Spec: {
     /** The keys of the slots, as `slotKey` returns them. */
     readonly Slots: readonly string[];
+    /** Also holds every service and job of this stack, including those that are added later. */
+    readonly Stack?: string;
+    /** The key of a slot that no hold on its stack applies to. A hold on the slot itself still does. */
+    readonly ExemptSlot?: string;
     /** Completes the status of a waiting task, "waiting for …". */
     readonly Reason: string;
   };
   readonly Internal: InternalMeta;
 }
 
-export const volumeHoldKind: Kind<VolumeHold, 'slot'> = {
+export const volumeHoldKind: Kind<VolumeHold, 'slot' | 'stack'> = {
   level: LEVEL_0_3,
-  indexes: { slot: ({ Spec }) => distinctKeys(Spec.Slots) },
+  features: ({ Spec }) => (Spec.Stack === undefined ? [] : [{ name: 'holding a stack', level: LEVEL_0_4 }]),
+  indexes: { slot: ({ Spec }) => distinctKeys(Spec.Slots), stack: ({ Spec }) => Spec.Stack },
 };

@@ -2,7 +2,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
 import { type Instant, unreachable } from '../../base/index.ts';
-import type { SnapshotKind } from '../backup/kinds.ts';
 import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
@@ -78,7 +77,7 @@ export interface VolumeRecord extends Meta {
   /** The nodes with an earlier generation that they have not marked as superseded yet. */
   readonly OldCopies?: readonly NodeId[];
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
-  readonly LastBackup?: { readonly Location: string; readonly Kind: SnapshotKind; readonly At: Instant };
+  readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   /** What the node has reported at its last check. */
   readonly Problem?: VolumeProblem | undefined;
   readonly Internal: InternalMeta;

@@ -4,10 +4,13 @@ import {
   type BackupResult,
   type BackupTarget,
   backupProgress,
+  type MaintenanceIo,
+  type MaintenanceResult,
   planBackup,
   type RepositoryAccess,
   repositoryAccess,
   requireRepository,
+  storedError,
 } from '../../control/index.ts';
 import {
   CLUSTER_BACKUP,
@@ -19,6 +22,7 @@ import {
   type Service,
   STACK_LABEL,
   timestamp,
+  type VerificationRequest,
   type VolumeRecord,
 } from '../../model/index.ts';
 import { failed } from '../errors.ts';
@@ -36,6 +40,8 @@ const MAX_CONCURRENT_BACKUPS = 3;
 const PAUSED_STALL_MS = 2 * 60_000;
 /** A dump can wait for a lock or sort a table before it writes anything. */
 const STALL_MS = 30 * 60_000;
+/** It keeps the stored list small. A further repair deals with the rest. */
+const MAX_DAMAGED_SNAPSHOTS = 500;
 const IDLE_POLL_MS = 1_000;
 
 export interface RunnerOptions {
@@ -60,7 +66,7 @@ interface Run {
 type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
 
 /** Does the I/O of backups on the leader. */
-export class BackupRunner implements BackupIo {
+export class BackupRunner implements BackupIo, MaintenanceIo {
   readonly #options: RunnerOptions;
   readonly #permits = new Semaphore(MAX_CONCURRENT_BACKUPS);
   /** A stack runs one backup at a time, so that its operators cannot take all permits. */
@@ -90,22 +96,50 @@ export class BackupRunner implements BackupIo {
     return await turn.run(() => this.#permits.run(work, signal), signal);
   }
 
+  maintain(signal: AbortSignal): Promise<MaintenanceResult> {
+    const { manager, restic } = this.#options;
+    return this.#exclusively(signal, async (access) => {
+      const view = manager().view();
+      const { Spec, Internal } = requireRepository(view);
+      const Reason = await restic.check(access, Internal.Damage ? 'all' : (Internal.Checks ?? 0), signal);
+      // The retention could expire the last snapshots that can be read.
+      if (Reason !== undefined) return { damage: { Reason, Snapshots: [] } };
+      await restic.expire(access, view.cluster()?.ID ?? '', Spec.Retention, signal);
+      return {};
+    });
+  }
+
+  verify({ Repair }: VerificationRequest, signal: AbortSignal): Promise<MaintenanceResult> {
+    const { restic } = this.#options;
+    return this.#exclusively(signal, async (access) => {
+      if (Repair !== undefined) await restic.repair(access, Repair.Snapshots, signal);
+      const Reason = await restic.check(access, 'all', signal);
+      if (Reason === undefined) return {};
+      try {
+        const damaged = await Array.fromAsync(restic.findDamaged(access, 'all', signal));
+        return { damage: { Reason, Snapshots: damaged.slice(0, MAX_DAMAGED_SNAPSHOTS) } };
+      } catch (error) {
+        // With a damaged index, for example, no snapshot can be examined until a repair has rebuilt it.
+        signal.throwIfAborted();
+        return { damage: { Reason: `${Reason}; ${storedError(error)}`, Snapshots: [] } };
+      }
+    });
+  }
+
   /** Waits until nothing uses the repository. It does not delay new backups meanwhile, because a long one would then block all others. */
-  async maintain(signal: AbortSignal): Promise<void> {
-    const { clock, manager, restic } = this.#options;
+  async #exclusively<T>(signal: AbortSignal, run: (access: RepositoryAccess) => Promise<T>): Promise<T> {
+    const { clock, manager } = this.#options;
     const isBusy = () =>
       this.#running > 0 ||
       this.#maintenance !== undefined ||
       [...manager().view().list('volumeRestore')].some(isReadingSnapshots);
     while (!signal.aborted && isBusy()) await sleep(clock, IDLE_POLL_MS, signal);
     signal.throwIfAborted();
-    const view = manager().view();
-    const { Retention } = requireRepository(view).Spec;
-    const work = restic.maintain(repositoryAccess(view), view.cluster()?.ID ?? '', Retention, signal);
+    const work = run(repositoryAccess(manager().view()));
     this.#maintenance = Promise.allSettled([work]).then(() => {
       this.#maintenance = undefined;
     });
-    await work;
+    return await work;
   }
 
   async #backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
@@ -136,7 +170,9 @@ export class BackupRunner implements BackupIo {
       yield* await exportCluster(run.access.Credentials.Password, signal);
     }
     // The snapshots of all leaders form one series.
-    await this.#save(run, { Kind: 'cluster', NodeID: run.origin.ClusterID, Hostname: '' }, [], source);
+    run.snapshots.push(
+      await this.#save(run, { Kind: 'cluster', NodeID: run.origin.ClusterID, Hostname: '' }, [], source),
+    );
     return [];
   }
 
@@ -168,10 +204,15 @@ export class BackupRunner implements BackupIo {
     const names = volumes.map(({ Name }) => Name);
     const view = this.#options.manager().view();
     const records = await requireRecordedData(this.#options, view, node.ID, names, run.signal);
-    if (dump !== undefined)
-      return await this.#save(run, { ...replica, ...identityOf(records), Kind: 'dump' }, names, (signal) =>
-        transport.dump(node.ID, dump, signal),
-      );
+    if (dump !== undefined) {
+      let isUnchecked = false;
+      const source: Source = async function* (signal) {
+        isUnchecked = (yield* transport.dump(node.ID, dump, signal)).hasUncheckedPipeline;
+      };
+      const saved = await this.#save(run, { ...replica, ...identityOf(records), Kind: 'dump' }, names, source);
+      run.snapshots.push(isUnchecked ? { ...saved, HasUncheckedPipeline: true } : saved);
+      return;
+    }
 
     // One pause covers all volumes, so that their snapshots are consistent with each other. Leaving this call ends it in any case.
     const deadline = { timeoutMs: PAUSED_STALL_MS, signal: run.signal };
@@ -191,7 +232,7 @@ export class BackupRunner implements BackupIo {
         }
         const own = records.filter(({ Name }) => Name === volume.Name);
         const origin = { ...replica, ...identityOf(own), Kind: 'files', Volume: volume.Name } as const;
-        await this.#save({ ...run, onBytes, signal }, origin, [volume.Name], source);
+        run.snapshots.push(await this.#save({ ...run, onBytes, signal }, origin, [volume.Name], source));
       }
     });
   }
@@ -201,7 +242,7 @@ export class BackupRunner implements BackupIo {
     origin: Omit<SnapshotOrigin, keyof Run['origin']>,
     Volumes: readonly string[],
     source: Source,
-  ): Promise<void> {
+  ): Promise<SavedSnapshot> {
     const { clock, restic } = this.#options;
     let SizeBytes = 0;
     const ID = await withStallTimeout(clock, { timeoutMs: STALL_MS, signal: run.signal }, (signal, onProgress) => {
@@ -214,7 +255,7 @@ export class BackupRunner implements BackupIo {
     });
     const NodeID = origin.NodeID as NodeId; // It is the cluster's ID for the cluster state, which has no volumes.
     const { Kind, VolumeIDs = [] } = origin;
-    run.snapshots.push({
+    return {
       ID,
       Kind,
       NodeID,
@@ -222,7 +263,7 @@ export class BackupRunner implements BackupIo {
       ...(VolumeIDs.length > 0 && { VolumeIDs }),
       SizeBytes,
       At: run.startedAt,
-    });
+    };
   }
 }
 

@@ -4,9 +4,9 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { assert, type Clock, RucheError, withTimeoutSignal } from '../../base/index.ts';
+import { assert, type Clock, RucheError, sanitizeLine, withTimeoutSignal } from '../../base/index.ts';
 import type { RepositoryAccess } from '../../control/index.ts';
-import { type BackupSnapshot, parseBackupLocation, type Retention } from '../../model/index.ts';
+import { type BackupSnapshot, parseBackupLocation, type RepositoryDamage, type Retention } from '../../model/index.ts';
 import {
   describeExit,
   spawn,
@@ -16,6 +16,7 @@ import {
   withoutOomProtection,
 } from '../../os/index.ts';
 import { volumeDataError } from '../errors.ts';
+import { resultOf } from '../streams.ts';
 import {
   backupOptions,
   parseSnapshot,
@@ -33,6 +34,13 @@ const INTERRUPT_GRACE_MS = 5_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_REASON_CHARACTERS = 500;
 const COMMAND_NOT_FOUND = 127;
+/** A pack has up to about 16 MiB, so a daily check reads at most 4 GiB, or what it takes to read everything in a month. */
+const PACKS_PER_CHECK = 256;
+const MAX_SHARES = 30;
+const FAILED_CHECK = /repository contains errors|LoadIndex returned errors|repository is damaged/;
+/** These errors are about the data itself. A network error must never match, because a repair deletes such snapshots. */
+const UNREADABLE_DATA =
+  /(?:cannot dump file|loading tree).*?(ciphertext verification failed|invalid hash|wrong data returned|not found in repository|no such file|does not exist)/;
 const PROXY_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY', 'https_proxy', 'http_proxy', 'no_proxy'];
 
 export interface ResticOptions {
@@ -87,15 +95,7 @@ export class Restic {
 
   /** Returns Ruche's snapshots of all clusters, oldest first. */
   async list(access: RepositoryAccess, signal: AbortSignal): Promise<BackupSnapshot[]> {
-    const query = async <T>(...args: string[]) => {
-      const output = await this.#run(
-        access,
-        [...args, '--json', '--no-lock', `--tag=${RUCHE_TAG}`],
-        signal,
-        LIST_TIMEOUT_MS,
-      );
-      return (JSON.parse(output.trim() || '[]') ?? []) as T[]; // restic documents these formats.
-    };
+    const query = <T>(...args: string[]) => this.#query<T>(access, args, signal);
     // Only `find` reports the sizes in all versions. A snapshot that only one of the commands sees is being added or removed.
     const [snapshots, found] = await Promise.all([
       query<ResticSnapshot>('snapshots'),
@@ -129,44 +129,104 @@ export class Restic {
     return id;
   }
 
-  /** Streams the content of a snapshot. restic verifies the hash of each piece. */
+  /**
+   * Streams the content of a snapshot. restic verifies the hash of each piece.
+   *
+   * @throws {RucheError} `restic-damaged`
+   */
   async *read(
     access: RepositoryAccess,
-    { ID, Path, SizeBytes }: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>,
+    snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>,
+    signal: AbortSignal,
+  ): AsyncGenerator<Buffer> {
+    let bytes = 0;
+    for await (const chunk of this.#dump(access, snapshot, [], signal)) {
+      bytes += chunk.length;
+      yield chunk;
+    }
+    if (bytes !== snapshot.SizeBytes)
+      throw this.#error('dump', `it has returned ${bytes} of ${snapshot.SizeBytes} bytes`);
+  }
+
+  async *#dump(
+    access: RepositoryAccess,
+    { ID, Path }: Pick<BackupSnapshot, 'ID' | 'Path'>,
+    options: readonly string[],
     signal: AbortSignal,
   ): AsyncGenerator<Buffer> {
     // Without a lock, a restore also works from read-only storage, and it cannot leave a stale lock.
-    await using invocation = await this.#prepare(access, ['dump', '--no-lock', '--quiet', '--', ID, Path]);
+    await using invocation = await this.#prepare(access, ['dump', '--no-lock', '--quiet', ...options, '--', ID, Path]);
     const { command, cwd, env } = invocation;
-    const chunks = streamProgram(command, { cwd, env, signal });
-    let bytes = 0;
-    try {
-      for (let next = await chunks.next(); ; next = await chunks.next()) {
-        if (next.done) {
-          this.#checkExit('dump', next.value);
-          break;
-        }
-        bytes += next.value.length;
-        yield next.value;
-      }
-    } finally {
-      await chunks.return({ code: 0, stderr: '' });
-    }
-    if (bytes !== SizeBytes) throw this.#error('dump', `it has returned ${bytes} of ${SizeBytes} bytes`);
+    const status = yield* streamProgram(command, { cwd, env, signal });
+    const [, reason] = UNREADABLE_DATA.exec(status.stderr) ?? [];
+    if (status.code !== 0 && reason !== undefined) throw volumeDataError('restic-damaged', { id: ID, reason });
+    this.#checkExit('dump', status);
   }
 
-  /** Expires the snapshots of one cluster, deletes unused data, and checks the repository's structure. No backup may be running. */
-  async maintain(
+  /**
+   * Checks the repository's structure and reads its data. No backup may be running.
+   *
+   * @param round Selects a share of a large repository. Consecutive rounds cover all of it.
+   * @returns What restic says about the damage, or `undefined` if there is none.
+   */
+  async check(access: RepositoryAccess, round: number | 'all', signal: AbortSignal): Promise<string | undefined> {
+    await this.unlock(access, signal);
+    let selection = '--read-data';
+    if (round !== 'all') {
+      const packs = await this.#run(access, ['list', 'packs', '--no-lock', '--quiet'], signal, LIST_TIMEOUT_MS);
+      selection = `--read-data-subset=${shareOf(round, packs.trim().split('\n').length)}`;
+    }
+    try {
+      await this.#run(access, ['check', '--quiet', selection], signal, 0);
+      return undefined;
+    } catch (error) {
+      if (error instanceof RucheError && FAILED_CHECK.test(error.message)) return sanitizeLine(error.message);
+      throw error;
+    }
+  }
+
+  /** Reads Ruche's snapshots, or those with the given IDs, and yields the damaged ones. */
+  async *findDamaged(
     access: RepositoryAccess,
-    clusterId: string,
-    retention: Retention,
+    ids: readonly string[] | 'all',
     signal: AbortSignal,
-  ): Promise<void> {
+  ): AsyncGenerator<RepositoryDamage['Snapshots'][number]> {
+    // `list` leaves out a snapshot whose size cannot be read.
+    for (const { id: ID, time, paths } of await this.#query<ResticSnapshot>(access, ['snapshots'], signal)) {
+      if (ids !== 'all' && !ids.includes(ID)) continue;
+      const snapshot = { ID, Time: new Date(time).toISOString(), Path: paths[0] ?? '' };
+      try {
+        await resultOf(this.#dump(access, snapshot, ['--no-cache'], signal));
+      } catch (error) {
+        if (!(error instanceof RucheError && error.code === 'restic-damaged')) throw error;
+        yield snapshot;
+      }
+    }
+  }
+
+  /**
+   * Deletes those of some snapshots that cannot be read, and then all unused data. Until the damaged data is gone, deduplication makes new
+   * snapshots refer to it. No backup may be running.
+   */
+  async repair(access: RepositoryAccess, ids: readonly string[], signal: AbortSignal): Promise<void> {
+    await this.unlock(access, signal);
+    await this.#run(access, ['rebuild-index', '--quiet', '--no-cache', '--read-all-packs'], signal, 0);
+    const damaged = await Array.fromAsync(this.findDamaged(access, ids, signal), ({ ID }) => ID);
+    if (damaged.length > 0) await this.#run(access, ['forget', '--quiet', '--', ...damaged], signal, 0);
+    await this.#run(access, ['prune', '--quiet', '--max-unused=0'], signal, 0);
+  }
+
+  /** Expires the snapshots of one cluster, and deletes unused data. No backup may be running. */
+  async expire(access: RepositoryAccess, clusterId: string, retention: Retention, signal: AbortSignal): Promise<void> {
     const policy = Object.entries(retention).map(([period, count]) => `--keep-${period.toLowerCase()}=${count}`);
     const selection = [`--tag=${RUCHE_TAG},${tagOf('cluster', clusterId)}`, '--group-by=host,paths,tags'];
-    await this.unlock(access, signal);
     await this.#run(access, ['forget', '--quiet', '--prune', ...selection, ...policy], signal, 0);
-    await this.#run(access, ['check', '--quiet'], signal, 0);
+  }
+
+  async #query<T>(access: RepositoryAccess, args: readonly string[], signal: AbortSignal): Promise<T[]> {
+    const options = ['--json', '--no-lock', `--tag=${RUCHE_TAG}`];
+    const output = await this.#run(access, [...args, ...options], signal, LIST_TIMEOUT_MS);
+    return (JSON.parse(output.trim() || '[]') ?? []) as T[]; // restic documents these formats.
   }
 
   /** @param timeoutMs 0 leaves the deadline to the caller. */
@@ -294,12 +354,23 @@ export class Restic {
     // The last lines have the cause, and the earlier ones report retries.
     const reason = describeExit(status).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);
     if (reason.includes('wrong password')) throw volumeDataError('restic-wrong-password');
+    if (status.stderr.includes('no space left on device'))
+      throw this.#error(
+        command,
+        'the disk of the repository or of this manager is full; free some space, and try again',
+      );
     throw this.#error(command, reason + hintFor(reason));
   }
 
   #error(command: string, reason: string): RucheError {
     return volumeDataError('restic-failed', { command, node: this.#options.nodeName(), reason });
   }
+}
+
+/** Returns the value of `--read-data-subset` for a repository with this number of packs. */
+export function shareOf(round: number, packs: number): string {
+  const shares = Math.min(MAX_SHARES, Math.max(1, Math.ceil(packs / PACKS_PER_CHECK)));
+  return `${(round % shares) + 1}/${shares}`;
 }
 
 function hintFor(reason: string): string {

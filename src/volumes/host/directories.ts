@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { checkStackVolume } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
-import { STACK_LABEL, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
+import { STACK_LABEL, taskIdOf, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
 import { isEmptyHostDirectory, statHostPath } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import type { VolumeEngine } from './volume-engine.ts';
@@ -64,6 +64,18 @@ export async function inspectUsers(
   );
   const inspected = await Promise.all(listed.map(({ Id }) => engine.inspectContainer(Id, signal)));
   return inspected.filter((container) => container !== undefined);
+}
+
+/**
+ * Removes the containers in the history of services, which keep a volume in use long after their tasks have ended.
+ *
+ * @throws {RucheError} `volume-operation-refused` if any other container mounts the volume.
+ */
+export async function removeEndedTasks(engines: HostEngines, name: string, signal: AbortSignal): Promise<void> {
+  const users = await inspectUsers(engines, name, 'all', signal);
+  const user = users.find(({ State, Config }) => State.Running || taskIdOf(Config.Labels) === undefined);
+  if (user !== undefined) throw refused(`container ${user.Name.slice(1)} uses volume ${name}`);
+  for (const { Id } of users) await engines.engine.removeContainer(Id, signal);
 }
 
 export async function probeHostPath(

@@ -1,17 +1,22 @@
-/** Runs a service's backup command in one of its containers. */
+/** Runs a service's backup command or its restore command in one of its containers. */
 import { randomUUID } from 'node:crypto';
 import { type Log, messageOf } from '../../base/index.ts';
+import type { OutputFrame } from '../../engine/index.ts';
 import { type ContainerId, commandFailure } from '../../model/index.ts';
+import { readScript } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import { resultOf } from '../streams.ts';
-import type { HostEngines } from './directories.ts';
+import { type LoadRequest, UNCHECKED_PIPELINE } from '../transport/operations.ts';
+import { type HostEngines, requireDirectory } from './directories.ts';
+import { type SpaceLimits, watchSpace } from './space.ts';
+import { syncFileSystem } from './staging.ts';
 
 const MAX_STDERR_CHARACTERS = 400;
 const STOP_TIMEOUT_MS = 30_000;
 
-/** The arguments are the command and the marker. An exec leads its own process group, which the first line of errors names. */
-const RUN_SCRIPT = 'echo "group $$" >&2; /bin/sh -c "$1" && printf %s "$2"';
-const GROUP_LINE = /^group (\d{1,10})\n/;
+const wrapped = (...args: string[]) => ['/bin/sh', '-c', readScript('backup-command.sh'), 'sh', ...args];
+/** An exec leads its own process group, which the first line of errors names. That line also says if a pipeline can hide a failure. */
+const GROUP_LINE = /^group (\d{1,10})( unchecked)?\n/;
 /** The first signal lets a script release its locks. */
 const STOP_SCRIPT = 'kill -TERM "-$1" || exit 0; sleep 5; kill -KILL "-$1"';
 
@@ -26,17 +31,18 @@ export async function* dump(
   { containerId, command }: { readonly containerId: string; readonly command: string },
   log: Pick<Log, 'warn'>,
   signal: AbortSignal,
-): AsyncGenerator<Uint8Array, void> {
+): AsyncGenerator<Uint8Array, typeof UNCHECKED_PIPELINE | undefined> {
   const container = await engines.engine.inspectContainer(containerId, signal);
   if (!container?.State.Running) throw refused("the task's container is not running");
   const marker = Buffer.from(randomUUID());
-  const frames = engines.volumes.exec(container.Id, ['/bin/sh', '-c', RUN_SCRIPT, 'sh', command, `${marker}`], signal);
+  const frames = engines.volumes.exec(container.Id, wrapped('dump', command, `${marker}`), signal);
   let tail = Buffer.alloc(0);
   let stderr = '';
   let isEmpty = true;
   /** The process group of the command, until it has exited or has been stopped. */
   let group: string | undefined;
   let hasReadGroup = false;
+  let note: string | undefined;
   const stop = () => {
     if (group !== undefined) stopGroup(engines, container.Id, group, log);
     group = undefined;
@@ -55,7 +61,7 @@ export async function* dump(
         let text = Buffer.from(next.value.bytes).toString();
         if (!hasReadGroup) {
           hasReadGroup = true;
-          group = GROUP_LINE.exec(text)?.[1];
+          [, group, note] = GROUP_LINE.exec(text) ?? [];
           text = text.replace(GROUP_LINE, '');
         }
         stderr = (stderr + text).slice(-MAX_STDERR_CHARACTERS);
@@ -74,6 +80,51 @@ export async function* dump(
   }
   if (!tail.equals(marker)) throw failed('the output of the backup command is incomplete');
   if (isEmpty) throw failed('the backup command has written nothing to its standard output');
+  return note === undefined ? undefined : UNCHECKED_PIPELINE;
+}
+
+/**
+ * Passes a dump to a command, and syncs the volumes. It throws unless the command has read all of it and exited with 0. After a failure, the
+ * command may run until its task is stopped.
+ */
+export async function load(
+  engines: HostEngines,
+  limits: SpaceLimits,
+  { containerId, command, volumes }: LoadRequest,
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): Promise<void> {
+  const container = await engines.engine.inspectContainer(containerId, signal);
+  if (!container?.State.Running) throw refused("the task's container is not running");
+  // The swap has made sure that all volumes are on one file system.
+  const [directory] = await Array.fromAsync(volumes, (volume) => requireDirectory(engines, volume, signal));
+  if (directory === undefined) throw refused('a dump needs a volume');
+  const inputFailed = new AbortController();
+  using space = watchSpace(limits, directory, AbortSignal.any([signal, inputFailed.signal]));
+  let hasInputEnded = false;
+  async function* guardedInput() {
+    try {
+      yield* input;
+      hasInputEnded = true;
+    } catch (error) {
+      inputFailed.abort(error);
+      throw error;
+    }
+  }
+  const frames = engines.volumes.exec(container.Id, wrapped('load', command), space.signal, guardedInput());
+  // The reason of an abort is the cause of whatever the engine reports.
+  const { code, stderr } = await awaitExit(frames).finally(() => space.signal.throwIfAborted());
+  if (code !== 0) throw failed(commandFailure('restore', [String(code)], stderr.trim()));
+  if (!hasInputEnded) throw failed('the restore command has ended before the end of the dump');
+  await syncFileSystem(directory, signal);
+}
+
+async function awaitExit(frames: AsyncGenerator<OutputFrame, number>): Promise<{ code: number; stderr: string }> {
+  let stderr = '';
+  for (let next = await frames.next(); ; next = await frames.next()) {
+    if (next.done) return { code: next.value, stderr };
+    stderr = (stderr + Buffer.from(next.value.bytes).toString()).slice(-MAX_STDERR_CHARACTERS);
+  }
 }
 
 /**

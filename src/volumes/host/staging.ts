@@ -4,7 +4,7 @@
  * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into the volume
  * `NAME-before-ID`, and the staged one into its place. Nothing deletes the old data. Both steps can be repeated after a crash.
  */
-import { mkdir, rename, stat } from 'node:fs/promises';
+import { chmod, chown, mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { validateTar } from '../../images/tar/index.ts';
@@ -12,6 +12,7 @@ import { normalPath, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
   isEmptyHostDirectory,
+  removeTree,
   requireResponsivePath,
   syncDirectory,
   TOOL_ENVIRONMENT,
@@ -21,6 +22,7 @@ import { failed, refused } from '../errors.ts';
 import {
   type AdoptionRequest,
   isReadOnlyPass,
+  type RevertRequest,
   type Staging,
   type SwapRequest,
   type SwapResponse,
@@ -28,7 +30,7 @@ import {
   type SyncResponse,
 } from '../transport/operations.ts';
 import { compare, unpack } from './archive.ts';
-import { findDirectory, type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import { findDirectory, type HostEngines, inspectUsers, removeEndedTasks, requireDirectory } from './directories.ts';
 import type { VolumeMarks } from './marks.ts';
 import { digest, measure, receive } from './rsync.ts';
 import { requireSpace, type SpaceLimits, watchSpace } from './space.ts';
@@ -49,15 +51,43 @@ export async function stage(
   input: Input,
   signal: AbortSignal,
 ): Promise<void> {
+  const directory = await createStaged(engines, limits, staging, signal);
+  using space = watchSpace(limits, directory, signal);
+  await unpack(directory, input, space.signal);
+  await syncFileSystem(directory, signal);
+}
+
+/** Like `stage`, for a volume that a dump of `sizeBytes` is loaded into after the swap. Returns the receipt that `swap` needs. */
+export async function stageEmpty(
+  engines: HostEngines,
+  limits: SpaceLimits,
+  staging: Staging & { readonly sizeBytes: number },
+  signal: AbortSignal,
+): Promise<string> {
+  const directory = await createStaged(engines, limits, staging, signal);
+  const current = await findDirectory(engines, staging.volume, signal);
+  // A job may have given the volume to the service's user, and it does not run again.
+  if (current !== undefined && (await identityOf(current)) !== undefined) {
+    const { uid, gid, mode } = await stat(current);
+    await chown(directory, uid, gid);
+    await chmod(directory, mode);
+  }
+  return await receiptOf(directory);
+}
+
+async function createStaged(
+  engines: HostEngines,
+  limits: SpaceLimits,
+  staging: Staging & { readonly sizeBytes: number },
+  signal: AbortSignal,
+): Promise<string> {
   // A volume that the swap would refuse is not worth the transfer.
   await findDirectory(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
   const directory = await create(engines, staged, signal);
   await requireSpace(limits, directory, staging.sizeBytes);
-  using space = watchSpace(limits, directory, signal);
-  await unpack(directory, input, space.signal);
-  await syncFileSystem(directory, signal);
+  return directory;
 }
 
 /** Like `stage`, for a user's archive, which can be read only once. Returns the receipt that `swap` needs. */
@@ -72,7 +102,7 @@ export async function stageImport(
   return await receiptOf(await requireDirectory(engines, stagedVolume(staging), signal));
 }
 
-async function syncFileSystem(directory: string, signal: AbortSignal): Promise<void> {
+export async function syncFileSystem(directory: string, signal: AbortSignal): Promise<void> {
   await execOutput('sync', ['--file-system', '--', directory], { env: TOOL_ENVIRONMENT, signal });
 }
 
@@ -124,8 +154,50 @@ async function receiptOf(directory: string): Promise<string> {
   return receipt;
 }
 
-export function discard(engines: HostEngines, staging: Staging): Promise<void> {
-  return engines.volumes.remove(stagedVolume(staging).Name);
+/** Deletes the staged volume, and the empty one that `revert` has left. */
+export async function discard(engines: HostEngines, staging: Staging, signal: AbortSignal): Promise<void> {
+  await engines.volumes.remove(stagedVolume(staging).Name);
+  const { Name } = keptVolume(staging);
+  if ((await engines.engine.findVolume(Name, signal)) === undefined) return;
+  if (!(await hasData(await requireDirectory(engines, keptVolume(staging), signal))))
+    await engines.volumes.remove(Name);
+}
+
+/**
+ * Puts back the data that a swap has replaced, and deletes what was written since. A volume that had no data is removed. The kept volume
+ * stays as an empty one, by which a repeated call knows that the data in place is the previous data.
+ */
+export async function revert(
+  engines: HostEngines,
+  marks: VolumeMarks,
+  { operationId, volumes, keptVolumes }: RevertRequest,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const volume of volumes) {
+    const kept = keptVolume({ operationId, volume });
+    if (!keptVolumes.includes(kept.Name)) {
+      await removeEndedTasks(engines, volume.Name, signal);
+      await engines.volumes.remove(volume.Name);
+      await marks.forget(volume.Name, signal);
+      continue;
+    }
+    const previous = await requireDirectory(engines, kept, signal);
+    if (await hasData(previous)) {
+      await requireUnused(engines, volume.Name, signal);
+      const directory = (await findDirectory(engines, volume, signal)) ?? (await create(engines, volume, signal));
+      // This comes before any write, because the disk may be full.
+      await removeTree(directory);
+      await renameDurably(previous, directory);
+    }
+    await mkdir(previous, { recursive: true });
+    await marks.protect(volume.Name, signal);
+    await marks.forget(kept.Name, signal);
+  }
+}
+
+async function requireUnused(engines: HostEngines, name: string, signal: AbortSignal): Promise<void> {
+  const running = (await inspectUsers(engines, name, 'all', signal)).find(({ State }) => State.Running);
+  if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${name}`);
 }
 
 /** One volume of a swap, as it was found. */
@@ -154,6 +226,8 @@ export async function swap(
       found.push({ operationId, volume, receipt, directory, identity: await identityOf(directory) });
     }
     for (const one of found) if (!isDone(one)) await checkSwap(engines, one, signal);
+    // The embedded engine fills a volume from the image only for its first container.
+    if (request.startsEmpty) for (const { volume } of found) await removeEndedTasks(engines, volume.Name, signal);
   } catch (error) {
     const isRefused = error instanceof RucheError && error.code === 'volume-operation-refused';
     if (isRefused && !found.some(hasChanged)) return { refusal: messageOf(error) };
@@ -170,7 +244,7 @@ export async function swap(
   }
   const keptVolumes: string[] = [];
   for (const one of found) {
-    await discard(engines, one);
+    await discard(engines, one, never);
     const { Name } = keptVolume(one);
     if ((await engines.engine.findVolume(Name, never)) === undefined) continue;
     // It can be the only copy of what a mistaken import or restore has replaced.
@@ -185,8 +259,7 @@ async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal):
   const staged = await findDirectory(engines, stagedVolume(one), signal);
   if (staged === undefined || (await identityOf(staged)) !== one.receipt)
     throw refused(`volume ${stagedVolume(one).Name}, which had the new data, was removed`);
-  const running = (await inspectUsers(engines, Name, 'all', signal)).find(({ State }) => State.Running);
-  if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${Name}`);
+  await requireUnused(engines, Name, signal);
   if (one.directory === undefined || one.identity === undefined) return;
   if ((await stat(one.directory)).dev !== (await stat(staged)).dev)
     throw refused(`another file system is mounted on the directory of volume ${Name}`);

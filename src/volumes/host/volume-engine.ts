@@ -1,6 +1,8 @@
+import { addAbortSignal } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { FrameParser, frameStreams } from '../../base/index.ts';
 import { type EngineConnection, encodePathSegment } from '../../engine/docker/index.ts';
-import type { LocalEngine, LocalVolume, OutputFrame } from '../../engine/index.ts';
+import type { LocalEngine, LocalVolume, OutputFrame, ProcessStream } from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import { failed } from '../errors.ts';
 
@@ -26,8 +28,17 @@ export interface VolumeEngine {
   unpause(id: ContainerId): Promise<void>;
   /** Returns a command that does the same as `unpause` without this daemon, if there is one. */
   resumeCommand(id: ContainerId): readonly string[] | undefined;
-  /** Runs a command in a container, yields its output with back pressure, and returns its exit code. */
-  exec(id: ContainerId, command: readonly string[], signal: AbortSignal): AsyncGenerator<OutputFrame, number>;
+  /**
+   * Runs a command in a container, yields its output with back pressure, and returns its exit code.
+   *
+   * @param input The standard input. The caller must abort the signal if it throws, and must check that it was read to its end.
+   */
+  exec(
+    id: ContainerId,
+    command: readonly string[],
+    signal: AbortSignal,
+    input?: AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<OutputFrame, number>;
 }
 
 const attached = { AttachStdout: true, AttachStderr: true };
@@ -48,14 +59,19 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
     pause: (id) => engine.pauseContainer(id),
     unpause: (id) => engine.unpauseContainer(id),
     resumeCommand: (id) => engine.resumeCommand(id),
-    async *exec(id, Cmd, signal) {
-      const stream = await engine.startExec(await engine.createExec(id, { Cmd, ...attached }, signal), signal);
+    async *exec(id, Cmd, signal, input) {
+      const stream = await engine.startExec(
+        await engine.createExec(id, { Cmd, ...attached, AttachStdin: input !== undefined }, signal),
+        signal,
+      );
       let hasExited = false;
       // The process may be gone already, and the caller has a better error than that.
       const kill = () => void Promise.allSettled([stream.kill()]);
       signal.addEventListener('abort', kill);
       try {
         signal.throwIfAborted();
+        // A failure to write means that the process has exited, and its exit code says why.
+        if (input !== undefined) void Promise.allSettled([feed(stream, input)]);
         yield* stream.output;
         const exitCode = await stream.exitCode;
         hasExited = true;
@@ -67,6 +83,11 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
       }
     },
   };
+}
+
+async function feed(stream: ProcessStream, input: AsyncIterable<Uint8Array>): Promise<void> {
+  for await (const chunk of input) await stream.write(chunk);
+  stream.endInput();
 }
 
 const DOCKER_TIMEOUT_MS = 60_000;
@@ -107,13 +128,16 @@ export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
       const request = { socketPath, method: 'POST', path: `/containers/${id}/unpause` };
       return [process.execPath, '--eval', SEND_REQUEST, JSON.stringify(request)];
     },
-    async *exec(id, Cmd, signal) {
+    async *exec(id, Cmd, signal, input) {
       const { Id } = await call<{ Id: string }>('POST', `/containers/${id}/exec`, {
-        body: { Cmd, ...attached },
+        body: { Cmd, ...attached, AttachStdin: input !== undefined },
         signal,
       });
       const start = { method: 'POST', path: `/exec/${Id}/start`, body: { Detach: false, Tty: false } } as const;
-      const { body } = await connection.open({ ...start, timeoutMs: DOCKER_TIMEOUT_MS, signal });
+      const body =
+        input === undefined
+          ? (await connection.open({ ...start, timeoutMs: DOCKER_TIMEOUT_MS, signal })).body
+          : startWithInput(connection, start, input, signal);
       const parser = new FrameParser();
       for await (const chunk of body)
         for (const { stream, payload } of parser.push(chunk))
@@ -123,4 +147,31 @@ export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
       return ExitCode;
     },
   };
+}
+
+/** Starts an exec on a connection that carries its input too, and yields its multiplexed output. */
+async function* startWithInput(
+  connection: EngineConnection,
+  start: { readonly method: string; readonly path: string; readonly body: object },
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): AsyncGenerator<Buffer> {
+  const headers = { connection: 'Upgrade', upgrade: 'tcp', 'content-type': 'application/json' };
+  const reply = await connection.upgrade({ ...start, headers, body: Buffer.from(JSON.stringify(start.body)), signal });
+  if (reply.kind === 'response') {
+    reply.response.destroy();
+    throw failed(`the engine has refused to run the command, with status ${reply.response.statusCode}`);
+  }
+  const socket = addAbortSignal(signal, reply.socket);
+  void Promise.allSettled([pipeline(input, socket)]);
+  try {
+    yield reply.head;
+    yield* socket;
+  } catch (error) {
+    // The engine resets the connection if the process exits with unread input. Its exit code says why.
+    const isReset = error instanceof Error && 'code' in error && ['EPIPE', 'ECONNRESET'].includes(String(error.code));
+    if (!isReset) throw error;
+  } finally {
+    socket.destroy();
+  }
 }

@@ -105,6 +105,20 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     }
   });
 
+  test('reverts a swap after a crash, accepts a repeated request, and fails if the previous data was removed', async () => {
+    const { pathOf, stage, run } = await open();
+    await (await stage(newData))();
+    const revert = () =>
+      run({ operation: 'revert', operationId: 'op', volumes: [volume], keptVolumes: ['shop_data-before-op'] });
+    await run({ operation: 'discard', ...staging });
+    await rm(pathOf('shop_data'), { recursive: true });
+    await revert();
+    await revert();
+    await run({ operation: 'discard', ...staging });
+    await expect(revert()).rejects.toThrow('shop_data-before-op does not exist');
+    expect(await readdir(pathOf('shop_data'))).toEqual(['old']);
+  });
+
   test('protects the data that a swap has replaced from a prune', async () => {
     const { host, stage } = await open();
     const swap = await stage(newData);

@@ -6,7 +6,6 @@ import {
   isHostPath,
   isNodeLocal,
   STACK_LABEL,
-  taskIdOf,
   VOLUME_CLAIM_LABEL,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -20,15 +19,26 @@ import {
   type VolumeRequest,
 } from '../transport/operations.ts';
 import { pack } from './archive.ts';
-import { type HostEngines, inspectUsers, probeHostPath, requireDirectory } from './directories.ts';
-import { dump } from './dump.ts';
+import { type HostEngines, inspectUsers, probeHostPath, removeEndedTasks, requireDirectory } from './directories.ts';
+import { dump, load } from './dump.ts';
 import { openMarkFiles } from './mark-files.ts';
 import { VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
 import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
 import { digest, measure, send } from './rsync.ts';
 import type { SpaceLimits } from './space.ts';
-import { adoptAnonymous, digestStaged, discard, receiveStaged, stage, stageImport, swap, verify } from './staging.ts';
+import {
+  adoptAnonymous,
+  digestStaged,
+  discard,
+  receiveStaged,
+  revert,
+  stage,
+  stageEmpty,
+  stageImport,
+  swap,
+  verify,
+} from './staging.ts';
 
 /** Any viewer can ask for sizes, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
@@ -104,6 +114,16 @@ export class VolumeHost {
         );
       case 'dump':
         return yield* dump(engines, request, this.#log, signal);
+      case 'load':
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          load(engines, this.#limits, request, input, inner),
+        );
+      case 'revert':
+        return yield* this.#step(request.operationId, signal, (inner) => revert(engines, this.marks, request, inner));
+      case 'stage-empty':
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          stageEmpty(engines, this.#limits, request, inner),
+        );
       case 'stage':
         return yield* this.#step(request.operationId, signal, (inner) =>
           stage(engines, this.#limits, request, input, inner),
@@ -117,7 +137,7 @@ export class VolumeHost {
       case 'swap':
         return yield* this.#step(request.operationId, signal, (inner) => swap(engines, this.marks, request, inner));
       case 'discard':
-        return yield* this.#step(request.operationId, signal, () => discard(engines, request));
+        return yield* this.#step(request.operationId, signal, (inner) => discard(engines, request, inner));
       default:
         return unreachable(request);
     }
@@ -160,11 +180,7 @@ export class VolumeHost {
     )
       throw refused(`volume ${Name} does not belong to the stack ${Labels[STACK_LABEL]}`);
     if (found !== undefined && deletesData) {
-      const users = await inspectUsers(this.#engines, Name, 'all', signal);
-      // The containers in the history of a service keep a volume in use long after the service has left it.
-      const user = users.find(({ State, Config }) => State.Running || taskIdOf(Config.Labels) === undefined);
-      if (user !== undefined) throw refused(`container ${user.Name.slice(1)} uses volume ${Name}`);
-      for (const { Id } of users) await engine.removeContainer(Id, signal);
+      await removeEndedTasks(this.#engines, Name, signal);
       await volumes.remove(Name);
     }
     await this.marks.forget(Name, signal);

@@ -16,7 +16,27 @@ export interface Staging {
 export interface SwapRequest {
   readonly operationId: string;
   readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
+  /** The staged volumes are empty, and the next container must get the files and the owner from its image, as with a new volume. */
+  readonly startsEmpty?: boolean;
 }
+
+export interface LoadRequest {
+  readonly operationId: string;
+  readonly containerId: string;
+  readonly command: string;
+  /** The volumes that the command fills. */
+  readonly volumes: readonly VolumeReference[];
+}
+
+export interface RevertRequest {
+  readonly operationId: string;
+  readonly volumes: readonly VolumeReference[];
+  /** The result of the swap. */
+  readonly keptVolumes: readonly string[];
+}
+
+/** The result of a dump whose pipeline may have hidden a failure. */
+export const UNCHECKED_PIPELINE = 'unchecked-pipeline';
 
 /**
  * One run of rsync. `live` copies a volume that may be in use, and skips the files whose size and time are equal. The others require
@@ -53,8 +73,10 @@ export type VolumeRequest =
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
   | { readonly operation: 'read'; readonly volume: VolumeReference }
   | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
-  | ({ readonly operation: 'stage' | 'import'; readonly sizeBytes: number } & Staging)
+  | ({ readonly operation: 'stage' | 'stage-empty' | 'import'; readonly sizeBytes: number } & Staging)
   | ({ readonly operation: 'verify' | 'digest-staged' | 'discard' } & Staging)
+  | ({ readonly operation: 'load' } & LoadRequest)
+  | ({ readonly operation: 'revert' } & RevertRequest)
   | ({ readonly operation: 'swap' } & SwapRequest);
 
 /** What a node checks before a task moves there. */
@@ -125,6 +147,7 @@ export const resultSchemas = {
   probe: Type.Union([Type.Literal('missing'), Type.Literal('empty'), Type.Literal('filled')]),
   adopt: Type.Boolean(),
   import: receiptSchema,
+  'stage-empty': receiptSchema,
   verify: receiptSchema,
   measure: Type.Integer({ minimum: 0, maximum: 2 ** 48 }),
   digest: digestSchema,

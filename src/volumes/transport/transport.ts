@@ -29,10 +29,12 @@ import { failed, volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import {
   type AdoptionRequest,
+  type LoadRequest,
   type NodeRequest,
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
+  type RevertRequest,
   type RunOperation,
   resultSchemas,
   type Staging,
@@ -41,6 +43,7 @@ import {
   type SyncRequest,
   type SyncResponse,
   type TaskPreview,
+  UNCHECKED_PIPELINE,
   type VolumeResults,
 } from './operations.ts';
 import { callOperation } from './wire.ts';
@@ -153,8 +156,28 @@ export class VolumeTransport {
   }
 
   /** Streams the output of a shell command in a container. It throws at the end unless there was output and the exit code is 0. */
-  dump(nodeId: NodeId, dump: { readonly containerId: string; readonly command: string }, signal: AbortSignal): Bytes {
-    return this.#call(nodeId, { operation: 'dump', ...dump }, signal);
+  async *dump(
+    nodeId: NodeId,
+    dump: { readonly containerId: string; readonly command: string },
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array, { readonly hasUncheckedPipeline: boolean }> {
+    const result = yield* this.#call(nodeId, { operation: 'dump', ...dump }, signal);
+    return { hasUncheckedPipeline: result === UNCHECKED_PIPELINE };
+  }
+
+  /** Passes a dump to a shell command in a container. It throws unless the command reads all of it and succeeds. */
+  async load(nodeId: NodeId, request: LoadRequest, dump: Bytes, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'load', ...request }, signal, dump));
+  }
+
+  /** Stages an empty volume with room for `sizeBytes`, and returns the receipt for `swap`. */
+  stageEmpty(nodeId: NodeId, staging: Staging, sizeBytes: number, signal: AbortSignal): Promise<string> {
+    return this.#result(nodeId, { operation: 'stage-empty', sizeBytes, ...staging }, signal);
+  }
+
+  /** Undoes a swap, and deletes what the volumes have now. After an error, repeat the call. Afterward, call `discard`. */
+  async revert(nodeId: NodeId, request: RevertRequest, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'revert', ...request }, signal));
   }
 
   /** Unpacks an archive beside a volume, which need not exist and may be in use. The node refuses if it lacks `sizeBytes` of space. */

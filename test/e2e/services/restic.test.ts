@@ -36,7 +36,7 @@ describe('restic', { ...requiresRestic, timeout: 120_000 }, () => {
   });
   afterAll(() => rm(directory, { recursive: true }));
 
-  test('stores only complete streams, and notices a damaged repository', async () => {
+  test('stores only complete streams, and notices and repairs a damaged repository', async () => {
     const access = { Location: join(directory, 'repository'), Credentials: { Password: 'password' } };
     expect(await restic.openOrCreate(access, never)).toBe(true);
     await expect(restic.store(access, origin, content(new Error('cut off')), never)).rejects.toThrow('cut off');
@@ -51,7 +51,13 @@ describe('restic', { ...requiresRestic, timeout: 120_000 }, () => {
       'sh',
       access.Location,
     ]);
-    await expect(buffer(restic.read(access, snapshot, never))).rejects.toThrow('restic dump failed on manager');
+    await expect(buffer(restic.read(access, snapshot, never))).rejects.toThrow('is damaged');
+
+    const findDamaged = () => Array.fromAsync(restic.findDamaged(access, 'all', never), ({ ID }) => ID);
+    expect(await restic.check(access, 0, never)).toContain('repository contains errors');
+    expect(await findDamaged()).toEqual([snapshot.ID]);
+    await restic.repair(access, [snapshot.ID], never);
+    expect(await restic.check(access, 'all', never)).toBeUndefined();
   });
 
   test(

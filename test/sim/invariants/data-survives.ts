@@ -1,3 +1,4 @@
+import { isLoadingDump } from '../../../src/control/index.ts';
 import { taskIdOf } from '../../../src/model/index.ts';
 import { LEDGER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
@@ -28,6 +29,18 @@ export const dataSurvives: Invariant = {
           world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
       },
       onCommit: ({ changes }) => {
+        for (const { table, before, after } of changes) {
+          if (
+            table !== 'volumeRestore' ||
+            after?.Spec.Dump === undefined ||
+            before?.Status.Phase === after.Status.Phase
+          )
+            continue;
+          world.count(`branch dump ${after.Status.Phase}`);
+          if (after.Status.Phase !== 'complete') continue;
+          const { entries = [] } = snapshots[Number(after.Spec.Dump.Snapshot.ID)] ?? {};
+          for (const { Volume } of after.Spec.Volumes) acknowledged.set(Volume.Name, entries);
+        }
         for (const { table, after } of changes)
           if ((table === 'volumeMove' || table === 'volumeRestore') && after?.Status.Phase === 'complete')
             world.count(`branch ${table} complete`);
@@ -43,6 +56,7 @@ export const dataSurvives: Invariant = {
             if (isDatabase) entries.push(world.timeline.now);
             const task = view?.get('task', taskId);
             if (task?.DesiredState !== 'running' || task.Status.State !== 'running') continue;
+            if (view !== undefined && isLoadingDump(view, task)) continue;
             const expected = acknowledged.get(volume) ?? [];
             const lost = new Set(expected).difference(new Set(entries));
             if (lost.size > 0)

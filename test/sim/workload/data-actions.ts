@@ -62,7 +62,11 @@ function decide(
     return service && node && moveCreation(view, newId(random), planMove(view, { service, slot, target: node }), now);
   if (kind === 'backup') return service && backupRequest(view, service, { ID: newId(random), CopiesFiles: true }, now);
   if (kind === 'restore') {
-    const snapshots = world.data.snapshots.filter(({ Slot }) => Slot === slot).slice(-1);
+    const Kind = random.below(2) === 0 ? 'files' : 'dump';
+    const snapshots = world.data.snapshots
+      .filter(({ Slot }) => Slot === slot)
+      .slice(-1)
+      .map((snapshot) => ({ ...snapshot, Kind }) as const);
     return restoreCreation(view, newId(random), planRestore(view, { snapshots, node, name: undefined }).spec, now);
   }
   const lost = [...view.find('volumeRecord', 'stack', DATA_STACK)].find(({ Problem }) => Problem === 'missing');

@@ -144,10 +144,15 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
       Mounts: [{ Type: 'volume', Source: volume, Target: '/data', VolumeOptions: { Labels } } as const],
     };
     const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets, ...mounts } };
+    const restoreLabel = volume !== undefined && { 'ruche.backup.restore-command': 'load' };
     const isAfterJob = members.some((other) => other.key === after && other.params.mode.endsWith('-job'));
     const Condition = isAfterJob ? 'completed' : 'healthy';
     return {
-      Spec: { ...spec, Labels: { ...spec.Labels, ...Labels, ...routeLabels(stack, key, members) }, TaskTemplate },
+      Spec: {
+        ...spec,
+        Labels: { ...spec.Labels, ...Labels, ...restoreLabel, ...routeLabels(stack, key, members) },
+        TaskTemplate,
+      },
       DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],
     };
   });

@@ -1,6 +1,5 @@
 import { baseError, sleep } from '../../../src/base/index.ts';
 import {
-  type BackupIo,
   type MoveIo,
   planBackup,
   type RestoreIo,
@@ -101,14 +100,28 @@ export class ClusterData {
         Array.fromAsync(Spec.Volumes, ({ Volume, Snapshot }) =>
           stage(Spec.NodeID, `${ID}/${Volume.Name}`, this.snapshots[Number(Snapshot?.ID)]?.entries ?? [], signal),
         ),
-      swap: ({ Spec }, receipts, signal) =>
+      swap: ({ ID, Spec }, receipts, signal) =>
         call(Spec.NodeID, signal, (host) =>
-          swapStaged(host, receipts, signal, (name, entries) => this.acknowledged.set(name, entries)),
+          swapStaged(host, receipts, signal, (name, entries, previous) => {
+            if (Spec.Dump === undefined) this.acknowledged.set(name, entries);
+            else host.data.kept.set(`${ID}/${name}`, previous);
+          }),
         ),
+      load: ({ Spec: { NodeID, Volumes, Dump } }, _containerId, signal) =>
+        call(NodeID, signal, ({ data }) => {
+          if (random.below(3) === 0) throw new Error('the restore command has failed');
+          const { entries = [] } = this.snapshots[Number(Dump?.Snapshot.ID)] ?? {};
+          for (const { Volume } of Volumes) data.open(Volume.Name).entries.push(...entries);
+        }),
+      revert: ({ ID, Spec }, _keptVolumes, signal) =>
+        call(Spec.NodeID, signal, async (host) => {
+          for (const { Volume } of Spec.Volumes) await revertSwap(host, ID, Volume.Name, signal);
+        }),
       discard,
     };
-    const backups: BackupIo = {
-      maintain: discard,
+    const backups: VolumeIo['backups'] = {
+      maintain: async () => ({}),
+      verify: async () => ({}),
       backUp: async (subject, _copiesFiles, signal) => {
         const startedAt = view().storeTime;
         const service = view().get('service', subject);
@@ -138,7 +151,7 @@ async function swapStaged(
   host: Host,
   receipts: readonly string[],
   signal: AbortSignal,
-  onSwapped?: (name: string, entries: readonly number[]) => void,
+  onSwapped?: (name: string, entries: readonly number[], previous: number[] | undefined) => void,
 ): Promise<SwapResult> {
   const { data } = host;
   const pending = [...data.staged]
@@ -146,10 +159,20 @@ async function swapStaged(
     .map(([key, entries]) => ({ key, entries, name: key.slice(key.indexOf('/') + 1) }));
   if (pending.some(({ name }) => isInUse(host, name))) return { refusal: 'a container still uses the volume' };
   for (const { key, name, entries } of pending) {
+    onSwapped?.(name, entries, data.volumes.get(name)?.entries);
     data.open(name).entries = [...entries];
     data.staged.delete(key);
-    onSwapped?.(name, entries);
     await data.marks.protect(name, signal);
   }
   return { keptVolumes: [] };
+}
+
+async function revertSwap(host: Host, operationId: string, name: string, signal: AbortSignal): Promise<void> {
+  const { data } = host;
+  if (isInUse(host, name)) throw new Error('a container still uses the volume');
+  const previous = data.kept.get(`${operationId}/${name}`);
+  if (previous === undefined) data.volumes.delete(name);
+  else data.open(name).entries = previous;
+  await data.marks.forget(name, signal);
+  await data.marks.protect(name, signal);
 }

@@ -12,6 +12,8 @@ export class HostVolumes {
   readonly volumes = new Map<string, SimulatedVolume>();
   /** The data that moves and restores have prepared, by operation and volume. */
   readonly staged = new Map<string, readonly number[]>();
+  /** The data that the restores of dumps have replaced, with the same keys. */
+  readonly kept = new Map<string, number[] | undefined>();
   readonly #files = new Map<string, VolumeMark>();
   #created = 0;
   /** The daemon sets it to its seam. */

@@ -1,10 +1,11 @@
 import type { RepositoryInfo, RepositoryRequest } from '../../../contract/index.ts';
-import { findRepository, repositoryUpdate, requireRepository } from '../../../control/index.ts';
+import { findRepository, repositoryUpdate, requireRepository, verificationUpdate } from '../../../control/index.ts';
 import {
   type BackupLocation,
   clockOffsetMs,
   DEFAULT_RETENTION,
   LEVEL_0_3,
+  newId,
   parseBackupLocation,
   parseCron,
   type RepositoryCredentials,
@@ -25,6 +26,15 @@ export function repositoryHandlers(ports: ApiPorts) {
     'POST /backup-repository': (exchange, body) => setRepository(ports, exchange, body),
     'DELETE /backup-repository': async ({ signal }) => {
       await commit(ports.swarm, signal, 'the backup repository', (view, now) => repositoryUpdate(view, undefined, now));
+      return json({});
+    },
+    'POST /backup-repository/verification': async ({ signal }, body) => {
+      const request = { ...body, ID: newId(ports.random) };
+      await commit(ports.swarm, signal, 'the backup repository', (view) => verificationUpdate(view, request));
+      return json(describeRepository(await consistentView(ports.swarm, signal)));
+    },
+    'DELETE /backup-repository/verification': async ({ signal }) => {
+      await commit(ports.swarm, signal, 'the backup repository', (view) => verificationUpdate(view, undefined));
       return json({});
     },
   } satisfies Handlers;
@@ -74,10 +84,13 @@ function credentialsOf(
 
 function describeRepository(view: View): RepositoryInfo {
   const { Spec, Internal } = requireRepository(view);
-  const { Maintenance } = Internal;
+  const { Maintenance, Verification, Damage } = Internal;
   return {
     ...Spec,
     ...(Maintenance && { MaintainedAt: timestamp(Maintenance.At + clockOffsetMs(view)) }),
     ...(Maintenance?.Error !== undefined && { MaintenanceError: Maintenance.Error }),
+    ...(Maintenance?.RequestID !== undefined && { ServedVerification: Maintenance.RequestID }),
+    ...(Verification && { PendingVerification: Verification.ID }),
+    ...(Damage && { Damage: { ...Damage, Snapshots: [...Damage.Snapshots] } }),
   };
 }

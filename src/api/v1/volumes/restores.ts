@@ -34,7 +34,10 @@ export function restoreHandlers(ports: ApiPorts) {
       json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange))),
     'POST /restores/{id}/cancel': async (exchange) => {
       await commit(swarm, exchange.signal, 'the restore', (view, now) =>
-        restoreCancellation(view, findRestore(view, exchange), flag(exchange.query, 'force'), now),
+        restoreCancellation(view, findRestore(view, exchange), flag(exchange.query, 'force'), {
+          now,
+          random: ports.random,
+        }),
       );
       return json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange)));
     },
@@ -73,7 +76,8 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeSnapshot(view, identity?.permissions, snapshot);
     const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
-    return authorizeRestore(view, identity?.permissions, planRestore(view, { snapshots, node, name: request.Name }));
+    const plan = planRestore(view, { snapshots, node, name: request.Name, volumes: request.Volumes });
+    return authorizeRestore(view, identity?.permissions, plan);
   };
 
   const { spec, services, restarted, moved, warnings } = decide(await consistentView(swarm, signal), request.Node);
@@ -83,7 +87,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   );
   const Volumes = spec.Volumes.map(({ Volume: { Name }, Snapshot }) => ({
     Name,
-    Snapshot: Snapshot?.ID ?? '',
+    Snapshot: (Snapshot ?? spec.Dump?.Snapshot)?.ID ?? '',
     Exists: existing.some((volume) => volume.Name === Name),
   }));
   const plan: RestorePlanInfo = {
@@ -91,6 +95,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     Hostname: spec.Hostname,
     Volumes,
     Services: services.map((service) => nameOf('service', service)),
+    ...(spec.Dump && { Loader: `${services[0]?.Spec.Name}.${spec.Dump.Slot}` }),
     Restarted: [...restarted],
     Moved: [...moved],
     Warnings: [...warnings],
@@ -120,8 +125,10 @@ function findRestore(view: View, exchange: Exchange): VolumeRestore {
 }
 
 export function describeRestore({ ID, Spec, Status }: VolumeRestore): RestoreInfo {
-  const TotalBytes = 2 * Spec.Volumes.reduce((sum, { Snapshot }) => sum + (Snapshot?.SizeBytes ?? 0), 0);
-  const isStaged = Status.Phase !== 'staging' && Status.Phase !== 'failed';
+  const TotalBytes =
+    Spec.Dump?.Snapshot.SizeBytes ??
+    2 * Spec.Volumes.reduce((sum, { Snapshot }) => sum + (Snapshot?.SizeBytes ?? 0), 0);
+  const isStaged = !['staging', 'loading', 'failed'].includes(Status.Phase);
   return {
     ID,
     Hostname: Spec.Hostname,

@@ -1,5 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
-import { checkedPorts, taskRouting } from '../../../control/index.ts';
+import { checkedPorts, isLoadingDump, taskRouting } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
   balancingAlgorithmOf,
@@ -149,7 +149,7 @@ export function nodeRecords(
 export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const { ID, NodeID, ServiceID, Slot, Status, DesiredState, NetworksAttachments = [], Internal } = task;
   if (NodeID === undefined || isTerminal(Status.State) || compareStates(Status.State, 'assigned') < 0) return [];
-  const IsServing = isReady(Status) && DesiredState === 'running';
+  const IsServing = isReady(Status) && DesiredState === 'running' && !isLoadingDump(view, task);
   const { ContainerID, Names } = Internal.Attachment ?? { ContainerID: Status.ContainerStatus?.ContainerID };
   if (NetworksAttachments.length === 0) return [];
   const isEarly = isPublishedEarly(view, task);

@@ -10,6 +10,7 @@ import {
   type Service,
   servedRoutes,
   type TaskInNetwork,
+  type VolumeRestore,
 } from '../../../model/index.ts';
 import { digestRecords, type RecordDigest } from '../../../rpc/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
@@ -57,6 +58,7 @@ export class EndpointUpdates {
     if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
+    if (changed.table === 'volumeRestore') this.#checkDumpRestore(changed.before, changed.after);
     // A network that was just created or removed has no tasks.
     const isCreatedOrRemoved = changed.before === undefined || changed.after === undefined;
     if (changed.table === 'network' && isCreatedOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
@@ -110,6 +112,12 @@ export class EndpointUpdates {
     if (before?.Internal.FeatureLevel === after?.Internal.FeatureLevel) return;
     for (const service of this.#view.list('service'))
       if (servedRoutes(service).length > 0) this.#putTaskRecords(service);
+  }
+
+  /** Resends the records of a service that begins or ends to load a dump. */
+  #checkDumpRestore(before: VolumeRestore | undefined, after: VolumeRestore | undefined): void {
+    const service = this.#view.get('service', after?.Spec.Dump?.ServiceID ?? '');
+    if (service !== undefined && before?.Status.Phase !== after?.Status.Phase) this.#putTaskRecords(service);
   }
 
   #putTaskRecords({ ID }: Service): void {

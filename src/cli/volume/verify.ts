@@ -1,0 +1,76 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type RepositoryInfo, v1 } from '../../contract/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { cancelOnInterrupt } from '../interrupt.ts';
+import { formatUtcTime, printable, printNote, printPlain, printTable } from '../output.ts';
+import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { confirm } from '../prompt.ts';
+import { volumeCliError } from './errors.ts';
+import { progressPrinter, shortId } from './output.ts';
+
+export interface VerifyFlags extends ConnectionOptions {
+  readonly repair?: true;
+  readonly yes?: true;
+  readonly cancel?: true;
+}
+
+type Damage = NonNullable<RepositoryInfo['Damage']>;
+
+/** Has the leader read the whole repository, and repair it if the user asks for that. It throws if damage remains. */
+export async function verifyRepository(flags: VerifyFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  if (flags.cancel) return printPlain(await cancel(daemon));
+  printNote('Reading all data in the repository. Backups wait meanwhile.');
+  const damage = await verify(daemon, {});
+  if (damage === undefined) return printPlain('The repository is intact: all of its data can be read.');
+  printDamage(damage);
+  if (!flags.repair) throw volumeCliError('backup-repository-damaged', { advice: 'run: ruche backup verify --repair' });
+
+  if (damage.Snapshots.length > 0 && !flags.yes) await confirm('Delete these snapshots, including their intact parts?');
+  printNote('Repairing the repository, and reading it again.');
+  const remaining = await verify(daemon, { Repair: { Snapshots: damage.Snapshots.map(({ ID }) => ID) } });
+  if (remaining === undefined)
+    return printPlain('The repository is repaired. To see which backups must be repeated, run: ruche volume backup');
+  printDamage(remaining);
+  const advice = 'repeat the repair, or continue in a new location: ruche backup repository set';
+  throw volumeCliError('backup-repository-damaged', { advice });
+}
+
+function printDamage({ Reason, Snapshots }: Damage): void {
+  printPlain(Reason);
+  if (Snapshots.length === 0) return;
+  const rows = Snapshots.map(({ ID, Time, Path }) => [shortId(ID), formatUtcTime(Time), Path.slice(1)]);
+  printTable(['DAMAGED SNAPSHOT', 'TIME (UTC)', 'CONTENT'], rows);
+}
+
+async function verify(daemon: DaemonAddress, body: { Repair?: { Snapshots: string[] } }): Promise<Damage | undefined> {
+  const started = await fetchApi(daemon, v1('POST /backup-repository/verification', { body }), { since: '0.4' });
+  // A verification that fails at once may have ended before the response.
+  const id = started.PendingVerification ?? started.ServedVerification ?? '';
+  const info = await cancelOnInterrupt(
+    () => cancel(daemon),
+    () => follow(daemon, id),
+  );
+  const reason =
+    info.ServedVerification === id ? info.MaintenanceError : 'it was canceled, or the settings were changed';
+  if (reason !== undefined) throw volumeCliError('backup-verification-failed', { reason: printable(reason) });
+  return info.Damage;
+}
+
+async function follow(daemon: DaemonAddress, id: string): Promise<RepositoryInfo> {
+  const report = progressPrinter();
+  const startedAt = performance.now();
+  for (;;) {
+    const info = await retryDuringOutage('verification', () => fetchApi(daemon, v1('GET /backup-repository')));
+    if (info.PendingVerification !== id) return info;
+    const minutes = Math.floor((performance.now() - startedAt) / 60_000);
+    if (minutes > 0) report(`Still in progress after ${minutes} min`);
+    await sleep(POLL_MS);
+  }
+}
+
+async function cancel(daemon: DaemonAddress): Promise<string> {
+  await fetchApi(daemon, v1('DELETE /backup-repository/verification'), { since: '0.4' });
+  return 'No verification is in progress now.';
+}
