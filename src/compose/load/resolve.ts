@@ -1,3 +1,4 @@
+import { routeSecretNames } from '../../model/index.ts';
 import { fail, type Location } from '../diagnostics.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
 import { parseDotenv, parseRawEnv } from './dotenv.ts';
@@ -36,13 +37,19 @@ export function resolveModel(resolution: Resolution): ComposeModel {
   const usedVolumes = withNames(name, usedResources(project, 'volumes', volumes));
   const resolveDevice = (volume: ComposeVolume, key: string) =>
     withAbsoluteDevice(volume, locate(source, ['volumes', key]), scope);
+  const routeSecrets = new Set(
+    project.services.flatMap(({ deploy }) => routeSecretNames({ Labels: deploy?.labels ?? {} })),
+  );
+  const routeSecretKeys = Object.entries(withNames(name, secrets ?? {}) ?? {}).flatMap(([key, secret]) =>
+    routeSecrets.has(secret.name) ? key : [],
+  );
   return compact<ComposeModel>({
     ...rest,
     name,
     services,
     networks: withNames(name, usedResources(project, 'networks', { default: null, ...networks })),
     volumes: usedVolumes && mapValues(usedVolumes, resolveDevice),
-    secrets: withNames(name, usedResources(project, 'secrets', secrets)),
+    secrets: withNames(name, usedResources(project, 'secrets', secrets, routeSecretKeys)),
     configs: withNames(name, usedResources(project, 'configs', configs)),
     models: unlessEmpty(usedResources(project, 'models', models)),
   });
@@ -64,8 +71,12 @@ function usedResources<T>(
   { source, scope, services }: Pick<Resolution, 'source' | 'scope'> & { readonly services: readonly ComposeService[] },
   section: keyof typeof referencesBySection,
   resources: Readonly<Record<string, T>> | undefined,
+  otherUsedKeys: readonly string[] = [],
 ): Record<string, T> {
-  const references = new Set(services.flatMap((service) => referencesBySection[section](service)));
+  const references = new Set([
+    ...otherUsedKeys,
+    ...services.flatMap((service) => referencesBySection[section](service)),
+  ]);
   const used: [string, T][] = [];
   for (const [key, resource] of Object.entries(resources ?? {})) {
     if (references.has(key)) used.push([key, resource]);

@@ -10,6 +10,7 @@ import { quote } from '../diagnostics.ts';
 import type { ComposeNetwork, ComposeService } from '../load/schema.ts';
 import { compact, cut, own, unlessEmpty } from '../records.ts';
 import type { Place, Translation } from './context.ts';
+import { dnsName } from './names.ts';
 import type { StackNetwork } from './stack.ts';
 
 type Attachment = NonNullable<TaskSpec['Networks']>[number];
@@ -43,7 +44,9 @@ export function translateNetworks({ model, root }: Translation): StackNetwork[] 
 }
 
 function translateNetwork(network: ComposeNetwork, place: Place): StackNetwork {
-  const { name, driver = 'overlay', ipam } = network;
+  const { driver = 'overlay', ipam } = network;
+  const name = dnsName(network.name);
+  if (name !== network.name) place.note(`The network is named ${name} on the cluster.`);
   if (network.external) {
     for (const key of Object.keys(network).filter((key) => !/^(name$|external$|x-)/.test(key)))
       place.key(key).note('This key has no effect, because the network is external.');
@@ -121,7 +124,7 @@ export function translateAttachments(key: string, service: ComposeService, links
       if (settings !== null && name in settings) at.key(name).reject('unsupported', message);
     for (const name of ['priority', 'gw_priority'] as const)
       if (settings?.[name] !== undefined) at.key(name).warn('This key has no effect on the networks of a service.');
-    const Target = own(place.translation.model.networks, network)?.name ?? network;
+    const Target = dnsName(own(place.translation.model.networks, network)?.name ?? network);
     const ownAliases = [...(settings?.aliases ?? []), ...(isPredefinedNetwork(Target) ? [] : [key])];
     const implied = isPredefinedNetwork(Target)
       ? []

@@ -1,10 +1,17 @@
 import { compareText, formatBytes } from '../../base/index.ts';
-import { acceptConfigSpec, acceptSecretSpec, type ContainerSpec, type PayloadKind } from '../../model/index.ts';
+import {
+  acceptConfigSpec,
+  acceptSecretSpec,
+  type ContainerSpec,
+  type PayloadKind,
+  routeSecretNames,
+} from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import { resolvePath } from '../files.ts';
 import type { ComposeFileReference, ComposePayload, ComposeService } from '../load/schema.ts';
 import { compact, own, unlessEmpty } from '../records.ts';
 import type { Place, Translation } from './context.ts';
+import { secretName } from './names.ts';
 import type { StackPayload } from './stack.ts';
 
 /** The content must be smaller than Swarm's limits. */
@@ -63,18 +70,33 @@ export class Payloads {
     );
   }
 
+  /** Adds the secrets of the project that the routes in a service's labels name. No task needs to mount them. */
+  addRouteSecrets(Labels: Readonly<Record<string, string>> = {}): void {
+    const names = routeSecretNames({ Labels });
+    if (names.length === 0) return;
+    for (const [key, definition] of Object.entries(this.translation.model.secrets ?? {}))
+      if (names.includes(definition.name)) this.addDefinition('secret', key, definition);
+  }
+
+  /** Returns the payload's name on the cluster. */
+  private addDefinition(kind: PayloadKind, key: string, definition: ComposePayload): string {
+    const name = secretName(definition.name);
+    const place = this.translation.root.key(`${kind}s`, key);
+    const owner = definition.external ? 'external' : `key ${key}`;
+    this.add(kind, name, owner, place, () => translatePayload(kind, { ...definition, name }, place));
+    return name;
+  }
+
   private use(kind: PayloadKind, reference: ComposeFileReference, at: Place): PayloadUse[] {
     const { source, uid = '0', gid = '0', mode = DEFAULT_MODE } = reference;
     const definition = own(this.translation.model[`${kind}s`], source);
     if (definition === undefined) return [];
-    const place = this.translation.root.key(`${kind}s`, source);
-    const owner = definition.external ? 'external' : `key ${source}`;
-    this.add(kind, definition.name, owner, place, () => translatePayload(kind, definition, place));
+    const name = this.addDefinition(kind, source, definition);
     // Compose and `docker stack deploy` spell the default target differently, and a different spec would restart tasks.
     const target = at.key('target').written === undefined ? source : (reference.target ?? source);
     const Mode = Number.parseInt(mode, 8);
     if (Mode > 0o777) at.key('mode').reject('invalid', 'write the mode as an octal number up to 0777, such as 0440');
-    return [{ kind, name: definition.name, file: { Name: target, UID: uid, GID: gid, Mode } }];
+    return [{ kind, name, file: { Name: target, UID: uid, GID: gid, Mode } }];
   }
 }
 

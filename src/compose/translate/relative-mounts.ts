@@ -2,6 +2,7 @@ import { formatBytes } from '../../base/index.ts';
 import { baseName, type FileInfo, relativePath, resolvePath } from '../files.ts';
 import type { ComposeMount } from '../load/schema.ts';
 import type { Place } from './context.ts';
+import { shortHash } from './names.ts';
 import { maxPayloadBytes, type Payloads, type PayloadUse, readContent } from './payloads.ts';
 
 /** The limits of a directory that travels with the stack. Each of its files becomes an object in the Raft store. */
@@ -120,11 +121,8 @@ function displayPath(path: string, place: Place): string {
 
 /** The name depends only on the path within the project, so it is the same in every checkout. */
 function payloadName(stack: string, path: string): string {
-  // This is FNV-1a. It only tells paths apart, and `Payloads.add` reports a collision.
-  let hash = 0x811c9dc5;
-  for (let index = 0; index < path.length; index++) hash = Math.imul(hash ^ path.charCodeAt(index), 0x01000193);
   const prefix = `${stack}_${slug(baseName(path))}`.slice(0, MAX_NAME_PREFIX_LENGTH);
-  return `${prefix}-${(hash >>> 0).toString(16).padStart(8, '0')}`;
+  return `${prefix}-${shortHash(path)}`;
 }
 
 function slug(name: string): string {

@@ -8,6 +8,7 @@ import {
   serviceModeKind,
 } from '../../model/index.ts';
 import type { Place } from './context.ts';
+import { dnsName } from './names.ts';
 import type { StackService, StackVolume } from './stack.ts';
 
 const WITH_LABEL = 'ruche.placement.with';
@@ -36,7 +37,7 @@ export function keepSharersTogether(
     const sharers = shared.filter((volume) => volume.services.includes(key)).flatMap((volume) => volume.services);
     const globalSharers = [...new Set(sharers.filter((other) => globalKeys.has(other)))];
     const members = group.size > 1 ? [...group].sort() : [];
-    const names = [...members, ...globalSharers];
+    const names = [...members, ...globalSharers].map((other) => affinityTarget(list.translation.model.name, other));
     if (affinityRules(spec).length + names.length > MAX_AFFINITY_TARGETS)
       place.reject('invalid', `at most ${MAX_AFFINITY_TARGETS} services can share local volumes; use an NFS volume`);
     if (members.length > 0) place.note(`${formatList(members)} share local volumes, so they run on one node.`);
@@ -81,4 +82,10 @@ function groupsOf(lists: readonly (readonly string[])[]): ReadonlyMap<string, Re
     for (const key of merged) groups.set(key, merged);
   }
   return groups;
+}
+
+/** A rule can omit the stack's prefix, unless the service has another name on the cluster. */
+function affinityTarget(stack: string, key: string): string {
+  const name = dnsName(`${stack}_${key}`);
+  return name === `${stack}_${key}` && dnsName(key) === key ? key : name;
 }

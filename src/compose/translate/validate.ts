@@ -2,10 +2,8 @@ import {
   acceptContainerLabels,
   acceptSpecBeforeImageVolumes,
   type ContainerSpec,
-  checkDnsName,
   type ServiceSpec,
 } from '../../model/index.ts';
-import { quote } from '../diagnostics.ts';
 import { failureOf, type Place } from './context.ts';
 
 /** The Compose keys that the fields of a spec come from. */
@@ -47,11 +45,6 @@ const serviceKeys = {
 /** Runs the checks that the API would run on a spec, and reports a failure at the Compose key that caused it. */
 export function validateSpec(spec: ServiceSpec, place: Place): void {
   chargeValue(spec, place);
-  if (failureOf(() => checkDnsName(spec.Name)) !== undefined) {
-    const rule = 'at most 63 letters, digits, "_" and "-", with a letter or digit at each end';
-    place.reject('invalid', `the name ${quote(spec.Name ?? '')} must have ${rule}; rename the service or the stack`);
-    return;
-  }
   const failure = specFailure(spec);
   if (failure === undefined) return;
   // The checks do not name a field, so this looks for the field that fails in the same way on its own.
