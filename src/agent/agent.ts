@@ -23,6 +23,7 @@ import {
   type AgentNetwork,
   type AgentStateStorage,
   type CheckVolume,
+  type Exec,
   noNetwork,
   noProber,
   type Prober,
@@ -40,6 +41,7 @@ import { decodeState } from './state/format.ts';
 import { StateSaver } from './state/saver.ts';
 import type { StartProgress } from './task/start-progress.ts';
 import { StepRunner, type TaskImage } from './task/step-runner.ts';
+import { TaskCommands } from './task/task-commands.ts';
 import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
@@ -65,6 +67,7 @@ export interface AgentOptions {
   readonly files: TaskFiles;
   readonly network?: AgentNetwork;
   readonly prober?: Prober;
+  readonly exec?: Exec;
   /** Returns fields that the engine does not know, such as TLSInfo. They override the engine's node description. */
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly addDevices?: AddDevices;
@@ -209,6 +212,8 @@ class NodeAgent implements Agent {
       log,
       runner: this.#runner,
       probes: this.#probes,
+      commands: new TaskCommands({ clock, log, exec: options.exec, checksHealth: options.engine.kind === 'docker' }),
+      mayMissSignals: options.engine.kind !== 'embedded',
       dataPlane: network.dataPlane,
       files,
       payloads,

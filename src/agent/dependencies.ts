@@ -1,5 +1,7 @@
 import type { ContainerCreate, ContainerEndpoint, JoinedNetwork, OciHooks } from '../engine/index.ts';
 import type {
+  ContainerCommand,
+  ContainerId,
   EndpointRecord,
   NetworkId,
   NodeId,
@@ -235,3 +237,10 @@ export interface AgentStateStorage {
 
 /** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. */
 export type CheckVolume = (binding: VolumeBinding, signal: AbortSignal) => Promise<VolumeCheck>;
+
+/** Runs a command in a container, yields its output, and returns its exit code. An abort need not end the process. */
+export type Exec = (
+  id: ContainerId,
+  command: ContainerCommand,
+  signal: AbortSignal,
+) => AsyncGenerator<{ readonly bytes: Uint8Array }, number>;

@@ -204,12 +204,14 @@ export {
   untrackedDataWarnings,
   type VolumeInventory,
   volumesToLookUp,
+  withComposeStartup,
   withExistingVolumes,
 } from './stack/index.ts';
 export { stackOf, stackOfTask } from './stack/stack-of.ts';
 export {
   type AttachmentRequest,
   attach,
+  awaitsPreStop,
   describeAttachment,
   detach,
   requireAttachable,

@@ -9,6 +9,7 @@ import {
   equalCanonical,
   errorReasonOf,
   exitCodeOf,
+  hasCompleted,
   imageReferenceOf,
   isExitReason,
   isInProgress,
@@ -123,6 +124,7 @@ function templateOf({ changes }: Commit, view: View, { ServiceID, Internal }: Ta
 function describeFailure(view: View, task: Task, template: TaskTemplate | undefined, ending: Ending) {
   // The attachment of a standalone container has no template, and the client of a one-off task reports its result.
   if (template === undefined || template.RunOf !== undefined) return undefined;
+  if (hasCompleted({ Labels: template.ServiceLabels }, task)) return undefined;
   if (ending === 'exited' && restartPolicy(template.Spec).condition !== 'any') return undefined;
   const { Message: status, ContainerStatus } = task.Status;
   const node = view.get('node', task.NodeID ?? '');

@@ -224,6 +224,7 @@ export {
   enabledLabels,
   publishAddressesOf,
 } from './labels/container.ts';
+export { type ContainerCommand, HOOK_LABELS } from './labels/lifecycle-labels.ts';
 export { labelInGroup, labelValue } from './labels/lookup.ts';
 export {
   CDI_KIND,
@@ -514,6 +515,8 @@ export {
   drainPolicy,
   forwardsPackets,
   grantsNetAdmin,
+  hasCompleted,
+  hasComposeStartup,
   hasNetAdmin,
   healthStartPeriodMs,
   limits,
@@ -521,6 +524,7 @@ export {
   maxReplicasPerNode,
   meshModeOf,
   ORPHAN_TIMEOUT_MS,
+  preStopTimeoutMs,
   publishesUnhealthyTasks,
   reservations,
   restartPolicy,

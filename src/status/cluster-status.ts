@@ -4,6 +4,7 @@ import { addressWarning, deliveryProblems, stackOf, toleratedConditions, visible
 import {
   conditionsOf,
   conditionTraits,
+  hasCompleted,
   isJob,
   type ManagerProbe,
   type Node,
@@ -199,7 +200,9 @@ function unconverged(
   if (Service.Mode === 'replicated' && !isShort) return [];
   const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);
   if (problems.length === 0) return isShort && !isJob(service.Spec) ? [{ Service }] : [];
-  const mayExit = restartPolicy(service.Spec.TaskTemplate ?? {}).condition !== 'any';
+  const mayExit =
+    restartPolicy(service.Spec.TaskTemplate ?? {}).condition !== 'any' ||
+    [...view.tasksOfService(service.ID)].some((task) => hasCompleted(service.Spec, task));
   const Problem = problems.find(
     ({ Reason }) => !(Reason === 'exited' && mayExit) && !(Reason === 'waiting' && isJob(service.Spec)),
   );

@@ -7,6 +7,7 @@ import {
   expandContainer,
   genericResourceEnv,
   stopGraceMs as graceMs,
+  HOOK_LABELS,
   hasViewerSocket,
   LOG_SIGNATURE_LABEL,
   NODE_ID_LABEL,
@@ -50,9 +51,11 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
   const context = taskTemplateContext(task, template, node);
   const spec = expandContainer(runnableSpec(template), context);
   const stopTimeout = spec.StopGracePeriod === undefined ? undefined : stopGraceMs(template) / 1000;
+  // Every viewer sees the labels of a container in its events.
+  const labels = Object.entries(spec.Labels ?? {}).filter(([label]) => !HOOK_LABELS.includes(label));
   const create: ContainerCreate = {
     Image: spec.Image ?? '',
-    Labels: { ...spec.Labels, ...swarmLabels(task, template, name) },
+    Labels: { ...Object.fromEntries(labels), ...swarmLabels(task, template, name) },
     ...optionalField('Cmd', nonEmpty(spec.Args)),
     ...optionalField('Entrypoint', nonEmpty(spec.Command)),
     ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...genericResourceEnv(task.GenericResources ?? [])])),

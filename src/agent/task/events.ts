@@ -1,5 +1,12 @@
 import type { Instant } from '../../base/index.ts';
-import type { DesiredState, Probe, ProbeStatuses, TaskErrorReason, TaskStatus } from '../../model/index.ts';
+import type {
+  ContainerCommand,
+  DesiredState,
+  Probe,
+  ProbeStatuses,
+  TaskErrorReason,
+  TaskStatus,
+} from '../../model/index.ts';
 import type { PortCheck } from '../probes/port-tracker.ts';
 import type { ContainerInfo } from './container-info.ts';
 
@@ -10,6 +17,12 @@ export type StepKind = 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'inspec
 export interface TaskError {
   readonly reason: TaskErrorReason;
   readonly text: string;
+}
+
+export type HookKind = 'post_start' | 'pre_stop';
+
+export interface HookResult {
+  readonly error?: string;
 }
 
 /** An input to the task state machine. */
@@ -38,6 +51,11 @@ export type TaskEvent =
   | { readonly kind: 'engineLost'; readonly text: string }
   /** These probes have a new status. */
   | { readonly kind: 'probed'; readonly statuses: ProbeStatuses }
+  /** The agent has run the health check itself. */
+  | { readonly kind: 'healthChecked'; readonly health: 'healthy' | 'unhealthy' }
+  | { readonly kind: 'hookEnded'; readonly hook: HookKind; readonly result: HookResult }
+  /** The engine has sent a signal to the container, or it may have done so unnoticed. */
+  | { readonly kind: 'signaled' }
   /** The ports of the task's routes have changed. */
   | { readonly kind: 'routed'; readonly portCheck: PortCheck | undefined }
   /** The endpoint is drained: no node sends new connections to the task. */
@@ -72,6 +90,12 @@ export interface TaskPolicy {
   readonly requestWaitMs?: number;
   /** Set if the image tag is not known to be pinned. The node then reports the image, so that managers can compare replicas. */
   readonly reportsImage?: true;
+  /** Absent if the task has no hooks. */
+  readonly hooks?: Readonly<Record<HookKind, readonly ContainerCommand[] | undefined>> & {
+    readonly preStopTimeoutMs: number;
+  };
+  /** Set if the managers need to know whether a clean exit was the end of the task's work. */
+  readonly mayComplete?: true;
   /** Absent if the task has no probes. */
   readonly probes?: readonly Probe[];
   /** Absent if the task has no routes. It comes from the task's endpoint record, and it can change while the task runs. */
@@ -108,6 +132,11 @@ export interface TaskMachine {
   /** The statuses of the probes for the current run of the container. Undefined if the task has no probes. */
   readonly probes: ProbeStatuses | undefined;
   readonly healthDeadline: Instant | undefined;
+  /** The result of the agent's own health checks. It counts until the engine has one. */
+  readonly earlyHealth?: 'healthy' | 'unhealthy' | undefined;
+  /** The hooks that have ended in this process. The reason in the status tells about earlier processes. */
+  readonly hookResults?: Readonly<Partial<Record<HookKind, HookResult>>>;
+  readonly wasSignaled?: true;
   /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */
   readonly drain: { readonly until: Instant; readonly hasRestarted?: true } | 'complete' | undefined;
   /**

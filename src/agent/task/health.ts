@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/index.ts';
+import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   commandFailure,
   formatDuration,
@@ -16,6 +16,17 @@ export interface HealthInfo {
   readonly healthTimeoutMs?: number;
   /** Describes the latest check, or the one that made the container unhealthy. Present only if that check failed. */
   readonly healthReport?: string;
+  /** Present only if the container may take any time to become healthy. */
+  readonly startupCheck?: StartupCheck;
+}
+
+/** The settings with which the agent can run a container's health check itself. */
+export interface StartupCheck {
+  readonly command: readonly string[];
+  readonly startIntervalMs: number;
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
+  readonly retries: number;
 }
 
 /** Swarm's error for a container stopped because of a failed health check. Clients match this exact text. */
@@ -32,6 +43,34 @@ const HEALTH_TIMEOUT_MARGIN_MS = 30_000;
 /** Maximum length of check output in a task status, in characters. The status is sent to the managers. */
 const MAX_OUTPUT_CHARACTERS = 300;
 
+/** The Engine API has no value for an unlimited start period. This one is still a safe integer in nanoseconds. */
+const UNLIMITED_START_MS = 100 * 86_400_000;
+const START_INTERVAL_MS = 2_000;
+
+/** Returns a check whose failures count only after its first success. The engine takes the missing fields from the image. */
+export function withUnlimitedStart(check: Healthcheck, engine: Engine['kind']): Healthcheck {
+  if (check.Test?.[0] === 'NONE') return check;
+  const unlimited = { ...check, StartPeriod: msToNanos(UNLIMITED_START_MS) };
+  // Docker has a start interval only from version 25 on, so `TaskCommands` runs the early checks there.
+  return engine === 'docker' ? unlimited : { ...unlimited, StartInterval: msToNanos(startIntervalMs(check)) };
+}
+
+function startIntervalMs(check: Healthcheck): number {
+  return milliseconds(check.StartInterval) || Math.min(START_INTERVAL_MS, durationMs(check, 'Interval'));
+}
+
+function toStartupCheck(check: Healthcheck, shell: unknown): StartupCheck {
+  const [kind, ...args] = check.Test ?? [];
+  const prefix = Array.isArray(shell) && shell.length > 0 ? shell.map(String) : ['/bin/sh', '-c'];
+  return {
+    command: kind === 'CMD-SHELL' ? [...prefix, ...args] : args,
+    startIntervalMs: startIntervalMs(check),
+    intervalMs: durationMs(check, 'Interval'),
+    timeoutMs: durationMs(check, 'Timeout'),
+    retries: retriesOf(check),
+  };
+}
+
 export function toHealthInfo({ Config, State }: Pick<ContainerInspect, 'Config' | 'State'>): HealthInfo {
   const { Health } = State;
   if (Health === undefined || Health.Status === 'none') return { health: 'none' };
@@ -45,9 +84,11 @@ export function toHealthInfo({ Config, State }: Pick<ContainerInspect, 'Config' 
   const skippedChecks = Math.min(excessChecks, Math.max(0, (Log?.length ?? 0) - 1));
   const last = Log?.at(-1 - skippedChecks);
   const hasFailed = last !== undefined && last.ExitCode !== 0;
+  const shell = 'Shell' in Config ? Config.Shell : undefined;
   return {
     health: isConclusive ? Health.Status : 'starting',
     healthTimeoutMs: healthTimeoutMs(check),
+    ...(milliseconds(check.StartPeriod) === UNLIMITED_START_MS && { startupCheck: toStartupCheck(check, shell) }),
     ...(hasFailed ? { healthReport: describeFailure((streak ?? 1) - skippedChecks, last) } : {}),
   };
 }

@@ -17,12 +17,13 @@ import {
 } from '../../model/index.ts';
 import { UNCHECKED_PORTS } from '../probes/port-tracker.ts';
 import { type ContainerInfo, containerStatus } from './container-info.ts';
-import type { TaskError, TaskMachine } from './events.ts';
+import type { HookKind, TaskError, TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
 const HOST_RESTARTED = interruptionMessages.reboot;
 const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
 const PORTS_PENDING = 'starting: the port of a route does not accept connections yet';
+const POST_START_PENDING = 'starting: the post_start hook has not finished yet';
 const STARTED_AGAIN = 'started again after the host restarted';
 
 const unhealthy = (text = UNHEALTHY): TaskError => ({ reason: 'unhealthy', text });
@@ -53,6 +54,22 @@ export function isServing({ policy, status, container, isRemoved }: TaskMachine)
   return policy.isLoadBalanced && status.State === 'running' && container?.phase === 'running' && !isRemoved;
 }
 
+/** Returns the hook that must be running now. A task that has failed a check or lost its lease stops without one. */
+export function dueHook(machine: TaskMachine): HookKind | undefined {
+  const { policy, status, container, stopCause, hookResults } = machine;
+  if (policy.hooks === undefined || container?.phase !== 'running') return undefined;
+  if (stopCause !== undefined || isTerminal(status.State)) return undefined;
+  const hook = shouldRun(machine) ? 'post_start' : 'pre_stop';
+  if (policy.hooks[hook] === undefined || hookResults?.[hook] !== undefined) return undefined;
+  const isDue =
+    hook === 'post_start' ? reasonOf(status) === 'post-start-pending' : reasonOf(status) !== 'pre-stop-ended';
+  return isDue ? hook : undefined;
+}
+
+function healthOf({ earlyHealth }: TaskMachine, { health }: ContainerInfo): ContainerInfo['health'] {
+  return health === 'starting' ? (earlyHealth ?? health) : health;
+}
+
 type Draining = TaskMachine & { readonly drain: Extract<TaskMachine['drain'], object> };
 
 /** Returns whether stopping the container is waiting for the endpoint drain. */
@@ -68,8 +85,9 @@ export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instan
   const { State } = machine.status;
   if (isTerminal(State) || machine.isRemoved) return undefined;
   if (compareStates(State, 'accepted') < 0) return transition(machine, 'accepted', { message: 'accepted', at: now });
-  if (!machine.isListed) return syncBlockedReason(machine, now);
-  if (!shouldRun(machine)) return observeStopping(machine, now) ?? syncBlockedReason(machine, now);
+  if (!machine.isListed) return observePreStop(machine, now) ?? syncBlockedReason(machine, now);
+  if (!shouldRun(machine))
+    return observeStopping(machine, now) ?? observePreStop(machine, now) ?? syncBlockedReason(machine, now);
   if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
   if (machine.stopCause !== undefined && hasExpiredUnstarted(machine))
     return observeFatal(machine, machine.stopCause, now);
@@ -109,7 +127,26 @@ function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | unde
   // Until the pending step finishes, it is unknown whether there is a container to stop.
   if (machine.needsInspect || (machine.step !== undefined && machine.step.kind !== 'stop')) return undefined;
   if (machine.container?.phase === 'running' || mayStillStart(machine)) return undefined;
-  return transition(machine, 'shutdown', { message: 'shutdown', at: now });
+  const text = machine.hookResults?.pre_stop?.error;
+  const error: TaskError | undefined = text === undefined ? undefined : { reason: 'other', text };
+  return transition(machine, 'shutdown', { message: 'shutdown', error, at: now });
+}
+
+/** Tells the managers to take the task's traffic away, because its `pre_stop` hook has ended or cannot run. */
+function observePreStop(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  const { policy, status, isListed, blockedReason, hookResults } = machine;
+  if (policy.hooks?.pre_stop === undefined || shouldRun(machine) || status.State !== 'running') return undefined;
+  const isOver = isListed ? dueHook(machine) === undefined : blockedReason !== undefined;
+  if (!isOver || reasonOf(status) === 'pre-stop-ended') return undefined;
+  const Message = hookResults?.pre_stop?.error ?? 'stopping';
+  return { ...machine, status: { ...status, Timestamp: timestamp(now), Message, Reason: 'pre-stop-ended' } };
+}
+
+function observePostStart(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  const result = machine.hookResults?.post_start;
+  if (result === undefined) return undefined;
+  if (result.error !== undefined) return { ...machine, stopCause: { reason: 'other', text: result.error } };
+  return transition(machine, 'starting', { message: 'starting', at: now });
 }
 
 function observeFatal(machine: TaskMachine, fatal: TaskError, now: Instant): TaskMachine {
@@ -129,6 +166,8 @@ function observeActive(machine: TaskMachine, now: Instant, monotonicNow: Instant
       // The task stays here while its desired state is `ready`. The manager component that delays it has a deadline in
       // the store.
       if (container === undefined || machine.desired === 'ready') return undefined;
+      if (machine.policy.hooks?.post_start !== undefined)
+        return transition(machine, 'starting', { message: POST_START_PENDING, reason: 'post-start-pending', at: now });
       return transition(machine, 'starting', { message: 'starting', at: now });
     case 'starting':
       if (container?.phase === 'running') return observeHealth(machine, container, now, monotonicNow);
@@ -166,15 +205,18 @@ function observeHealth(
   now: Instant,
   monotonicNow: Instant,
 ): TaskMachine | undefined {
-  const { health, healthTimeoutMs } = container;
+  const { healthTimeoutMs } = container;
+  const health = healthOf(machine, container);
   if (machine.stopCause !== undefined) return undefined;
   if (health === 'unhealthy') return { ...machine, stopCause: unhealthy(), healthDeadline: undefined };
   const stopCause = livenessError(machine);
   if (stopCause !== undefined) return { ...machine, stopCause, healthDeadline: undefined };
+  if (reasonOf(machine.status) === 'post-start-pending') return observePostStart(machine, now);
   if (health !== 'starting' || healthTimeoutMs === undefined) return observeReadiness(machine, now);
   const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
   const reason = container.healthReport === undefined ? 'health-check-pending' : 'health-check-failed';
   if (machine.status.Message !== message) return transition(machine, 'starting', { message, reason, at: now });
+  if (container.startupCheck !== undefined) return undefined;
   if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: monotonicNow + healthTimeoutMs };
   if (monotonicNow < machine.healthDeadline) return undefined;
   return { ...machine, stopCause: unhealthy(healthTimeoutError(healthTimeoutMs)), healthDeadline: undefined };
@@ -212,7 +254,7 @@ function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Ins
   }
   // A previous agent process may have marked the task as failing, which removes it from load balancers, and crashed
   // before stopping it.
-  const isFailing = container.health === 'unhealthy' || status.IsFailing === true;
+  const isFailing = healthOf(machine, container) === 'unhealthy' || status.IsFailing === true;
   const cause = livenessError(machine) ?? (isFailing ? unhealthy() : undefined);
   if (cause === undefined || stopCause !== undefined) return reportMissingImage(machine, container);
   return { ...machine, stopCause: cause, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
@@ -251,13 +293,24 @@ function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefine
   const failedByReboot = machine.killedByReboot && machine.desired !== 'complete';
   const isStopped = stopCauseOf(machine, container) !== undefined;
   if (container.exitCode === 0 && !isStopped && !failedByReboot)
-    return transition(machine, 'complete', { message: 'finished', at });
+    return transition(machine, 'complete', {
+      message: 'finished',
+      reason: hasDoneItsWork(machine, container) ? 'completed' : undefined,
+      at,
+    });
   const healthReport = isStopped ? container.healthReport : undefined;
   return transition(machine, 'failed', {
     ...exitMessage(machine, healthReport),
     error: exitError(machine, container),
     at,
   });
+}
+
+/** A server such as PostgreSQL also exits with code 0, but only when it is told to. Having passed a check marks a server too. */
+function hasDoneItsWork({ policy, status, wasSignaled }: TaskMachine, { health }: ContainerInfo): boolean {
+  if (!policy.mayComplete || wasSignaled) return false;
+  const hasCheck = health !== 'none' || policy.probes !== undefined;
+  return !(hasCheck && status.State === 'running');
 }
 
 function exitMessage(

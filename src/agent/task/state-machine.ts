@@ -1,11 +1,14 @@
 import { assert, backoffDelay, type Instant } from '../../base/index.ts';
 import {
   compareStates,
+  containerLabelValue,
   type DesiredState,
   errorReasonOf,
   hasHttpRoutes,
   isMutableReference,
   isTerminal,
+  labelValue,
+  preStopTimeoutMs,
   probesOf,
   reasonOf,
   restartPolicy,
@@ -18,6 +21,7 @@ import { pendingStatuses } from '../probes/tracker.ts';
 import { type ContainerInfo, mergeContainerInfo, truncateError } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
 import {
+  dueHook,
   isAwaitingHealth,
   isDraining,
   isServing,
@@ -106,6 +110,7 @@ export function advance(
   // A container that is started again after a reboot must pass its probes again.
   if (next.probes !== undefined && next.isListed && next.container?.phase !== 'running')
     next = { ...next, probes: pendingStatuses(next.policy.probes) };
+  if (next.earlyHealth !== undefined && next.container?.phase !== 'running') next = { ...next, earlyHealth: undefined };
   for (let observed = observe(next, wallNow, now); observed !== undefined; observed = observe(next, wallNow, now)) {
     const [from, to] = [next.status.State, observed.status.State];
     assert(compareStates(to, from) >= 0, 'observed task state regressed', { from, to });
@@ -113,7 +118,7 @@ export function advance(
     next = observed;
   }
   if (isTerminal(next.status.State) && !isTerminal(machine.status.State)) effects.push({ kind: 'release' });
-  if (next.drain === undefined && isServing(next) && !shouldRun(next))
+  if (next.drain === undefined && isServing(next) && !shouldRun(next) && dueHook(next) === undefined)
     next = { ...next, drain: { until: drainDeadlineOf(next, now) } };
   const { machine: chosen, effects: steps } = chooseStep(next, now);
   effects.push(...steps);
@@ -172,6 +177,12 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, blockedReason: { reason: 'other', text: truncateError(event.text) } };
     case 'probed':
       return { ...machine, probes: { ...machine.probes, ...event.statuses } };
+    case 'healthChecked':
+      return { ...machine, earlyHealth: event.health };
+    case 'hookEnded':
+      return { ...machine, hookResults: { ...machine.hookResults, [event.hook]: event.result } };
+    case 'signaled':
+      return { ...machine, wasSignaled: true };
     case 'routed':
       return { ...machine, policy: { ...machine.policy, portCheck: event.portCheck } };
     case 'drained':
@@ -295,8 +306,16 @@ export function taskPolicy(
 ): TaskPolicy {
   const isUnpinned =
     template?.Image?.State !== 'pinned' && isMutableReference(template?.Spec.ContainerSpec?.Image ?? '');
-  const probes = probesOf(template?.Spec.ContainerSpec);
+  const container = template?.Spec.ContainerSpec;
+  const probes = probesOf(container);
+  const hooks = {
+    post_start: containerLabelValue(container, 'ruche.hook.post-start'),
+    pre_stop: containerLabelValue(container, 'ruche.hook.pre-stop'),
+    preStopTimeoutMs: preStopTimeoutMs(container),
+  };
   return {
+    ...((hooks.post_start ?? hooks.pre_stop) && { hooks }),
+    ...(labelValue({ Labels: template?.ServiceLabels }, 'ruche.may-complete') && { mayComplete: true }),
     ...(isUnpinned && { reportsImage: true }),
     ...(probes.length > 0 && { probes }),
     ...(hasHttpRoutes(template?.ServiceLabels) && { requestWaitMs: stopGraceMs(template) }),
@@ -337,7 +356,7 @@ function nextStep(machine: TaskMachine): StepKind | undefined {
   if (machine.needsInspect) return 'inspect';
   const stop = machine.stopFailures >= MAX_STOP_FAILURES ? 'remove' : 'stop';
   const isRunning = container?.phase === 'running';
-  if (isDraining(machine)) return undefined;
+  if (isDraining(machine) || dueHook(machine) === 'pre_stop') return undefined;
   // Remove the container without waiting for the managers to record the exit and unassign the task.
   if (isToBeRemoved(machine)) return container === undefined ? undefined : isRunning ? stop : 'remove';
   if (isTerminal(status.State) || !shouldRun(machine) || machine.stopCause !== undefined) {

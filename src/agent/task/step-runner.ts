@@ -4,6 +4,7 @@ import {
   type ContainerId,
   cdiDeviceNames,
   describeVolumeProblem,
+  hasComposeStartup,
   type ImagePin,
   isHostPath,
   type Mount,
@@ -44,6 +45,7 @@ import { agentError } from '../errors.ts';
 import type { ImagePuller, PullObserver } from '../images/image-puller.ts';
 import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
 import type { StepKind } from './events.ts';
+import { withUnlimitedStart } from './health.ts';
 import type { WorkQueue } from './work-queue.ts';
 
 /** What a node needs to get the image of a task that it will be assigned. */
@@ -238,11 +240,16 @@ export class StepRunner {
       const bound = withPorts(withHostGateway(mounted, sandbox?.hostAddress), sandbox?.ports ?? hostPorts(template));
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;
-      const withDevices = this.#withDevices(target.task, create);
+      const withDevices = this.#withDevices(target.task, this.#withStartup(template, create));
       const container = await this.#createInSandbox(target, plan.name, withDevices, sandbox, signal);
       await this.#checkNewVolumes(container, newVolumes, signal);
       return container;
     });
+  }
+
+  #withStartup({ ServiceLabels }: TaskTemplate, create: ContainerCreate): ContainerCreate {
+    if (!hasComposeStartup({ Labels: ServiceLabels })) return create;
+    return { ...create, Healthcheck: withUnlimitedStart(create.Healthcheck ?? {}, this.#options.engine.kind) };
   }
 
   #withDevices({ GenericResources = [] }: AssignedTask, create: ContainerCreate): ContainerWithDevices {

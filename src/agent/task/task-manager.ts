@@ -17,6 +17,7 @@ import {
   isTerminal,
   type NetworkId,
   type NodeId,
+  preStopTimeoutMs,
   SERVICE_NAME_LABEL,
   TASK_LEASE_MS,
   type TaskId,
@@ -52,6 +53,7 @@ import { predecessorError } from './predecessor.ts';
 import { StartProgress } from './start-progress.ts';
 import { advance, newTask, nextDeadline, taskPolicy } from './state-machine.ts';
 import type { StepRunner, StepTarget } from './step-runner.ts';
+import type { TaskCommands } from './task-commands.ts';
 
 export interface TaskManagerOptions {
   readonly nodeId: NodeId;
@@ -60,6 +62,9 @@ export interface TaskManagerOptions {
   readonly log: AgentLog;
   readonly runner: StepRunner;
   readonly probes: TaskProbes;
+  readonly commands: TaskCommands;
+  /** Whether the engine can stop a container while the agent receives no events, as dockerd does when it restarts. */
+  readonly mayMissSignals: boolean;
   readonly dataPlane: DataPlane | undefined;
   readonly files: TaskFiles;
   readonly payloads: PayloadCache;
@@ -181,11 +186,12 @@ export class TaskManager {
     if (update !== undefined) this.#options.dataPlane?.update(update, this.#options.nodeId);
   }
 
-  /** Returns the longest stop grace period of the tasks in milliseconds, or 0 if there are none. */
+  /** Returns the longest stop grace period of the tasks, with their hooks, in milliseconds, or 0 if there are none. */
   longestStopGraceMs(): number {
     let longestMs = 0;
     for (const { template } of this.#entries.values())
-      if (template !== undefined) longestMs = Math.max(longestMs, stopGraceMs(template));
+      if (template !== undefined)
+        longestMs = Math.max(longestMs, preStopTimeoutMs(template.Spec.ContainerSpec) + stopGraceMs(template));
     return longestMs;
   }
 
@@ -292,6 +298,10 @@ export class TaskManager {
     const taskId = this.#containers.ownerOf(event.labels);
     if (taskId === undefined) return;
     const entry = this.#entries.get(taskId);
+    if (event.kind === 'signaled') {
+      if (entry?.machine.policy.mayComplete) this.#dispatch(entry, { kind: 'signaled' });
+      return;
+    }
     // The start step returns more detail than the event, unless the step was canceled and took effect late.
     if (event.kind === 'started' && entry !== undefined && shouldRun(entry.machine)) return;
     if (entry !== undefined) {
@@ -321,6 +331,7 @@ export class TaskManager {
     this.#stopping.stop(agentError('agent-stopped'));
     this.#options.probes.stopAll();
     this.#health.stopAll();
+    this.#options.commands.stopAll();
     for (const entry of this.#entries.values()) {
       entry.cancelTimer?.();
       entry.stepAbort?.abort(agentError('agent-stopped'));
@@ -409,6 +420,8 @@ export class TaskManager {
     const found = this.#containers.get(entry.task.ID);
     const cached = entry.machine.container;
     const container = found === undefined ? cached : toContainerInfo(found);
+    const isUnexplainedExit = this.#options.mayMissSignals && container?.phase === 'exited';
+    if (isUnexplainedExit && entry.machine.policy.mayComplete) this.#dispatch(entry, { kind: 'signaled' });
     this.#dispatch(entry, { kind: 'listed', container, isAfterReboot });
     // The listing may predate a container that a step has just created. Inspect it to confirm that it no longer exists.
     if (found === undefined && cached !== undefined) this.#inspector.inspect(entry.task.ID, cached.id);
@@ -430,6 +443,7 @@ export class TaskManager {
       );
     this.#scheduleWake(entry);
     this.#health.sync(entry.task.ID, entry.machine);
+    this.#options.commands.sync(entry.task.ID, entry.machine, (result) => this.#dispatch(entry, result));
     this.#options.probes.sync(entry.task.ID, entry.machine, (kind, status) => {
       this.#options.log.info({ taskId: entry.task.ID, probe: kind, ...status }, 'probe status changed');
       this.#dispatch(entry, { kind: 'probed', statuses: { [kind]: status } });

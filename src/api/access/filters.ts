@@ -2,7 +2,7 @@
 import { buffer } from 'node:stream/consumers';
 import { assert, maskPasswords } from '../../base/index.ts';
 import { stackOf, stackOfTask } from '../../control/index.ts';
-import { type Permissions, SERVICE_ID_LABEL, STACK_LABEL } from '../../model/index.ts';
+import { HOOK_LABELS, type Permissions, SERVICE_ID_LABEL, STACK_LABEL } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { accessError } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -55,11 +55,16 @@ export function redact(value: unknown, parent = ''): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value))
     return value.map((item) => (parent === 'Env' ? String(item).replace(/=.*/s, `=${REDACTED}`) : redact(item)));
-  if (parent === 'Labels') return value;
+  if (parent === 'Labels') return redactHooks(value);
   if (optionFields.has(parent)) return redactValues(value);
   const copy: Record<string, unknown> = { ...value };
   for (const key in copy) copy[key] = parent === 'LogConfig' ? redactValues(copy[key]) : redact(copy[key], key);
   return copy;
+}
+
+function redactHooks(labels: object): object {
+  const hooks = HOOK_LABELS.filter((label) => label in labels);
+  return hooks.length === 0 ? labels : { ...labels, ...Object.fromEntries(hooks.map((label) => [label, REDACTED])) };
 }
 
 /** Replaces the values of a map. Anything else is returned unchanged. */

@@ -7,6 +7,7 @@ import { itemsOf, textOf } from '../load/tree.ts';
 import { compact, cut, unlessEmpty } from '../records.ts';
 import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
+import { hookLabels } from './hooks.ts';
 import { translateOptions } from './options.ts';
 import { readContent } from './payloads.ts';
 import { templateField } from './templates.ts';
@@ -40,7 +41,7 @@ export function translateContainer(service: ComposeService, options: ContainerOp
   const Privileges = translateSecurityOptions(service.security_opt ?? [], options, place.key('security_opt'));
   translateOptions(service, options, place);
   return compact<ContainerSpec>({
-    Labels: place.translation.labels({ ...service.labels, ...options.labels() }),
+    Labels: place.translation.labels({ ...service.labels, ...options.labels(), ...hookLabels(service, place) }),
     ...translateCommand(service, place),
     Hostname: hostname && templateField(hostname, place.key('hostname')),
     Env: unlessEmpty(environment.sort()),

@@ -12,7 +12,6 @@ type Handling<T> =
 const windowsOnly = { note: 'This key has no effect, because it applies only to Windows.' };
 const isDefault = { note: 'This is how tasks run by default.' };
 const noRealTime = { error: 'services cannot reserve real-time CPU; limit the CPU time with cpus' };
-const noHooks = { error: 'services have no lifecycle hooks; run the command in the entrypoint, or in a job' };
 
 /** What happens to each key of a service. The type makes a key that is added to the schema an error until it is here. */
 const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNullable<ComposeService[K]>> } = {
@@ -84,9 +83,9 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   pids_limit: 'translated',
   platform: 'translated',
   ports: 'translated',
-  post_start: noHooks,
+  post_start: 'translated',
   pre_start: { error: 'services have no init containers; make this a service, and wait for it with depends_on' },
-  pre_stop: noHooks,
+  pre_stop: 'translated',
   privileged: 'translated',
   profiles: 'translated',
   provider: { error: 'providers are plugins of Docker Compose; create the resource yourself, and pass its address' },

@@ -302,3 +302,37 @@ describe('problems', () => {
     expect(problems(project)).toMatchObject([{ cause: 'too-large' }]);
   });
 });
+
+test('gives valid and distinct names to everything that Compose accepts', () => {
+  const keys = ['a.b', 'a-b', '_c', 'd_', `${'e'.repeat(62)}1`, `${'e'.repeat(62)}2`];
+  const each = (define: (key: string) => object) => Object.fromEntries(keys.map((key) => [key, define(key)]));
+  const services = each((key) => ({ image: 'app', networks: [key], configs: [key], volumes: ['a.b:/data'] }));
+  const project = {
+    services,
+    networks: each(() => ({})),
+    configs: each(() => ({ content: 'x' })),
+    volumes: { 'a.b': {} },
+  };
+  const stack = stackOf(single(JSON.stringify(project)));
+  expect(new Set(stack.services.map(({ spec }) => spec.Name)).size).toBe(keys.length);
+  for (const key of keys) expect(specIn(stack, key).TaskTemplate?.Networks?.[0]?.Aliases).toEqual([key]);
+});
+
+test('creates a secret that only a route uses, and does not mount it', () => {
+  const labels = { 'ruche.http.host': 'a.test', 'ruche.http.port': '80', 'ruche.http.tls': 'secret:shop_site' };
+  const project = {
+    name: 'shop',
+    services: { app: { image: 'app', deploy: { labels } } },
+    secrets: { site: { file: 'site.pem' } },
+  };
+  const stack = stackOf({ files: { 'compose.yaml': JSON.stringify(project), 'site.pem': 'key' } });
+  expect(stack.secrets).toMatchObject([{ kind: 'managed', name: 'shop_site' }]);
+  expect(specIn(stack).TaskTemplate?.ContainerSpec?.Secrets).toBeUndefined();
+});
+
+test.each([
+  'pre_stop: [{command: id, privileged: true}]',
+  `labels: {ruche.hook.pre-stop: '[{"Cmd":["id"],"Privileged":true}]'}`,
+])('a hook cannot have more privileges than its container: %s', (keys) => {
+  expect(problems(serviceCase(keys))).toHaveLength(1);
+});

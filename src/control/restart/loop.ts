@@ -14,6 +14,7 @@ import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
 import {
+  awaitsPreStop,
   isFinished,
   isLive,
   isMigrating,
@@ -34,6 +35,8 @@ export function restartLoop(): Loop {
   const tasks = new Worklist<TaskId>('restart');
   /** Stopped tasks that other tasks may be waiting for. */
   const stopped = new Worklist<TaskId>('restart');
+  /** Tasks that may keep their traffic for a `pre_stop` hook. */
+  const stopping = new Worklist<TaskId>('restart');
   const nodes = new Worklist<NodeId>('restart');
   /** Services whose unreachable timeout was shortened. */
   const shortenedTimeouts = new Worklist<ServiceId>('restart');
@@ -57,6 +60,7 @@ export function restartLoop(): Loop {
 
   const markTask = (task: Task) => {
     if (isLive(task) && (task.DesiredState === 'ready' || isTerminal(task.Status.State))) tasks.mark(task.ID);
+    if (!isLive(task) && task.Status.State === 'running') stopping.mark(task.ID);
     if (isFinished(task)) stopped.mark(task.ID);
   };
 
@@ -106,6 +110,7 @@ export function restartLoop(): Loop {
       if (node === undefined && !isTerminal(task.Status.State)) orphaned.push(orphan(task, context));
       if (isLive(task)) tasks.mark(task.ID);
       else stopped.mark(task.ID);
+      if (awaitsPreStop(view, task)) stopping.mark(task.ID);
     }
     return { transactions: orphaned, scanned };
   };
@@ -139,7 +144,7 @@ export function restartLoop(): Loop {
   return {
     name: 'restart',
     start(view) {
-      for (const list of [tasks, stopped, nodes, shortenedTimeouts, migrating]) list.clear();
+      for (const list of [tasks, stopped, stopping, nodes, shortenedTimeouts, migrating]) list.clear();
       return initialScan(view);
     },
     mark(commit) {
@@ -153,10 +158,25 @@ export function restartLoop(): Loop {
       shortenedTimeouts.decide(context, out, (id) => markUnreachable(view, id));
       const decided = new Set<SlotKey>();
       tasks.decide(context, out, (id) => decide(view, id, context, decided));
+      stopping.decide(context, out, (id) => abandonPreStop(view, id, context));
       return out;
     },
-    nextDeadline: () => earliest(...[tasks, stopped, nodes, shortenedTimeouts].map((list) => list.nextDeadline())),
+    nextDeadline: () =>
+      earliest(...[tasks, stopped, stopping, nodes, shortenedTimeouts].map((list) => list.nextDeadline())),
   };
+}
+
+/** A node that is down cannot report the end of a hook, so its task would keep its traffic forever. */
+function abandonPreStop(view: View, id: TaskId, context: LoopContext): Decision {
+  const task = view.get('task', id);
+  if (task === undefined || !awaitsPreStop(view, task)) return settled;
+  if (view.get('node', task.NodeID ?? '')?.Status.State !== 'down') return settled;
+  const status = {
+    State: 'running',
+    Message: 'the node went down before the pre_stop hook ended',
+    Reason: 'pre-stop-ended',
+  } as const;
+  return { transactions: [replaceTask(task, withObservedStatus(task, status, context))] };
 }
 
 function isTimeoutShortened(before: Service | undefined, after: Service | undefined): boolean {

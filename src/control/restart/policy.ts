@@ -2,6 +2,7 @@ import {
   clockOffsetMs,
   creationTime,
   endedOnItsOwn,
+  hasCompleted,
   isJob,
   restartPolicy,
   runningSince,
@@ -25,7 +26,7 @@ import { isInCurrentIteration, isMigrating, isNewer, newestOf, slotRefOf, tasksI
  */
 export function shouldRestart(view: View, service: Service, task: Task): boolean {
   const policy = restartPolicy(taskSpec(view, service, task));
-  if (policy.condition === 'none') return false;
+  if (policy.condition === 'none' || hasCompleted(service.Spec, task)) return false;
   // A completed job task is never restarted, so `any` behaves like `on-failure` for jobs.
   const onlyOnFailure = policy.condition === 'on-failure' || isJob(service.Spec);
   if (onlyOnFailure && task.Status.State === 'complete') return false;

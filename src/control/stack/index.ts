@@ -40,6 +40,7 @@ export { stackLoop } from './loop.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';
+export { withComposeStartup } from './startup.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';
 export { untrackedDataWarnings } from './untracked-data.ts';

@@ -3,6 +3,7 @@ import {
   checkedPortOf,
   desiredReplicas,
   endedOnItsOwn,
+  hasCompleted,
   hasHttpRoutes,
   httpRoutes,
   isHealthReason,
@@ -23,6 +24,7 @@ import type { View } from '../../store/index.ts';
 import { hasOpenRoutePorts } from '../ingress/index.ts';
 import { finalTask, mayRunGlobal } from '../restart/index.ts';
 import {
+  awaitsPreStop,
   describeLostTask,
   isDirty,
   isInCurrentIteration,
@@ -31,7 +33,7 @@ import {
   newestOf,
   slotKeyOf,
 } from '../tasks/index.ts';
-import { awaitsStableReplica, isPaused, isRolling } from '../update/index.ts';
+import { awaitsStableReplica, isExpectedExit, isPaused, isRolling } from '../update/index.ts';
 
 /**
  * A replica that is retried without a limit has failed after this many attempts. One failure is not enough, because many
@@ -114,7 +116,10 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const isChanging = replicas.length > desired || isRolling(service);
   if (nodes?.size === 0 && hasHttpRoutes(service.Spec.Labels))
     return { ...counts, state: 'pending', message: 'no node is eligible, so its routes have no task' };
-  if (stage === 'ready' && !isChanging) return { ...counts, state: 'ready' };
+  if (stage === 'ready' && !isChanging) {
+    const isComplete = replicas.some(({ task }) => task !== undefined && hasCompleted(service.Spec, task));
+    return { ...counts, state: 'ready', ...(isComplete && { message: 'it has completed, and is not restarted' }) };
+  }
   if (hasReached(stage, 'running') && !isJob(service.Spec))
     return { ...counts, state: 'running', message: 'checking that the tasks keep running' };
   return { ...counts, state: stage, ...describeWait(replicas) };
@@ -237,13 +242,14 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
 
   const live = current.filter(isLive);
   const running = live.find((task) => isKnownReady(view, task) && hasOpenRoutePorts(view, service, task));
-  const hasOldTask = tasks.some((task) => isLive(task) && !current.includes(task));
+  const hasOldTask = tasks.some((task) => (isLive(task) || awaitsPreStop(view, task)) && !current.includes(task));
   const readyAt = running && readySince(running);
   const isMonitored = readyAt !== undefined && now - readyAt >= updatePolicy(service.Spec).monitorMs;
   if (isMonitored && !isForJob && !hasOldTask) return { stage: 'ready', task: running };
   const failures = current.filter((task) => endedOnItsOwn(task) && task.Internal.AppliedAt > since);
   const isRetriedForever = restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts === 0;
-  if (isRetriedForever && failures.length >= MAX_ATTEMPTS) return { stage: 'failed', task: newestOf(failures) };
+  const attempts = failures.filter((task) => !isExpectedExit(view, task)).length;
+  if (isRetriedForever && attempts >= MAX_ATTEMPTS) return { stage: 'failed', task: newestOf(failures) };
   if (running !== undefined) return { stage: 'running', task: running };
   const started = live.find(hasStarted);
   if (started !== undefined) return { stage: 'started', task: started };
@@ -253,6 +259,7 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
 /** The agent mentions the health check and the probes only after it has started the container. */
 function hasStarted({ Status }: Task): boolean {
   const { State, Probes } = Status;
+  if (reasonOf(Status) === 'post-start-pending') return false;
   if (State === 'running') return Probes !== undefined;
   return State === 'starting' && (Probes !== undefined || isHealthReason(reasonOf(Status)));
 }
@@ -268,6 +275,7 @@ function describeTask({ ID, Status }: Task): { message: string; taskId: TaskId }
   // This message quotes the output of the check, which the error does not.
   if (reasonOf(Status) === 'health-check-failed') return { message: Message, taskId: ID };
   if (Err !== undefined) return { message: Err, taskId: ID };
+  if (State === 'starting' && reasonOf(Status) === 'post-start-pending') return { message: Message, taskId: ID };
   if (State === 'complete') return { message: 'the container exited with code 0', taskId: ID };
   return { message: isHealthReason(reasonOf(Status)) ? Message : `the task is in the state ${State}`, taskId: ID };
 }

@@ -37,6 +37,7 @@ import { assessService, describeFailedUpdate, meetsCondition, type Readiness } f
 import { reasonOf } from './request.ts';
 import { RouteOrder } from './route-order.ts';
 import { advanceTransfer } from './route-transfer.ts';
+import { retryDeadline } from './startup.ts';
 import { type StoppingTasks, stoppingTasks } from './stopping.ts';
 import { mayHaveConvertedData } from './volumes.ts';
 import { hasStopped, writeService } from './write-service.ts';
@@ -122,6 +123,7 @@ export class RolloutStep {
     for (const entry of this.#all())
       if (entry.State === 'waiting' && this.#handingOver.has(entry.Name)) this.#start(entry);
     if (this.#blocked.size > 0) this.#resolveConflicts();
+    this.#updateRetryDeadlines();
     const stack = this.#updated();
     // The next step evaluates the writes of this one, and a failure must be decided on a view that includes them.
     if (!this.#batch.isEmpty) return stack;
@@ -139,6 +141,17 @@ export class RolloutStep {
     for (const { Name, Message } of this.#all())
       if (this.#tolerated.has(Name)) notes.push(`Warning: the unchanged service ${Name} is not ready: ${Message}.`);
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
+  }
+
+  #updateRetryDeadlines(): void {
+    const { now } = this.#context;
+    const services = { desired: this.#desired, live: this.#live, entries: this.#entries, readiness: this.#readiness };
+    for (const entry of this.#all()) {
+      // Only the step that starts a service can begin its period.
+      if (entry.StartedAt !== now && entry.RetriesUntil === undefined) continue;
+      const RetriesUntil = retryDeadline(this.#view, services, entry, now);
+      if (RetriesUntil !== undefined) this.#set({ ...entry, RetriesUntil });
+    }
   }
 
   #isMonitoringRemoval(): boolean {

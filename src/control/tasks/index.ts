@@ -16,6 +16,7 @@ export { describeLostTask } from './lost.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, placementChanged } from './placement.ts';
+export { awaitsPreStop } from './pre-stop.ts';
 export {
   desiredStateChanged,
   isGlobal,

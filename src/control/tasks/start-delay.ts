@@ -1,5 +1,13 @@
 import type { Instant } from '../../base/index.ts';
-import { compareStates, hasHttpRoutes, isTerminal, type Node, stopGraceMs, type Task } from '../../model/index.ts';
+import {
+  compareStates,
+  hasHttpRoutes,
+  isTerminal,
+  type Node,
+  preStopTimeoutMs,
+  stopGraceMs,
+  type Task,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
@@ -16,7 +24,7 @@ export function allowedStopMs(view: View, { ServiceID, Internal }: Task): number
   const container = template?.Spec.ContainerSpec ?? {};
   // Requests in progress get a grace period of their own before the stop signal.
   const periods = hasHttpRoutes(template?.ServiceLabels) ? 2 : 1;
-  return periods * stopGraceMs(container);
+  return preStopTimeoutMs(container) + periods * stopGraceMs(container);
 }
 
 /** Returns how long others wait for a task after its shutdown request, in milliseconds. */

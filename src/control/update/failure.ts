@@ -1,6 +1,7 @@
 import {
   configReferences,
   formatDuration,
+  hasCompleted,
   hasHttpRoutes,
   isPredefinedNetwork,
   isTerminal,
@@ -26,7 +27,7 @@ import {
 import { taskSpec } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
-import { isStackRollback, rolloutDeadlineMs } from './deployment.ts';
+import { isExpectedExit, isStackRollback, rolloutDeadlineMs } from './deployment.ts';
 import { monitoredTask } from './monitored-task.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
@@ -54,6 +55,7 @@ export function collectFailures(view: View, service: Service, rollout: Rollout):
   const failed = rollout.failed.filter((task) => {
     if (!isCreatedForCurrentSpec(service, task) || counted.has(task.ID) || isSuccessfulExit(view, service, task))
       return false;
+    if (isExpectedExit(view, task)) return false;
     const since = runningSince(task);
     const failedAt = task.Internal.FirstUnreadyAt ?? task.Internal.AppliedAt;
     if (since !== undefined && failedAt - since > monitorMs) return false;
@@ -81,6 +83,7 @@ function isMonitored(view: View, service: Service, task: Task): boolean {
 function isSuccessfulExit(view: View, service: Service, task: Task): boolean {
   // A route needs a task that keeps running.
   if (hasHttpRoutes(service.Spec.Labels)) return false;
+  if (hasCompleted(service.Spec, task)) return true;
   return task.Status.State === 'complete' && restartPolicy(taskSpec(view, service, task)).condition !== 'any';
 }
 

@@ -9,6 +9,7 @@
  */
 export { isDirty } from '../tasks/index.ts';
 export { awaitsStableReplica, canaryPromotion, promotionTime, requireCanary } from './canary.ts';
+export { isExpectedExit } from './deployment.ts';
 export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';

@@ -41,11 +41,12 @@ function malformed(source: { readonly address: string; readonly what: string }, 
 }
 
 /** The actions that the agent needs, as filter values for `GET /events`. */
-export const watchedActions = ['create', 'start', 'die', 'oom', 'health_status', 'destroy'] as const;
+export const watchedActions = ['create', 'start', 'kill', 'die', 'oom', 'health_status', 'destroy'] as const;
 
 const kindByAction: Readonly<Record<(typeof watchedActions)[number], ContainerEvent['kind']>> = {
   create: 'created',
   start: 'started',
+  kill: 'signaled',
   die: 'died',
   oom: 'oom',
   health_status: 'healthChanged',

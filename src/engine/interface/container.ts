@@ -158,7 +158,7 @@ export interface ContainerHealth {
 
 /** A container lifecycle event, reduced to the fields that the agent needs. */
 export interface ContainerEvent {
-  readonly kind: 'created' | 'started' | 'died' | 'oom' | 'healthChanged' | 'removed';
+  readonly kind: 'created' | 'started' | 'signaled' | 'died' | 'oom' | 'healthChanged' | 'removed';
   readonly id: ContainerId;
   readonly labels: Readonly<Record<string, string>>;
   readonly at: string;

@@ -4,6 +4,7 @@ import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
+import { lifecycleLabels } from './lifecycle-labels.ts';
 import { probeLabels } from './probe-labels.ts';
 import type { LabelRule } from './rule.ts';
 import {
@@ -270,6 +271,7 @@ export const labelRegistry = {
   },
   ...containerOptionLabels,
   ...probeLabels,
+  ...lifecycleLabels,
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

@@ -91,6 +91,8 @@ export interface TaskInNetwork extends BaseRecord {
   readonly Http?: TaskHttpRecord;
   /** Set if the task is still starting but already has DNS records, because of `ruche.dns.publish-unhealthy` or its port check. */
   readonly IsPublishedEarly?: true;
+  /** Set while the task is not ready, if the names of its service must lead the task to itself. */
+  readonly ResolvesToSelf?: true;
   /** Set if the task has the NET_ADMIN capability, with which it manages its own routes. */
   readonly HasNetAdmin?: true;
   /** Set if the task may forward the packets of others, because of `ruche.network.forwarding`. */

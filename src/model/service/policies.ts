@@ -1,9 +1,11 @@
 import { msToNanos, nanosToMs } from '../duration.ts';
 import { hasHttpRoutes } from '../ingress/routes.ts';
 import { containerLabelValue } from '../labels/container.ts';
-import { labelValue } from '../labels/lookup.ts';
+import { type Labels, labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import { probesOf } from '../task/probes.ts';
+import { reasonOf } from '../task/reasons.ts';
+import type { Task } from '../task/task.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
 import { hasRequiredData } from './local-volumes.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
@@ -12,6 +14,8 @@ import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 const DEFAULT_RESTART_DELAY_MS = 5_000;
 const DEFAULT_MONITOR_MS = 5_000;
 const DEFAULT_STOP_GRACE_MS = 10_000;
+
+const MIN_PRE_STOP_TIMEOUT_MS = 30_000;
 
 export type ServiceModeKind = 'replicated' | 'global' | 'replicated-job' | 'global-job';
 
@@ -138,7 +142,7 @@ const DEFAULT_DEADLINE_MS = 600_000;
 export function updateDeadlineMs(spec: ServiceSpec, timeoutMs = 0): number | undefined {
   const configuredMs = configuredDeadlineMs(spec);
   if (configuredMs !== undefined) return configuredMs;
-  if (readinessProbeOf(spec) === undefined && !hasHttpRoutes(spec.Labels)) return undefined;
+  if (readinessProbeOf(spec) === undefined && !hasHttpRoutes(spec.Labels) && !hasComposeStartup(spec)) return undefined;
   return Math.max(timeoutMs, DEFAULT_DEADLINE_MS + healthStartPeriodMs(spec));
 }
 
@@ -160,6 +164,24 @@ function readinessProbeOf(spec: ServiceSpec) {
 /** Returns the time between the stop signal and SIGKILL. 0 kills the container immediately. */
 export function stopGraceMs(spec: ContainerSpec): number {
   return spec.StopGracePeriod === undefined ? DEFAULT_STOP_GRACE_MS : Math.max(0, nanosToMs(spec.StopGracePeriod));
+}
+
+/** Returns the time limit of the `pre_stop` hooks in milliseconds, or 0 if there are none. */
+export function preStopTimeoutMs(spec: ContainerSpec = {}): number {
+  if (containerLabelValue(spec, 'ruche.hook.pre-stop') === undefined) return 0;
+  return (
+    containerLabelValue(spec, 'ruche.hook.pre-stop.timeout') ?? Math.max(MIN_PRE_STOP_TIMEOUT_MS, stopGraceMs(spec))
+  );
+}
+
+/** Reports whether the tasks of a service start as under Compose. See docs/decisions/85-startup-and-hooks.md. */
+export function hasComposeStartup(spec: { readonly Labels?: Labels | undefined }): boolean {
+  return labelValue(spec, 'ruche.startup') === 'compose';
+}
+
+/** Reports whether a task has done the work of a service that may complete, so that it is not restarted. */
+export function hasCompleted(spec: { readonly Labels?: Labels | undefined }, { Status }: Task): boolean {
+  return Status.State === 'complete' && reasonOf(Status) === 'completed' && labelValue(spec, 'ruche.may-complete');
 }
 
 export interface Reservations {

@@ -90,6 +90,8 @@ export interface ServiceProgress {
   readonly RemovedID?: ServiceId;
   /** The store time at which the service stopped waiting. Earlier task failures do not count against it. */
   readonly StartedAt?: Instant;
+  /** Until this store time, tasks may exit without failing the release, because a dependency may not be up yet. */
+  readonly RetriesUntil?: Instant;
   /** Set once a task may have opened the service's local volumes with an image that the rollback would replace. */
   readonly HasTouchedData?: true;
   /** Only a service that the release does not change has this: the number of its replicas that were already failing. */

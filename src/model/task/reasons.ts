@@ -12,6 +12,12 @@ export type TaskReason =
   /** The message quotes the output of the check. The container may have retries left. */
   | 'health-check-failed'
   | 'host-restarted'
+  /** The task has `post_start` hooks that have not succeeded yet. */
+  | 'post-start-pending'
+  /** The `pre_stop` hooks have ended, with any result, so the task can lose its traffic. */
+  | 'pre-stop-ended'
+  /** The container exited with code 0 by itself, and it had never passed a check. */
+  | 'completed'
   /** The leader rejected the task, because its node is no longer suitable. */
   | 'evicted'
   /** The leader replaced the task, because a condition kept its node from starting it. */

@@ -26,7 +26,7 @@ export function lookup(recordStore: DnsRecords, client: DnsClient, query: Query)
   if (!query.isInternet) return undefined;
   const owners = findOwners(client, name);
   if (owners !== undefined)
-    return { code: codes.noError, records: addressesOf(owners).filter((record) => record.type === type) };
+    return { code: codes.noError, records: addressesOf(owners, client.self).filter((record) => record.type === type) };
   if (name.charCodeAt(1) === UNDERSCORE) return lookupSrv(recordStore, client, query);
   if (name.endsWith(REVERSE)) return lookupPtr(client.zones, query);
   // No public top-level domain is as long as a task ID, so this is the name of a task that no longer exists.

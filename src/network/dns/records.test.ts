@@ -260,3 +260,16 @@ test('refuses external names if only the task can reach its DNS servers, and sti
   for (const name of ['example.org', 'printer']) expect(lookUp(data, name)).toBe('REFUSED');
   expect(lookUp(data, 'web')).toEqual(['10.0.2.2']);
 });
+
+test('a starting task resolves its service to itself and the other replicas, but not to the task that it replaces', () => {
+  const starting = {
+    ...task(front, 'new1', '10.0.1.13', false),
+    ServiceID: 'web',
+    ResolvesToSelf: true,
+  } as TaskInNetwork;
+  const changed = [...records, starting, task(front, 'web3', '10.0.1.14')];
+  const own = new Resolver({ clock: new ManualClock(), servers: async () => [] });
+  own.update({ nodeId: 'here' as NodeId, isFull: true, changed, removed: [] });
+  expect(createLookup(own)('10.0.1.13', 'web')).toEqual(['10.0.1.13', '10.0.1.14']);
+  expect(createLookup(own)(shop, 'web')).toEqual(['10.0.1.2']);
+});

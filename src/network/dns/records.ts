@@ -21,6 +21,8 @@ export interface DnsClient {
   readonly stack?: string | undefined;
   /** See `TaskInNetwork.NameServers`. */
   readonly nameServers?: readonly string[] | undefined;
+  /** The task's own records, if they have `ResolvesToSelf`. */
+  readonly self?: Endpoints | undefined;
 }
 
 /** The DNS records for a node's tasks. A task can resolve only the services and tasks on its own networks. */
@@ -62,7 +64,12 @@ export class DnsRecords {
       zones.push(zone);
       stack ??= zone.stackOf(first.ServiceID);
     }
-    return { zones: zones.sort(Zone.compare), stack, nameServers: first.NameServers };
+    return {
+      zones: zones.sort(Zone.compare),
+      stack,
+      nameServers: first.NameServers,
+      self: first.ResolvesToSelf && endpoints,
+    };
   }
 
   portsOf(service: ServiceId): readonly PublishedPortRecord[] {

@@ -200,14 +200,32 @@ export function taskDnsName({ record: { ID, Slot, NodeID, Names }, service }: Zo
   return ServiceName === undefined ? Names?.[0] : taskDisplayName({ ID, Slot, NodeID, ServiceName });
 }
 
-/** Returns the address records of a name's owners. A service without a VIP contributes the addresses of its tasks. */
-export function addressesOf({ services, tasks }: NameOwners): readonly ResourceRecord[] {
+/**
+ * Returns the address records of a name's owners. A service without a VIP contributes the addresses of its tasks.
+ *
+ * @param self The records of a client that the VIP of its own service does not lead to.
+ */
+export function addressesOf(
+  { services, tasks }: NameOwners,
+  self?: readonly TaskInNetwork[],
+): readonly ResourceRecord[] {
   const records: ResourceRecord[] = [];
-  for (const service of services)
-    if (service.vips.length > 0) records.push(...service.vips);
+  for (const service of services) {
+    const own = self?.find(
+      ({ ServiceID, Network }) => ServiceID === service.record?.ID && Network === service.record.Network,
+    );
+    if (own !== undefined) records.push(...addressRecords(own.Addresses), ...peerAddresses(service, own));
+    else if (service.vips.length > 0) records.push(...service.vips);
     else for (const { addresses } of service.tasks.values()) records.push(...addresses);
+  }
   for (const { addresses } of tasks) records.push(...addresses);
   return records;
+}
+
+/** A clustered application must find its other replicas, but the task that is being replaced must not answer a health check. */
+function peerAddresses({ tasks }: ZoneService, { Slot, NodeID }: TaskInNetwork): ResourceRecord[] {
+  const isPeer = ({ record }: ZoneTask) => (Slot === 0 ? record.NodeID !== NodeID : record.Slot !== Slot);
+  return [...tasks.values()].filter(isPeer).flatMap(({ addresses }) => addresses);
 }
 
 function isInStack({ record }: ZoneService, stack: string | undefined): boolean {

@@ -22,12 +22,14 @@ export async function commonAgentOptions(
   { clock, random, log, node, configuration }: EngineContext & { readonly node: NodeEngine },
   directory: SwarmDirectory,
 ): Promise<Omit<AgentOptions, 'nodeId' | 'transport'>> {
+  const { volumes } = node;
   return {
     clock,
     random,
     log,
     bootId: (await readBoot(configuration.bootIdFile)).id,
     engine: node.engine,
+    ...(volumes && { exec: (id, command, signal) => volumes.exec(id, command, signal) }),
     state: fileStateStorage(directory.agentFile),
     files: await TmpfsFiles.open(secretsDirectory(configuration)),
     network: node.network,

@@ -28,6 +28,8 @@ export interface NodeEngine {
   readonly logCounters?: LogShippingCounters;
   /** Undefined for a simulated engine. */
   readonly taskLogs?: NodeTaskLogs;
+  /** Undefined for a simulated engine. */
+  readonly volumes?: VolumeEngine;
   readonly network: AgentNetwork;
   /** Rejects if the programs that run containers do not work. Undefined if they are behind the engine's API. */
   readonly checkRuntime?: (timeoutMs: number) => Promise<void>;

@@ -309,6 +309,7 @@ export const endpointRecord = typed<EndpointRecord>(
       {
         Http: object({ Targets: list(routeTarget), Ports: routePorts }, { NeedsAllPorts: oneOf(true) }),
         IsPublishedEarly: oneOf(true),
+        ResolvesToSelf: oneOf(true),
         HasNetAdmin: oneOf(true),
         IsForwarding: oneOf(true),
         Container: text,

@@ -290,6 +290,7 @@ function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): s
   if (State === 'new' || State === 'pending') return 'the task has not been scheduled yet';
   if (State === 'assigned') return 'the node has not accepted the task yet';
   if (State === 'accepted' || State === 'preparing') return 'the node is pulling the image or creating the container';
+  if (reasonOf(Status) === 'post-start-pending') return Message;
   if (DesiredState !== 'ready') return isHealthReason(reasonOf(Status)) ? Message : 'the container is starting';
   return (Internal.StartAt ?? now) > now
     ? 'the restart delay has not passed yet'

@@ -35,7 +35,7 @@ export async function* dump(
   const container = await engines.engine.inspectContainer(containerId, signal);
   if (!container?.State.Running) throw refused("the task's container is not running");
   const marker = Buffer.from(randomUUID());
-  const frames = engines.volumes.exec(container.Id, wrapped('dump', command, `${marker}`), signal);
+  const frames = engines.volumes.exec(container.Id, { Cmd: wrapped('dump', command, `${marker}`) }, signal);
   let tail = Buffer.alloc(0);
   let stderr = '';
   let isEmpty = true;
@@ -111,7 +111,7 @@ export async function load(
       throw error;
     }
   }
-  const frames = engines.volumes.exec(container.Id, wrapped('load', command), space.signal, guardedInput());
+  const frames = engines.volumes.exec(container.Id, { Cmd: wrapped('load', command) }, space.signal, guardedInput());
   // The reason of an abort is the cause of whatever the engine reports.
   const { code, stderr } = await awaitExit(frames).finally(() => space.signal.throwIfAborted());
   if (code !== 0) throw failed(commandFailure('restore', [String(code)], stderr.trim()));
@@ -132,7 +132,7 @@ async function awaitExit(frames: AsyncGenerator<OutputFrame, number>): Promise<{
  * connections. No engine kills the children of an exec, so a second exec does that, with only the container's own privileges.
  */
 function stopGroup({ volumes }: HostEngines, id: ContainerId, group: string, log: Pick<Log, 'warn'>): void {
-  const command = ['/bin/sh', '-c', STOP_SCRIPT, 'sh', group];
+  const command = { Cmd: ['/bin/sh', '-c', STOP_SCRIPT, 'sh', group] };
   resultOf(volumes.exec(id, command, AbortSignal.timeout(STOP_TIMEOUT_MS))).catch((error: unknown) =>
     log.warn({ container: id, error: messageOf(error) }, 'failed to stop an abandoned backup command'),
   );

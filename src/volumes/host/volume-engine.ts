@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import { FrameParser, frameStreams } from '../../base/index.ts';
 import { type EngineConnection, encodePathSegment } from '../../engine/docker/index.ts';
 import type { LocalEngine, LocalVolume, OutputFrame, ProcessStream } from '../../engine/index.ts';
-import type { ContainerId } from '../../model/index.ts';
+import type { ContainerCommand, ContainerId } from '../../model/index.ts';
 import { failed } from '../errors.ts';
 
 /** An item of `GET /containers/json`. */
@@ -35,7 +35,7 @@ export interface VolumeEngine {
    */
   exec(
     id: ContainerId,
-    command: readonly string[],
+    command: ContainerCommand,
     signal: AbortSignal,
     input?: AsyncIterable<Uint8Array>,
   ): AsyncGenerator<OutputFrame, number>;
@@ -59,9 +59,9 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
     pause: (id) => engine.pauseContainer(id),
     unpause: (id) => engine.unpauseContainer(id),
     resumeCommand: (id) => engine.resumeCommand(id),
-    async *exec(id, Cmd, signal, input) {
+    async *exec(id, command, signal, input) {
       const stream = await engine.startExec(
-        await engine.createExec(id, { Cmd, ...attached, AttachStdin: input !== undefined }, signal),
+        await engine.createExec(id, { ...command, ...attached, AttachStdin: input !== undefined }, signal),
         signal,
       );
       let hasExited = false;
@@ -128,9 +128,9 @@ export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
       const request = { socketPath, method: 'POST', path: `/containers/${id}/unpause` };
       return [process.execPath, '--eval', SEND_REQUEST, JSON.stringify(request)];
     },
-    async *exec(id, Cmd, signal, input) {
+    async *exec(id, command, signal, input) {
       const { Id } = await call<{ Id: string }>('POST', `/containers/${id}/exec`, {
-        body: { Cmd, ...attached, AttachStdin: input !== undefined },
+        body: { ...command, ...attached, AttachStdin: input !== undefined },
         signal,
       });
       const start = { method: 'POST', path: `/exec/${Id}/start`, body: { Detach: false, Tty: false } } as const;

@@ -11,6 +11,7 @@ import {
   removalCandidate,
   rollbackTarget,
   runToCompletion,
+  withComposeStartup,
 } from '../../../src/control/index.ts';
 import { STACK_LABEL, type StackRequest, type StoredStack, stackId } from '../../../src/model/index.ts';
 import { storeError, type Transaction, type View } from '../../../src/store/index.ts';
@@ -125,7 +126,7 @@ export async function sendStackAction(
 function candidateOf(view: View, action: StackAction, context: CandidateContext): Candidate {
   if (action.kind === 'deploy') {
     const request = runToCompletion(acceptStackRequest(action.stack, requestOf(action.stack, action.services)));
-    return candidateOfRequest(view, request, context);
+    return withComposeStartup(candidateOfRequest(view, request, context));
   }
   const stack = findStack(view, action.stack);
   if (action.kind === 'remove') return removalCandidate(view, action.stack);

@@ -32,6 +32,8 @@ export interface ImageBehavior {
   /** The container exits after running for this long. With 0, it exits without reaching the running state. */
   readonly exitsAfterMs?: number;
   readonly exitCode?: number;
+  /** Reports an exit with code 0 as the end of the task's work. */
+  readonly completes?: true;
   /** The ports on which the container listens. By default, it listens on all. */
   readonly ports?: readonly CheckedPort[];
   /** The lasting result of the readiness probe. By default, the task reports none. */
@@ -183,7 +185,13 @@ export class FakeAgents {
     const State = Ports?.State === 'pending' || readiness === 'pending' ? 'starting' : state;
     const object: Task = {
       ...task,
-      Status: { Timestamp: timestamp(now), State, Message: State, ...((Ports || readiness) && { Probes }) },
+      Status: {
+        Timestamp: timestamp(now),
+        State,
+        Message: State,
+        ...(State === 'complete' && this.#behaviorOf(task).completes && { Reason: 'completed' }),
+        ...((Ports || readiness) && { Probes }),
+      },
       Internal: observedAt(task, State, now),
     };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);

@@ -13,6 +13,7 @@ import {
   rollbackTarget,
   type Submission,
   servicesOfStack,
+  withComposeStartup,
 } from '../../../src/control/index.ts';
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import {
@@ -101,7 +102,10 @@ export class StackWorld extends World {
       return { ...each, Pin: typeof pin === 'string' ? ({ Source: 'registry', Digest: pin } as const) : pin };
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
-    return this.#submit((context) => candidateOfRequest(this.view, { ...accepted, services }, context), timeoutMs);
+    return this.#submit(
+      (context) => withComposeStartup(candidateOfRequest(this.view, { ...accepted, services }, context)),
+      timeoutMs,
+    );
   }
 
   deploy(...request: Parameters<StackWorld['start']>): RevisionRecord {

@@ -79,6 +79,11 @@ const nanosecondFields = new Set(['Interval', 'Timeout', 'StartPeriod', 'StartIn
 const millisecondFields = new Set(['delayMs', 'monitorMs', 'windowMs', 'StopGracePeriod']);
 
 const IMAGE_LABEL_FIELD = 'deploy.labels.com.docker.stack.image';
+/** The labels that a deployment adds by itself. They would only clutter the plan of a new service. */
+const impliedFields = new Map([
+  ['deploy.labels.ruche.startup', 'compose'],
+  ['deploy.labels.ruche.may-complete', 'true'],
+]);
 const DEFAULT_FILE_MODE = 0o444;
 
 /**
@@ -104,6 +109,7 @@ export function compareFields(
     const Before = before && old.plain.get(Field);
     const After = current.plain.get(Field);
     if (Before === undefined && After === undefined) return [];
+    if (before === undefined && impliedFields.get(Field) === After) return [];
     const Action = Before === undefined ? 'add' : After === undefined ? 'remove' : 'change';
     const isSensitive = [old, current].some(({ plain, redacted }) => plain.get(Field) !== redacted.get(Field));
     if (isSensitive && !showsValues) return { Field, Action, Redacted: true };

@@ -10,6 +10,7 @@ import {
   latestRecord,
   removalCandidate,
   rollbackTarget,
+  withComposeStartup,
   withExistingVolumes,
 } from '../../../control/index.ts';
 import {
@@ -100,7 +101,9 @@ async function deploy(
     candidateOf(view, context) {
       authorizeNetworks(view, context.permissions, request.networks);
       const candidate = candidateOfRequest(view, data?.request ?? request, context);
-      return data === undefined ? candidate : withExistingVolumes(candidate, data.inventory, context);
+      return withComposeStartup(
+        data === undefined ? candidate : withExistingVolumes(candidate, data.inventory, context),
+      );
     },
   });
 }

@@ -13,6 +13,7 @@ const MAX_BACKLOG = 20_000;
 const kinds: Readonly<Record<string, ContainerEvent['kind']>> = {
   create: 'created',
   start: 'started',
+  kill: 'signaled',
   die: 'died',
   oom: 'oom',
   destroy: 'removed',

@@ -1,6 +1,8 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
+import { awaitsPreStop } from '../../../control/index.ts';
 import { compareStates, isTerminal, type NetworkId, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
+import type { View } from '../../../store/index.ts';
 import { HOST_UNREACHABLE } from '../liveness/node-states.ts';
 import { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
 import { AckTracker, type AckTrackerOptions, type NetworkSubscriber } from './acknowledgments.ts';
@@ -106,10 +108,10 @@ export class EndpointDrainer {
     const { ID, Internal, NodeID, NetworksAttachments = [] } = task;
     // A standalone container has already been stopped by its engine.
     if (Internal.Attachment !== undefined) return;
-    if (NodeID === undefined || NetworksAttachments.length === 0 || !shouldStop(task)) return;
+    if (NodeID === undefined || NetworksAttachments.length === 0 || !shouldStop(this.#options.view, task)) return;
     // Use the previous state, because the leader may set a terminal state in the same change that shuts the task down.
     const { State } = (before ?? task).Status;
-    if ((before !== undefined && shouldStop(before)) || isTerminal(State)) return;
+    if ((before !== undefined && shouldStop(this.#options.view, before)) || isTerminal(State)) return;
     // A task that was not running is in no load balancer, so its networks need no acknowledgment.
     const networks = State === 'running' ? NetworksAttachments.map(({ Network }) => Network) : [];
     const key = networks.join(' ');
@@ -285,6 +287,6 @@ function mayBeRunning({ Status }: Node): boolean {
   return Status.State !== 'down' && Status.Message !== HOST_UNREACHABLE;
 }
 
-function shouldStop({ DesiredState }: Task): boolean {
-  return compareStates(DesiredState, 'complete') > 0;
+function shouldStop(view: View, task: Task): boolean {
+  return compareStates(task.DesiredState, 'complete') > 0 && !awaitsPreStop(view, task);
 }

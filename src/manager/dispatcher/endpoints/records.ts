@@ -1,5 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
-import { checkedPorts, isLoadingDump, taskRouting } from '../../../control/index.ts';
+import { awaitsPreStop, checkedPorts, isLoadingDump, taskRouting } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
   balancingAlgorithmOf,
@@ -11,6 +11,7 @@ import {
   expandTemplate,
   failsReadiness,
   forwardsPackets,
+  hasComposeStartup,
   hasNetAdmin,
   INGRESS,
   isClusterWide,
@@ -147,9 +148,10 @@ export function nodeRecords(
  * nodes thus learn its location before it starts, unless a large cluster delays the broadcast.
  */
 export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
-  const { ID, NodeID, ServiceID, Slot, Status, DesiredState, NetworksAttachments = [], Internal } = task;
+  const { ID, NodeID, ServiceID, Slot, Status, NetworksAttachments = [], Internal } = task;
   if (NodeID === undefined || isTerminal(Status.State) || compareStates(Status.State, 'assigned') < 0) return [];
-  const IsServing = isReady(Status) && DesiredState === 'running' && !isLoadingDump(view, task);
+  const canServe = isReady(Status) && !isLoadingDump(view, task);
+  const IsServing = canServe && !isWithdrawn(view, task);
   const { ContainerID, Names } = Internal.Attachment ?? { ContainerID: Status.ContainerStatus?.ContainerID };
   if (NetworksAttachments.length === 0) return [];
   const isEarly = isPublishedEarly(view, task);
@@ -159,6 +161,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const NameServers = nameServersOf(view, task);
   const privileges = privilegesOf(view, task);
   const Http = httpOf(view, task);
+  const resolvesToSelf = !canServe && hasComposeStartup(view.get('service', ServiceID)?.Spec ?? {});
   return NetworksAttachments.map(({ Network, Addresses }, Interface) => ({
     Kind: 'task',
     Network,
@@ -171,12 +174,17 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
     IsServing,
     ...(Http !== undefined && Network === findIngressId(view) && { Http }),
     ...privileges,
+    ...(resolvesToSelf && { ResolvesToSelf: true }),
     ...(isEarly && { IsPublishedEarly: true }),
     ...(Container !== undefined && { Container }),
     ...(Hostname !== undefined && { Hostname }),
     ...(Names !== undefined && { Names }),
     ...(NameServers !== undefined && { NameServers }),
   }));
+}
+
+function isWithdrawn(view: View, task: Task): boolean {
+  return task.DesiredState !== 'running' && !awaitsPreStop(view, task);
 }
 
 function httpOf(view: View, task: Task): TaskInNetwork['Http'] {
@@ -198,9 +206,10 @@ function privilegesOf(view: View, { ServiceID, Internal }: Task): Pick<TaskInNet
   return { HasNetAdmin: true, ...(service !== undefined && forwardsPackets(service.Spec) && { IsForwarding: true }) };
 }
 
-function isPublishedEarly(view: View, { ServiceID, Status, DesiredState }: Task): boolean {
+function isPublishedEarly(view: View, task: Task): boolean {
+  const { ServiceID, Status } = task;
   const isUnready = Status.State === 'running' && Status.IsFailing !== true && failsReadiness(Status);
-  if (!(Status.State === 'starting' || isUnready) || DesiredState !== 'running') return false;
+  if (!(Status.State === 'starting' || isUnready) || isWithdrawn(view, task)) return false;
   // The members of a clustered application may have to resolve each other before they open their ports.
   const { Ports, Readiness } = Status.Probes ?? {};
   if (Ports !== undefined && (Readiness === undefined || Readiness.State === 'passing')) return true;

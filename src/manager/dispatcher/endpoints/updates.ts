@@ -4,6 +4,7 @@ import {
   endpointRecordKey,
   equalCanonical,
   forwardsPackets,
+  hasComposeStartup,
   type NetworkId,
   type Node,
   publishesUnhealthyTasks,
@@ -100,7 +101,7 @@ export class EndpointUpdates {
   /** Resends the records of a service's tasks when a label that they depend on changes. */
   #checkTaskLabels(before: Service | undefined, after: Service | undefined): void {
     if (before === undefined) return;
-    const policies = [publishesUnhealthyTasks, forwardsPackets];
+    const policies = [publishesUnhealthyTasks, forwardsPackets, hasComposeStartup];
     const hasSamePolicies = policies.every(
       (applies) => applies(before.Spec) === (after !== undefined && applies(after.Spec)),
     );

@@ -181,7 +181,7 @@ function eventTests(harness: EngineHarness): void {
     await harness.engine.removeContainer(id, harness.signal());
     await harness.waitForEvent(id, 'removed');
     const seen = harness.lifecycleEvents(id);
-    expect(seen.map(({ kind }) => kind)).toEqual(['created', 'started', 'died', 'removed']);
+    expect(seen.map(({ kind }) => kind)).toEqual(['created', 'started', 'signaled', 'died', 'removed']);
     expect(seen.every(({ labels }) => labels.suite === 'events')).toBe(true);
     const times = seen.map(({ at }) => at);
     expect(times).toEqual([...times].sort(compareTimestamps));

@@ -137,6 +137,7 @@ export class SimulatedContainer {
       return;
     }
     this.#exitListeners.push(onExit);
+    this.#emit('signaled', this);
     const { ignoresStopSignal, stopMs = DEFAULT_STOP_MS, stopExitCode = DEFAULT_STOP_EXIT_CODE } = this.behavior;
     if (ignoresStopSignal !== true && stopMs <= graceMs) this.#schedule(stopMs, () => this.exit(stopExitCode));
     else this.#schedule(graceMs, () => this.exit(SIGKILL_EXIT_CODE));

@@ -1,0 +1,99 @@
+import { expect, test } from 'vitest';
+import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
+import type { ContainerBehavior } from '../../../test/support/engine/simulated/index.ts';
+import { sleep } from '../../base/index.ts';
+import type { Exec } from '../dependencies.ts';
+
+const ServiceLabels = { 'ruche.startup': 'compose', 'ruche.may-complete': 'true' };
+const hook = (kind: string, ...names: string[]) => ({
+  [`ruche.hook.${kind}`]: JSON.stringify(names.map((name) => ({ Cmd: [name] }))),
+});
+
+/** Starts a task on a Docker Engine. A command takes 5 seconds, unless it is `hang`, and succeeds unless it is in `failing`. */
+async function start(behavior: ContainerBehavior, Labels: Record<string, string> = {}) {
+  const ran: string[] = [];
+  const failing = new Set(['false', 'check']);
+  const exec: Exec = async function* (_id, { Cmd: [name = ''] }, signal) {
+    ran.push(name);
+    await sleep(world.clock, name === 'hang' ? 3_600_000 : 5_000, signal);
+    yield { bytes: Buffer.from('output') };
+    return failing.has(name) ? 1 : 0;
+  };
+  const world: AgentWorld = new AgentWorld({ behave: () => behavior, agent: { exec } });
+  Object.assign(world.engine, { kind: 'docker' });
+  const spec = { Labels, EnabledLabels: Object.keys(Labels), Healthcheck: { Test: ['CMD', 'check'] } };
+  const templates = [{ ...template(spec), ServiceLabels }];
+  await world.start();
+  await world.restart();
+  world.manager.assign(complete(1, [task('t1')], templates));
+  const after = async (seconds: number) => {
+    await world.advance(seconds * 1_000);
+    return world.manager.statusOf('t1');
+  };
+  const stop = () => world.manager.assign(complete(2, [task('t1', 'shutdown')], templates));
+  return { world, ran, failing, after, stop };
+}
+
+test('failed checks count only after the first success, even if the engine never sees one', async () => {
+  const { failing, after } = await start({ healthyAfterMs: 1e9 });
+  expect(await after(900)).toMatchObject({ State: 'starting' });
+  failing.clear();
+  expect(await after(8)).toMatchObject({ State: 'running' });
+  failing.add('check');
+  expect(await after(110)).toMatchObject({ State: 'failed', ErrReason: 'exit-unhealthy' });
+});
+
+test.each([
+  ['without a check', {}, 'completed'],
+  ['that was never healthy', { healthyAfterMs: 1e9 }, 'completed'],
+  ['that has been healthy', { healthyAfterMs: 1_000 }, undefined],
+])('the clean exit of a container %s (%j) has the reason %s', async (_name, behavior, reason) => {
+  const { after } = await start({ ...behavior, exitAfterMs: 20_000 });
+  const status = await after(30);
+  expect([status?.State, status?.Reason]).toEqual(['complete', reason]);
+});
+
+test.each([false, true])('a container that was stopped has not completed (agent down: %s)', async (isDown) => {
+  const { world, after } = await start({ stopExitCode: 0 });
+  await after(10);
+  if (isDown) await world.crash();
+  for (const container of world.engine.containers()) container.stop(1_000, () => undefined);
+  await after(1);
+  if (isDown) await world.start();
+  const status = await after(5);
+  expect([status?.State, status?.Reason]).toEqual(['complete', undefined]);
+});
+
+test('post_start hooks run in order before the task is ready, and only interrupted ones are repeated', async () => {
+  const { world, ran, after } = await start({}, hook('post-start', 'a', 'b'));
+  await after(4);
+  await world.restart();
+  expect(await after(8)).toMatchObject({ State: 'starting' });
+  expect(await after(20)).toMatchObject({ State: 'running' });
+  await world.restart();
+  await after(20);
+  expect(ran).toEqual(['a', 'a', 'b']);
+});
+
+test('a failed post_start hook fails the task', async () => {
+  const { ran, after } = await start({ stopExitCode: 0 }, hook('post-start', 'false', 'b'));
+  expect(await after(20)).toMatchObject({
+    State: 'failed',
+    Err: expect.stringContaining('post_start hook failed: exit code 1: output'),
+  });
+  expect(ran).toEqual(['false']);
+});
+
+test.each([
+  ['true', 5, undefined],
+  ['false', 5, expect.stringContaining('exit code 1')],
+  ['hang', 30, expect.stringContaining('30 s')],
+])('the pre_stop hook "%s" delays the stop by %i seconds', async (name, seconds, error) => {
+  const { world, after, stop } = await start({}, hook('pre-stop', name));
+  await after(5);
+  stop();
+  await after(seconds - 1);
+  expect(world.count('stop')).toBe(0);
+  const status = await after(3);
+  expect([status?.State, status?.Err]).toEqual(['shutdown', error]);
+});
