@@ -79,14 +79,14 @@ test('a failed post_start hook fails the task', async () => {
   const { ran, after } = await start({ stopExitCode: 0 }, hook('post-start', 'false', 'b'));
   expect(await after(20)).toMatchObject({
     State: 'failed',
-    Err: expect.stringContaining('post_start hook failed: exit code 1: output'),
+    Err: expect.stringContaining('post_start hook failed: the command exited with code 1: output'),
   });
   expect(ran).toEqual(['false']);
 });
 
 test.each([
   ['true', 5, undefined],
-  ['false', 5, expect.stringContaining('exit code 1')],
+  ['false', 5, expect.stringContaining('the command exited with code 1')],
   ['hang', 30, expect.stringContaining('30 s')],
 ])('the pre_stop hook "%s" delays the stop by %i seconds', async (name, seconds, error) => {
   const { world, after, stop } = await start({}, hook('pre-stop', name));

@@ -1,5 +1,5 @@
 import { type Clock, maskPasswords, messageOf, sleep } from '../../base/index.ts';
-import type { ContainerCommand, ContainerId, TaskId } from '../../model/index.ts';
+import { type ContainerCommand, type ContainerId, commandFailure, type TaskId } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog, Exec } from '../dependencies.ts';
 import { truncateError } from './container-info.ts';
@@ -128,6 +128,6 @@ export class TaskCommands {
     for (; !next.done; next = await output.next())
       tail = (tail + decoder.decode(next.value.bytes, { stream: true })).slice(-MAX_OUTPUT_CHARACTERS);
     if (next.value === 0) return undefined;
-    return tail.trim() === '' ? `exit code ${next.value}` : `exit code ${next.value}: ${tail.trim()}`;
+    return commandFailure('hook', [String(next.value)], tail.trim());
   }
 }

@@ -7,6 +7,7 @@ const wordings = {
     `the health check failed ${streak}, most recently with exit code ${exitCode}`,
   // A Docker Engine has the same wording.
   'health-timeout': (duration: string) => `Health check exceeded timeout (${duration})`,
+  hook: (exitCode: string) => `the command exited with code ${exitCode}`,
   backup: (exitCode: string) => `the backup command exited with code ${exitCode}`,
   restore: (exitCode: string) => `the restore command exited with code ${exitCode}`,
 };

@@ -91,7 +91,7 @@ describe.each([
   });
 
   test('a failed post_start hook fails the release', async () => {
-    const output = expect.stringContaining('the post_start hook failed: exit code 3: no license');
+    const output = expect.stringContaining('the post_start hook failed: the command exited with code 3: no license');
     expect(await deploy(project('v3', 'echo no license; exit 3'))).toEqual({ status: 1, output });
   });
 
