@@ -23,7 +23,7 @@ const passphraseFile = '--passphrase-file <file>';
 /** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
   const backup = program.command('backup').description('Back up the swarm state, and set the repository for volumes');
-  withConnection(backup.command('create <file>', { isDefault: true }))
+  withConnection(backup.command('create <file>'))
     .description('Write an encrypted backup of the swarm state while the managers keep running')
     .option(
       passphraseFile,

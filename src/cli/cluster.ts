@@ -73,8 +73,7 @@ export function registerCluster(program: Command): void {
       const options = { ...flags, packages: await Packages.open(flags.packages, flags.packagesKey) };
       await withSession(async (session) => addNodes(session, await resolveDaemon(flags), targets, options));
     });
-  withConnection(node.command('remove <node>'))
-    .alias('rm')
+  withConnection(node.command('rm <node>'))
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
     .option('--move-to <node>', 'First move the services that have local volumes to this node, with their data')

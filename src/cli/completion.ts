@@ -1,5 +1,6 @@
 import { Argument, type Command, type Option } from 'commander';
 import { serviceNames } from './service-names.ts';
+import { currentSpelling } from './spellings.ts';
 
 /** Each script passes the words up to the cursor to `ruche __complete`, and completes file names if it prints nothing. */
 export const completionScripts: Readonly<Record<string, string>> = {
@@ -45,7 +46,7 @@ export async function complete(
 ): Promise<string[]> {
   const current = words.at(-1) ?? '';
   const matching = (names: readonly string[] = []) => names.filter((name) => name.startsWith(current)).sort();
-  const { command, position, values, pending } = parseWords(program, words.slice(0, -1));
+  const { command, position, values, pending } = parseWords(program, currentSpelling(program, words.slice(0, -1)));
   const help = command.createHelp();
   if (pending !== undefined) return matching(pending.argChoices);
   if (current.startsWith('-')) return matching(help.visibleOptions(command).flatMap(({ long }) => long ?? []));

@@ -7,24 +7,27 @@ import { type RunInfo, type ScheduledJobInfo, type StartedRun, v1 } from '../con
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
-import { alignColumns, paint, print, printable, printJson } from './output.ts';
+import { type ListFlags, quietOption } from './options.ts';
+import { alignColumns, paint, print, printable, printJson, printPlain } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 const report = (line: string) => void process.stderr.write(`${line}\n`);
 
 export function registerCron(program: Command): void {
-  const cron = program.command('cron').description('Inspect, start and stop the runs of scheduled jobs');
+  const cron = program.command('cron').description('Inspect, start and cancel the runs of scheduled jobs');
 
   withConnection(cron.command('ls'))
     .description('List the scheduled jobs, or the recent runs of one')
     .argument('[service]')
     .option('--json', 'Print the list as JSON')
-    .action(async (service: string | undefined, options: ConnectionOptions & { readonly json?: true }) => {
+    .addOption(quietOption())
+    .action(async (service: string | undefined, options: ConnectionOptions & ListFlags) => {
       const daemon = await resolveDaemon(options);
       const answer = await (service === undefined
         ? fetchApi(daemon, v1('GET /cron'), { since: '0.3' })
         : fetchApi(daemon, v1('GET /services/{id}/runs', { id: service })));
       if (options.json) printJson(answer);
+      else if (options.quiet) printPlain(...namesOf(answer));
       else print(...(Array.isArray(answer) ? formatJobs(answer) : formatRuns(answer)));
     });
 
@@ -39,7 +42,7 @@ export function registerCron(program: Command): void {
       if (!options.detach) await finishRun(daemon, service, started);
     });
 
-  withConnection(cron.command('stop'))
+  withConnection(cron.command('cancel'))
     .description('Cancel the active runs of a job. Its schedule continues')
     .argument('<service>')
     .action(async (service: string, options: ConnectionOptions) => {
@@ -66,7 +69,7 @@ export function registerCron(program: Command): void {
 
 /** Waits for a run, and sets the exit status to that of its failed task, or to 1 if it has not succeeded for another reason. */
 async function finishRun(daemon: DaemonAddress, service: string, { ServiceID, Number: number }: StartedRun) {
-  const stopListening = detachOnInterrupt(() => `Detached. To stop the run, use: ruche cron stop ${service}`);
+  const stopListening = detachOnInterrupt(() => `Detached. To cancel the run, use: ruche cron cancel ${service}`);
   for (;;) {
     const { Runs } = await retryDuringOutage('run', () =>
       fetchApi(daemon, v1('GET /services/{id}/runs', { id: ServiceID })),
@@ -106,6 +109,11 @@ async function printLogs(daemon: DaemonAddress, { TaskIDs, UnlistedTasks }: RunI
   if (UnlistedTasks !== undefined)
     report(`The logs of ${UnlistedTasks} earlier tasks of this run are left out. To see all, use: docker service logs`);
   return isComplete;
+}
+
+/** Returns the names of jobs, or the numbers of one job's runs. */
+function namesOf(listed: ScheduledJobInfo[] | ScheduledJobInfo): string[] {
+  return Array.isArray(listed) ? listed.map((job) => job.ServiceName) : listed.Runs.map((run) => String(run.Number));
 }
 
 function formatJobs(jobs: readonly ScheduledJobInfo[]): string[] {

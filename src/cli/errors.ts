@@ -3,6 +3,11 @@ import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
 export const cliError = defineErrors({
   'shell-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
   'logs-options-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'option-path-missing': {
+    kind: 'invalid',
+    message: ({ option, value }: { option: string; value: string }) =>
+      `${option} needs a path, but ${value} looks like an option; if that is the path, write ./${value}`,
+  },
   'logs-interrupted': {
     kind: 'unavailable',
     message: ({ lastTime }: { lastTime: string | undefined }) =>
@@ -80,7 +85,7 @@ export const cliError = defineErrors({
   'login-ca-changed': {
     kind: 'conflict',
     message: ({ context }: { context: string }) =>
-      `the context "${context}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint show", and for a second cluster, use --name`,
+      `the context "${context}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint status", and for a second cluster, use --name`,
   },
   'logout-with-token': {
     kind: 'invalid',
@@ -122,7 +127,7 @@ export const cliError = defineErrors({
   'login-ca-file-outdated': {
     kind: 'invalid',
     message: ({ file }: { file: string }) =>
-      `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint show`,
+      `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint status`,
   },
   'login-browser-timeout': { kind: 'unavailable', message: () => 'the browser did not return in time; log in again' },
   'watch-failed': {

@@ -17,8 +17,8 @@ import {
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { uploadImage } from './image-upload.ts';
-import { collect } from './options.ts';
-import { alignColumns, printable, printJson } from './output.ts';
+import { collect, type ListFlags, quietOption } from './options.ts';
+import { alignColumns, printable, printJson, printPlain } from './output.ts';
 
 interface StackFlags extends ConnectionOptions {
   readonly stack?: string;
@@ -53,6 +53,7 @@ export function registerImage(program: Command): void {
   withConnection(image.command('ls'))
     .description('List the uploaded images, the built images that services need, and their copies')
     .option('--json', 'Print the result as JSON')
+    .addOption(quietOption())
     .action(list);
   withConnection(image.command('rm <name>'))
     .description('Remove an uploaded name. Services keep the images that they need')
@@ -134,9 +135,10 @@ function failureLines(images: readonly CatalogImage[]): string[] {
   );
 }
 
-async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
+async function list(flags: ConnectionOptions & ListFlags): Promise<void> {
   const images = await fetchApi(await resolveDaemon(flags), v1('GET /images'), { since: '0.3' });
   if (flags.json) return printJson(images);
+  if (flags.quiet) return printPlain(...images.map(({ Name }) => Name));
   const rows = images.map((image) => [
     image.Name,
     image.Stack ?? '',

@@ -85,3 +85,15 @@ export function formatLab(lab: Lab, states: readonly HostState[], pools: readonl
   const lines = rows.map((row) => `  ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')}`);
   return `${[[lab.name, ...details].join('; '), ...lines].join('\n')}\n`;
 }
+
+/** Returns what `ruche lab ls --json` prints about a lab. */
+export function summarizeLab(lab: Lab, states: readonly HostState[]) {
+  const Hosts = states.map(({ host, isUp, role = host.role }) => ({
+    Name: host.name,
+    Role: role,
+    Addr: labHostAddress(lab, host),
+    State: isUp ? 'up' : 'down',
+    Socket: hostPaths(lab, host).socket,
+  }));
+  return { Name: lab.name, Hosts };
+}

@@ -39,7 +39,9 @@ import {
 } from '../lab/index.ts';
 import { spawn } from '../os/index.ts';
 import { selfCommand, shellAlias } from './executable.ts';
-import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress } from './lab-output.ts';
+import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress, summarizeLab } from './lab-output.ts';
+import { type ListFlags, quietOption } from './options.ts';
+import { printJson, printPlain } from './output.ts';
 import { confirm } from './prompt.ts';
 import { version } from './version.ts';
 
@@ -107,7 +109,12 @@ export function registerLab(program: Command): void {
       await waitForStop(serving.signal);
       serving.abort();
     });
-  lab.command('ls').description('List labs and their hosts').action(list);
+  lab
+    .command('ls')
+    .description('List labs and their hosts')
+    .option('--json', 'Print the list as JSON')
+    .addOption(quietOption())
+    .action(list);
   lab
     .command('exec <host> [command...]')
     .description('Run a command (default: a shell) on a lab host, with DOCKER_HOST set to its daemon')
@@ -285,18 +292,21 @@ async function isUp(name: string): Promise<boolean> {
   return lab !== undefined && (await getHostStates(lab)).every((host) => host.isUp);
 }
 
-async function list(): Promise<void> {
+async function list(flags: ListFlags): Promise<void> {
   await checkPrerequisites();
   const labs = await listLabs();
-  const texts = await Promise.all(
+  if (flags.quiet) return printPlain(...labs.map(({ name }) => name));
+  const found = await Promise.all(
     labs.map(async (lab) => {
       const states = (await getHostStates(lab)).map(async (state) => {
         const role = await fetchRole(lab, state.host);
         return { ...state, ...(role !== undefined && { role }) };
       });
-      return formatLab(lab, await Promise.all(states), await fetchPoolStatuses(lab));
+      return { lab, states: await Promise.all(states), pools: await fetchPoolStatuses(lab) };
     }),
   );
+  if (flags.json) return printJson(found.map(({ lab, states }) => summarizeLab(lab, states)));
+  const texts = found.map(({ lab, states, pools }) => formatLab(lab, states, pools));
   process.stdout.write(texts.length === 0 ? 'No labs found. To create one, run: ruche lab up\n' : texts.join('\n'));
 }
 

@@ -6,11 +6,11 @@ import { DESTINATION_NAME, type DestinationFormat, destinationFormats } from '..
 import { apiCommand, type CommonFlags } from './access/flags.ts';
 import { resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
-import { collect, parseSeconds } from './options.ts';
-import { alignColumns, formatUtcTime, printResult } from './output.ts';
+import { collect, type ListFlags, parseSeconds, quietOption } from './options.ts';
+import { alignColumns, formatUtcTime, printPlain, printResult } from './output.ts';
 import { prompt, readSecret } from './prompt.ts';
 
-interface AddFlags extends CommonFlags {
+interface CreateFlags extends CommonFlags {
   readonly urlFile?: string;
   readonly format?: DestinationFormat;
   readonly stack?: readonly string[];
@@ -21,7 +21,11 @@ interface AddFlags extends CommonFlags {
 
 export function registerNotify(program: Command): void {
   const notify = program.command('notify').description('Send problems and failed deployments to webhooks');
-  apiCommand(notify, 'add <name> [url]', 'Add a destination for notifications or heartbeats (default URL: prompt)')
+  apiCommand(
+    notify,
+    'create <name> [url]',
+    'Create a destination for notifications or heartbeats (default URL: prompt)',
+  )
     .option('--url-file <file>', 'File with the URL, or - for stdin')
     .addOption(
       new Option('--format <format>', "Format of the messages (default: by the URL's host, or else json)").choices(
@@ -32,8 +36,8 @@ export function registerNotify(program: Command): void {
     .option('--cluster-name <name>', 'What messages call the cluster (default: its ID)')
     .option('--interval <duration>', 'Time between heartbeats (default: 1m)')
     .option('--replace', 'Replace the URL and all options of an existing destination')
-    .action(add);
-  apiCommand(notify, 'ls', 'List the destinations, and whether they work').action(list);
+    .action(create);
+  apiCommand(notify, 'ls', 'List the destinations, and whether they work').addOption(quietOption()).action(list);
   apiCommand(notify, 'test <name>', 'Send a test message to a destination').action(sendTest);
   apiCommand(notify, 'rm <name>', 'Remove a destination').action(remove);
 }
@@ -50,7 +54,7 @@ async function readUrl(argument: string | undefined, file: string | undefined): 
   return argument ?? (await prompt('URL: ', '--url-file', { isHidden: true }));
 }
 
-async function add(name: string, url: string | undefined, flags: AddFlags): Promise<void> {
+async function create(name: string, url: string | undefined, flags: CreateFlags): Promise<void> {
   const { format, stack, clusterName, interval, replace } = flags;
   const daemon = await resolveDaemon(flags);
   const body: DestinationRequest = {
@@ -70,8 +74,9 @@ async function add(name: string, url: string | undefined, flags: AddFlags): Prom
   printResult(flags, added, outcome, `To try it, run: ruche notify test ${name}`);
 }
 
-async function list(flags: CommonFlags): Promise<void> {
+async function list(flags: CommonFlags & ListFlags): Promise<void> {
   const destinations = await fetchApi(await resolveDaemon(flags), v1('GET /destinations'), { since: '0.3' });
+  if (flags.quiet) return printPlain(...destinations.map(({ Name }) => Name));
   const rows = destinations.map(({ Name, Format, IntervalSeconds, MaskedURL, Stacks, State, DeliveredAt }) => [
     Name,
     Format === 'heartbeat' ? `heartbeat (${IntervalSeconds} s)` : Format,
@@ -92,7 +97,7 @@ function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): stri
   return [
     '',
     `${Name} has been failing since ${formatTime(Failure.Since)}, because ${Failure.Reason}.`,
-    `The leader keeps trying${retried}. To change the URL, use "ruche notify add --replace".`,
+    `The leader keeps trying${retried}. To change the URL, use "ruche notify create --replace".`,
   ];
 }
 

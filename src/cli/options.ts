@@ -1,6 +1,16 @@
-import { InvalidArgumentError } from 'commander';
+import { InvalidArgumentError, Option } from 'commander';
 import { nanosToMs, parseDuration } from '../model/index.ts';
 import { cliError } from './errors.ts';
+
+export interface ListFlags {
+  readonly quiet?: true;
+  readonly json?: true;
+}
+
+/** Returns the option that makes a list print one identifier per line, for use in other commands. */
+export function quietOption(identifiers: 'names' | 'IDs' = 'names'): Option {
+  return new Option('-q, --quiet', `Print only the ${identifiers}`).conflicts('json');
+}
 
 /** Collects the values of a repeatable option. */
 export function collect(value: string, previous: readonly string[] = []): readonly string[] {

@@ -101,14 +101,6 @@ function buildProgram(node: NodeCommands): Command {
     });
   program.helpCommand(true);
 
-  addAliases(program);
   addExamples(program);
   return program;
-}
-
-/** As in the docker CLI, `list` and `remove` work wherever `ls` and `rm` do. */
-function addAliases(command: Command): void {
-  if (command.name() === 'ls') command.alias('list');
-  if (command.name() === 'rm') command.alias('remove');
-  for (const child of command.commands) addAliases(child);
 }

@@ -4,7 +4,8 @@ import { type RegistryLoginRequest, v1 } from '../contract/index.ts';
 import { parseRegistryHost } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { print, printable, printJson, printTable } from './output.ts';
+import { type ListFlags, quietOption } from './options.ts';
+import { print, printable, printJson, printPlain, printTable } from './output.ts';
 import { prompt, readSecret } from './prompt.ts';
 
 interface StackFlags extends ConnectionOptions {
@@ -42,6 +43,7 @@ export function registerRegistry(program: Command): void {
   withConnection(registry.command('ls'))
     .description('List the stored logins')
     .option('--json', 'Print the result as JSON')
+    .addOption(quietOption())
     .action(list);
   withConnection(registry.command('logout [registry]'))
     .description('Remove the credentials for a registry (default: Docker Hub)')
@@ -70,9 +72,10 @@ async function readAccount(flags: LoginFlags): Promise<{ Username: string; Passw
   return { Username, Password: await prompt('Password: ', '--password-file or --password-stdin', { isHidden: true }) };
 }
 
-async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
+async function list(flags: ConnectionOptions & ListFlags): Promise<void> {
   const logins = await fetchApi(await resolveDaemon(flags), v1('GET /registries'), { since: '0.3' });
   if (flags.json) return printJson(logins);
+  if (flags.quiet) return printPlain(...logins.map(({ Registry }) => Registry));
   const rows = logins.map(({ Registry, Stack = '(all)', Username, Helper = '' }) => [
     Registry,
     Stack,

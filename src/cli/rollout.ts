@@ -11,7 +11,7 @@ type Version = RolloutStatus['Current'];
 type Decision = 'promote' | 'abort';
 
 export function registerRollout(program: Command): void {
-  const rollout = program.command('rollout').description('Inspect, promote or abort the canary of an update');
+  const rollout = program.command('rollout').description('Inspect, promote or cancel the canary of an update');
   withConnection(rollout.command('status'))
     .description('Show the new and the previous version of a service side by side')
     .argument('<service>')
@@ -28,7 +28,7 @@ export function registerRollout(program: Command): void {
     abort: 'Return the canary to the previous version. Exits with 1 unless all replicas are then ready with it',
   };
   for (const decision of ['promote', 'abort'] as const)
-    withConnection(rollout.command(decision))
+    withConnection(rollout.command(decision === 'abort' ? 'cancel' : decision))
       .description(descriptions[decision])
       .argument('<service>')
       .option('-d, --detach', 'Do not wait until the tasks have been replaced')
@@ -37,7 +37,7 @@ export function registerRollout(program: Command): void {
         const { ServiceID, Version } = await fetchApi(daemon, v1('GET /services/{id}/rollout', { id: service }));
         const request = v1(`POST /services/{id}/rollout/${decision}`, { id: ServiceID, query: { version: Version } });
         const status = await fetchApi(daemon, request);
-        print(`${decision === 'promote' ? 'Promoted' : 'Aborted'} the canary of ${printable(status.ServiceName)}.`);
+        print(`${decision === 'promote' ? 'Promoted' : 'Canceled'} the canary of ${printable(status.ServiceName)}.`);
         if (!options.detach && !(await followRollout(daemon, status, decision === 'promote' ? 'forward' : 'back')))
           process.exitCode = 1;
       });
@@ -93,7 +93,7 @@ function formatRollout(status: RolloutStatus, usage: WorkloadUsage): string {
     const remainingSeconds = Math.max(0, Math.round((Date.parse(PromotesAt) - Date.now()) / 1000));
     notes.push(`The canary is promoted in ${formatMs(remainingSeconds * 1000)}, unless one of its tasks fails.`);
   }
-  if (hasCanary) notes.push(`To return to the stable version, run: ruche rollout abort ${ServiceName}`);
+  if (hasCanary) notes.push(`To return to the stable version, run: ruche rollout cancel ${ServiceName}`);
   const sections = [[printable(headline)], alignColumns(rows), notes.map(printable)];
   return sections.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n');
 }

@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { printableLines } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
+import { checkFileOptions, currentSpelling } from './spellings.ts';
 import { version } from './version.ts';
 
 /** Returns the `ruche` command without subcommands. */
@@ -17,8 +18,10 @@ export function runProgram(program: Command): void {
   let running = program;
   program.hook('preAction', (_program, command) => {
     running = command;
+    checkFileOptions(command);
   });
-  program.parseAsync().catch((error: unknown) => exitWithError(error, running, 1));
+  const words = currentSpelling(program, process.argv.slice(2));
+  program.parseAsync(words, { from: 'user' }).catch((error: unknown) => exitWithError(error, running, 1));
 }
 
 /** Prints the error of a command, and ends this process with `status`. */

@@ -9,7 +9,7 @@ const TIMEOUT_MS = 30_000;
 /** A genuine response has one certificate. */
 const MAX_RESPONSE_BYTES = 64 * 1024;
 
-/** Returns the fingerprint of the first certificate in a PEM text, as `ruche endpoint show` prints it. */
+/** Returns the fingerprint of the first certificate in a PEM text, as `ruche endpoint status` prints it. */
 export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', new X509Certificate(pem).raw)}`;
 
 /**

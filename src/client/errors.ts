@@ -32,7 +32,7 @@ export const clientError = defineErrors({
   'endpoint-unrecognized': {
     kind: 'unavailable',
     message: ({ host, reason }: { host: string; reason: string }) =>
-      `${host} does not respond like the endpoint of a Ruche manager (${reason}); use an address that "ruche endpoint show" prints`,
+      `${host} does not respond like the endpoint of a Ruche manager (${reason}); use an address that "ruche endpoint status" prints`,
   },
   'response-too-large': {
     kind: 'unavailable',
@@ -46,17 +46,17 @@ export const clientError = defineErrors({
   'fingerprint-differs': {
     kind: 'invalid',
     message: ({ host }: { host: string }) =>
-      `the endpoint at ${host} does not match RUCHE_FINGERPRINT, so the token was not sent; an administrator can print the correct value with: ruche endpoint show`,
+      `the endpoint at ${host} does not match RUCHE_FINGERPRINT, so the token was not sent; an administrator can print the correct value with: ruche endpoint status`,
   },
   'token-server-unverified': {
     kind: 'invalid',
     message: ({ address, cause }: { address: string; cause: unknown }) =>
-      `cannot verify the certificate of ${address} (${messageOf(cause)}), so the token was not sent; set RUCHE_FINGERPRINT to the value that "ruche endpoint show" prints`,
+      `cannot verify the certificate of ${address} (${messageOf(cause)}), so the token was not sent; set RUCHE_FINGERPRINT to the value that "ruche endpoint status" prints`,
   },
   'daemon-ca-unknown': {
     kind: 'unavailable',
     message: ({ address, cause }: { address: string; cause: unknown }) =>
-      `cannot reach the daemon at ${address} (${messageOf(cause)}); if its CA was rotated, ask an administrator for the "ruche login" command that "ruche endpoint show" prints`,
+      `cannot reach the daemon at ${address} (${messageOf(cause)}); if its CA was rotated, ask an administrator for the "ruche login" command that "ruche endpoint status" prints`,
   },
   'daemon-request-timeout': {
     kind: 'unavailable',

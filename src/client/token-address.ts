@@ -25,7 +25,7 @@ export async function tokenAddress(
   const invalid = (name: string, expected: string) => clientError('token-variable-invalid', { name, expected });
   if (!/^[\w-]+$/.test(token)) throw invalid('RUCHE_TOKEN', 'the output of "ruche token create"');
   if (fingerprint && !/^sha256:[0-9a-f]{64}$/.test(fingerprint))
-    throw invalid('RUCHE_FINGERPRINT', 'the value that "ruche endpoint show" prints, including "sha256:"');
+    throw invalid('RUCHE_FINGERPRINT', 'the value that "ruche endpoint status" prints, including "sha256:"');
   const parseUrl = (text: string) => {
     const url = text.startsWith('ruche_') ? undefined : parseEndpoint(text);
     if (url === undefined) throw invalid('RUCHE_URL', 'https://HOST:PORT, or several such addresses with commas');

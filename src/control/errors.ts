@@ -219,7 +219,7 @@ export const controlError = defineErrors({
   'canary-paused': {
     kind: 'conflict',
     message: ({ service, status }: { service: string; status: string }) =>
-      `the canary of ${service} has failed (${status}); update the service again, or run: ruche rollout abort ${service}`,
+      `the canary of ${service} has failed (${status}); update the service again, or run: ruche rollout cancel ${service}`,
   },
   'canary-impossible': {
     kind: 'invalid',

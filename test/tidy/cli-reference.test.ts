@@ -9,12 +9,12 @@ const INTRODUCTION = `# The \`ruche\` command
 <!-- Generated from src/cli. To update it, run: npm run unit -- test/tidy/cli-reference.test.ts --update -->
 
 \`ruche\` runs the daemon and provides the tools that Docker does not have. Use the \`docker\` CLI to manage nodes, services
-and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.
-\`ruche backup FILE\` is short for \`ruche backup create FILE\`.`;
+and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.`;
 
 const CONVENTIONS = `## Conventions
 
-- \`--json\` prints the result as JSON on the standard output.
+- Commands have Docker's nouns and [verbs](../checklists/new-command.md#common-verbs). The spellings of earlier releases still work.
+- \`--json\` prints the result as JSON on the standard output. With \`--quiet\`, a list has only names or IDs.
 - \`--dry-run\` prints the plan of a change, and changes nothing.
 - \`--yes\` skips a prompt. \`--force\` overrides a safety check.
 - \`--detach\` returns as soon as the cluster has started an operation.

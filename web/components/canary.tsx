@@ -37,7 +37,7 @@ export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service:
         </Confirm>
       </Action>
       <Action label="Abort" subject={Name} denied={denial.operate(Stack)}>
-        <Confirm verb="Abort" isDestructive command={`ruche rollout abort ${Name}`} run={decide('abort')}>
+        <Confirm verb="Abort" isDestructive command={`ruche rollout cancel ${Name}`} run={decide('abort')}>
           The service returns to its previous spec, with {data.Previous?.Image}.
         </Confirm>
       </Action>

@@ -40,7 +40,7 @@ export function RunsCard({ service: { ID, Name, Stack, Version } }: { service: S
         <Confirm
           verb="Stop"
           isDestructive
-          command={`ruche cron stop ${Name}`}
+          command={`ruche cron cancel ${Name}`}
           run={() => send(v1('POST /services/{id}/runs/stop', { id: ID })).then(refresh(runs))}
         >
           The tasks of the active runs stop. The schedule continues.

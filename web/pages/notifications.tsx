@@ -113,7 +113,7 @@ function AddDestination() {
   return (
     <Confirm
       verb="Add"
-      command={`ruche notify add ${quote(Name || 'NAME')} ${flags.join(' ')}`}
+      command={`ruche notify create ${quote(Name || 'NAME')} ${flags.join(' ')}`}
       run={() =>
         send(v1('POST /destinations', { body: { Name, URL: URL.trim(), Format, Stacks, ClusterName } })).then(
           refresh(DESTINATIONS),

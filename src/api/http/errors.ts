@@ -6,7 +6,7 @@ type Rotated = { rotatedAt: string | undefined };
 /** The advice has no fingerprint, because the holder of a leaked CA key could send the same text with their own. */
 function loginAdvice(action: string, rotatedAt: string | undefined): string {
   if (rotatedAt === undefined) return `to ${action}, run: ruche login URL`;
-  return `the endpoint's CA was rotated at ${rotatedAt}, which ended all earlier logins; to ${action}, ask an administrator for the "ruche login" command that "ruche endpoint show" prints`;
+  return `the endpoint's CA was rotated at ${rotatedAt}, which ended all earlier logins; to ${action}, ask an administrator for the "ruche login" command that "ruche endpoint status" prints`;
 }
 
 /** Errors of authentication, authorization and user management. They never contain a credential. */

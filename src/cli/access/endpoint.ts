@@ -74,7 +74,7 @@ export function registerEndpoint(program: Command): void {
       );
       show(flags, info);
     });
-  apiCommand(endpoint, 'show', 'Print the addresses, the single sign-on settings and the login command').action(
+  apiCommand(endpoint, 'status', 'Print the addresses, the single sign-on settings and the login command').action(
     async (flags: CommonFlags) => show(flags, await fetchApi(await resolveDaemon(flags), v1('GET /endpoint'))),
   );
 }

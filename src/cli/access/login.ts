@@ -99,7 +99,7 @@ async function chooseCa(
   const actual = fingerprintOf(ca);
   const known = context.trustedCa();
   if (actual === (fingerprint ?? (known && fingerprintOf(known)))) return ca;
-  const advice = 'an administrator can print the correct one with: ruche endpoint show';
+  const advice = 'an administrator can print the correct one with: ruche endpoint status';
   if (fingerprint !== undefined) throw cliError('login-fingerprint-differs', { advice });
   if (known !== undefined) throw cliError('login-ca-changed', { context: context.name });
   process.stderr.write(`The endpoint has the fingerprint ${actual}; ${advice}\n`);

@@ -4,8 +4,8 @@ import { type Encodable, type RequestOf, type UserInfo, v1 } from '../../contrac
 import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { collect, parseSeconds } from '../options.ts';
-import { alignColumns, printable, printResult } from '../output.ts';
+import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
+import { alignColumns, printable, printPlain, printResult } from '../output.ts';
 import { prompt, readNewPassword } from '../prompt.ts';
 import {
   addGrants,
@@ -42,13 +42,14 @@ export function registerUser(program: Command): void {
       const body = { Name, Grants: addGrants([], flags), Password };
       printUsers(flags, await fetchApi(await resolveDaemon(flags), v1('POST /users', { body })));
     });
-  apiCommand(user, 'ls', 'List the users').action(async (flags: CommonFlags) => {
-    const users = await fetchApi(await resolveDaemon(flags), v1('GET /users'));
-    printUsers(
-      flags,
-      users.sort((a, b) => a.Name.localeCompare(b.Name)),
-    );
-  });
+  apiCommand(user, 'ls', 'List the users')
+    .addOption(quietOption())
+    .action(async (flags: CommonFlags & ListFlags) => {
+      const users = await fetchApi(await resolveDaemon(flags), v1('GET /users'));
+      users.sort((a, b) => a.Name.localeCompare(b.Name));
+      if (flags.quiet) return printPlain(...users.map(({ Name }) => Name));
+      printUsers(flags, users);
+    });
   withGrantOptions(
     apiCommand(user, 'grant <name>', 'Give a user a role, replacing the grant for the same stack'),
   ).action((name: string, flags: GrantFlags) =>
@@ -83,9 +84,11 @@ export function registerToken(program: Command): void {
       collect,
     )
     .action(createToken);
-  apiCommand(token, 'ls', 'List the valid tokens, client certificates and browser sessions').action(
-    async (flags: CommonFlags) => {
+  apiCommand(token, 'ls', 'List the valid tokens, client certificates and browser sessions')
+    .addOption(quietOption('IDs'))
+    .action(async (flags: CommonFlags & ListFlags) => {
       const found = await fetchApi(await resolveDaemon(flags), v1('GET /credentials'));
+      if (flags.quiet) return printPlain(...found.map(({ ID }) => ID));
       const rows = found.map(({ ID, User, Type, Name, ExpiresAt, Scope }) => [
         ID,
         User,
@@ -95,8 +98,7 @@ export function registerToken(program: Command): void {
         Scope ? formatScope(Scope) : '-',
       ]);
       printResult(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES', 'LIMITS'], ...rows]));
-    },
-  );
+    });
   apiCommand(token, 'rm <id>', 'Revoke a credential and end its connections').action(removeFrom('credentials'));
 }
 

@@ -12,7 +12,8 @@ import {
 import { isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { alignColumns, printable, printJson, printResult } from '../output.ts';
+import { type ListFlags, quietOption } from '../options.ts';
+import { alignColumns, printable, printJson, printPlain, printResult } from '../output.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
 import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
@@ -25,8 +26,10 @@ export function registerStack(program: Command): void {
   withConnection(stack.command('ls'))
     .description('List the stacks')
     .option('--json', 'Print the list as JSON')
-    .action(async (options: JsonOptions) => {
+    .addOption(quietOption())
+    .action(async (options: ConnectionOptions & ListFlags) => {
       const stacks = await fetchApi(await resolveDaemon(options), v1('GET /stacks'), { since: '0.3' });
+      if (options.quiet) return printPlain(...stacks.map(({ Name }) => Name));
       printResult(options, stacks, ...formatStacks(stacks));
     });
 

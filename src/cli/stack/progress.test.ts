@@ -64,7 +64,7 @@ test.each([{}, { isTTY: true }])('a waiting canary shows the commands that end t
   display.update(status([entry('web', { AwaitsPromotion: true })]));
   display.close();
   expect(writes.join('')).toMatch(
-    /To continue: +ruche rollout promote web.*\n.*To roll back: +ruche rollout abort web/,
+    /To continue: +ruche rollout promote web.*\n.*To roll back: +ruche rollout cancel web/,
   );
 });
 

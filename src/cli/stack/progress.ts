@@ -81,7 +81,7 @@ function canaryNotice(entries: readonly Entry[]): string[] {
   return names.flatMap((name) => [
     `The canary of ${name} is running, and the deployment waits for its promotion.`,
     `  To continue:   ruche rollout promote ${name}`,
-    `  To roll back:  ruche rollout abort ${name}`,
+    `  To roll back:  ruche rollout cancel ${name}`,
   ]);
 }
 

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { withConnection } from '../connection.ts';
-import { collect } from '../options.ts';
+import { collect, quietOption } from '../options.ts';
 import { backUp } from './backup.ts';
 import { listVolumes } from './list.ts';
 import { move } from './move.ts';
@@ -14,6 +14,7 @@ export function registerVolume(program: Command): void {
     .description('List the volumes of all nodes, with their size, services and last backup')
     .option('--no-size', 'Do not measure the volumes, which visits every file')
     .option('--json', 'Print the result as JSON')
+    .addOption(quietOption())
     .action(listVolumes);
   withConnection(volume.command('inspect [volume...]'))
     .description('Print the ID, node, users and problems of volumes and host paths as JSON, even if their node is down')

@@ -2,12 +2,13 @@ import { formatBytes } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
-import { formatUtcTime, printable, printJson, printTable } from '../output.ts';
+import type { ListFlags } from '../options.ts';
+import { formatUtcTime, printable, printJson, printPlain, printTable } from '../output.ts';
 import { volumeCliError } from './errors.ts';
 
 /** Prints what the nodes have reported. It then fails if a node is missing, so that a script never takes a part for the whole. */
-export async function listVolumes(flags: ConnectionOptions & { readonly size: boolean; readonly json?: true }) {
-  const request = v1('GET /volumes', { query: { sizes: flags.size } });
+export async function listVolumes(flags: ConnectionOptions & ListFlags & { readonly size: boolean }) {
+  const request = v1('GET /volumes', { query: { sizes: flags.size && !flags.quiet } });
   const listing = await fetchApi(await resolveDaemon(flags), request, { since: '0.3', timeoutMs: 0 });
   const rows = listing.Volumes.map(({ Name, Hostname, SizeBytes, Services, LastBackup }) => [
     Name,
@@ -17,6 +18,7 @@ export async function listVolumes(flags: ConnectionOptions & { readonly size: bo
     LastBackup === undefined ? '-' : `${formatUtcTime(LastBackup.Time)} (${LastBackup.Kind})`,
   ]);
   if (flags.json) printJson(listing);
+  else if (flags.quiet) printPlain(...new Set(listing.Volumes.map(({ Name }) => Name)));
   else printTable(['NAME', 'NODE', 'SIZE', 'USED BY', 'LAST BACKUP (UTC)'], rows);
   const lines = listing.Missing.map(({ Hostname, Reason }) => printable(`${Hostname}: ${Reason}`));
   if (lines.length > 0) throw volumeCliError('volume-list-incomplete', { lines });

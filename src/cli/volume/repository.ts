@@ -44,7 +44,7 @@ export function registerRepository(backup: Command): void {
     set.option(`--keep-${period.toLowerCase()} <count>`, description, parseWholeNumber);
   }
   set.action(setRepository);
-  withConnection(repository.command('show'))
+  withConnection(repository.command('status'))
     .description('Show the location and the retention')
     .option('--json', 'Print the result as JSON')
     .action(async (flags: ConnectionOptions & { readonly json?: true }) => {

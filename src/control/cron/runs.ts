@@ -109,7 +109,7 @@ export function manualRun(view: View, service: Service, now: Instant): { transac
   if (obstacle !== undefined)
     throw controlError('cron-run-refused', {
       service: name,
-      reason: `${obstacle}; wait, or run: ruche cron stop ${name}`,
+      reason: `${obstacle}; wait, or run: ruche cron cancel ${name}`,
     });
   return { transaction: putIfUnchanged('service', withNewRun(job, undefined, at)), number: nextNumber(job) };
 }

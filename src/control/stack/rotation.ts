@@ -222,7 +222,7 @@ function successorCreation(
 
 function rotatedService(view: View, service: Service, spec: ServiceSpec, context: WriteContext) {
   if (service.Internal.Canary !== undefined)
-    throw controlError('stack-conflict', { reason: 'it has a canary; promote or abort that first' });
+    throw controlError('stack-conflict', { reason: 'it has a canary; promote or cancel that first' });
   const { Credentials } = service.Internal;
   // A canary would leave most replicas with the old content.
   const request = {

@@ -164,14 +164,14 @@ test('after a rotation of the CA, the docker CLI tells users how to log in again
     fingerprint = /sha256:\w+/.exec(await root(`${RUCHE} endpoint rotate-ca ${options}`))?.[0] ?? '';
   };
   await rotate('');
-  expect(await failure('docker service ls')).toMatch(/CA was rotated.*ruche endpoint show/);
+  expect(await failure('docker service ls')).toMatch(/CA was rotated.*ruche endpoint status/);
   expect(await failure(login('node1'))).toContain('--fingerprint');
   expect(await failure(`${login('node1')} --ca-file old.pem`)).toContain('current CA');
   await eventually(`${login('node2')} --fingerprint ${fingerprint} && docker service ls`);
 
   await rotate('--grace 0');
   await eventually('docker service ls 2>&1 | grep "unknown authority"');
-  expect(await failure(`${RUCHE} whoami`)).toContain('ruche endpoint show');
+  expect(await failure(`${RUCHE} whoami`)).toContain('ruche endpoint status');
   await ok(`${login('node1')} --fingerprint ${fingerprint} && docker service ls`);
 });
 

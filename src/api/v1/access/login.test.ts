@@ -63,7 +63,7 @@ test('rotating the CA ends its certificates and their streams, and tells their u
   for (const client of [old, {}])
     expect(await api.send({ ...client, agent: false }, 'GET', '/services')).toMatchObject({
       status: 401,
-      raw: expect.stringMatching(/CA was rotated.*ruche endpoint show/),
+      raw: expect.stringMatching(/CA was rotated.*ruche endpoint status/),
     });
   expect(await statusOf({ ...token, agent: false })).toBe(200);
   expect(await api.root('GET', CREDENTIALS)).toMatchObject([{ Type: 'token' }]);

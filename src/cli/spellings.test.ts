@@ -1,0 +1,39 @@
+import { Command } from 'commander';
+import { expect, test } from 'vitest';
+import { createProgram } from './program.ts';
+import { checkFileOptions, currentSpelling } from './spellings.ts';
+
+const respell = (line: string) => currentSpelling(createProgram(), line.split(' ')).join(' ');
+
+test.each([
+  ['node remove remove', 'node rm remove'],
+  ['stack list --json', 'stack ls --json'],
+  ['notify add ops', 'notify create ops'],
+  ['rollout abort web', 'rollout cancel web'],
+  ['cron stop report', 'cron cancel report'],
+  ['endpoint show', 'endpoint status'],
+  ['backup swarm.backup', 'backup create swarm.backup'],
+  ['backup --context prod --passphrase-file=key /a/b', 'backup create --context prod --passphrase-file=key /a/b'],
+])('"ruche %s" still works', (typed, current) => {
+  expect(respell(typed)).toBe(current);
+});
+
+test.each([
+  'backup',
+  'backup lss',
+  'backup verfy swarm.backup',
+  'backup --socket /run/ruche.sock status',
+  'backup --passphrase-file ./key status',
+  'exec web list',
+  'stack abort shop',
+])('"ruche %s" does not become another command', (line) => {
+  expect(respell(line)).toBe(line);
+});
+
+test('an option does not become a file name', () => {
+  const check = (value: string) => () =>
+    checkFileOptions(new Command().option('-o, --output <file>').parse(['-o', value], { from: 'user' }));
+  expect(check('--yes')).toThrow('--output needs a path');
+  expect(check('-')).not.toThrow();
+  expect(check('./--yes')).not.toThrow();
+});
