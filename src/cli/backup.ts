@@ -9,7 +9,9 @@ import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { quietOption } from './options.ts';
 import { version } from './version.ts';
+import { listBackups } from './volume/backup.ts';
 import { usageError } from './volume/errors.ts';
 import { registerRepository } from './volume/repository.ts';
 import { type VerifyFlags, verifyRepository } from './volume/verify.ts';
@@ -22,7 +24,14 @@ const passphraseFile = '--passphrase-file <file>';
 
 /** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
-  const backup = program.command('backup').description('Back up the swarm state, and set the repository for volumes');
+  const backup = program
+    .command('backup')
+    .description('List and verify backups, set their repository, and back up the swarm state');
+  withConnection(backup.command('ls'))
+    .description('List the last result and the next time of the backups of each service')
+    .option('--json', 'Print the list as JSON')
+    .addOption(quietOption())
+    .action(listBackups);
   withConnection(backup.command('create <file>'))
     .description('Write an encrypted backup of the swarm state while the managers keep running')
     .option(

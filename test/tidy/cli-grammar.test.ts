@@ -11,7 +11,7 @@ const leaves = [...commands].filter(([, command]) => command.commands.length ===
 const groups = [...commands].filter(([, command]) => command.commands.length > 0);
 const [, commonVerbs = [], otherCommands = []] = readFileSync('docs/checklists/new-command.md', 'utf8')
   .split(/^## /m)
-  .map((section) => section.match(/(?<=^\|[^|\n]* `)[a-z -]+(?=`)/gm) ?? []);
+  .map((section): string[] => section.match(/(?<=^\|[^|\n]* `)[a-z -]+(?=`)/gm) ?? []);
 
 /** Returns the commands that the help shows, with their names after `ruche`. */
 function descendantsOf(parent: Command, prefix = ''): Array<[string, Command]> {

@@ -81,7 +81,7 @@ function fullName(command: Command): string {
 function section(command: Command): string[] {
   const name = fullName(command);
   const hasOptions = command.options.length > 0;
-  const ownOptions = command.options.filter((option) => !isConnectionOption(option));
+  const ownOptions = command.options.filter((option) => !option.hidden && !isConnectionOption(option));
   const usage = hasOptions ? command.usage() : command.usage().replace('[options]', '');
   return [
     `## ${name}`,

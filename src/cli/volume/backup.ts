@@ -5,6 +5,7 @@ import { type BackupStatus, v1 } from '../../contract/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
+import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { usageError, volumeCliError } from './errors.ts';
@@ -21,11 +22,12 @@ interface BackupFlags extends ConnectionOptions {
 const SILENCE_MS = 15_000;
 
 export async function backUp(service: string | undefined, flags: BackupFlags): Promise<void> {
-  const daemon = await resolveDaemon(flags);
   if (service === undefined) {
     if (flags.files || flags.detach || flags.cancel) throw usageError('name the service to back up');
-    return await listBackups(daemon, flags);
+    // This is the old spelling of `ruche backup ls`.
+    return await listBackups(flags);
   }
+  const daemon = await resolveDaemon(flags);
   const cancel = async () => {
     await fetchApi(daemon, v1('POST /services/{id}/backup/cancel', { id: service }));
     return `The backup of ${service} is canceled.`;
@@ -36,7 +38,7 @@ export async function backUp(service: string | undefined, flags: BackupFlags): P
   const started = await fetchApi(daemon, v1('POST /services/{id}/backup', { id: service, body }));
   // A backup that has already ended is reported as usual, because it may have failed.
   if (flags.detach && started.PendingRequest !== undefined) {
-    const advice = `Started a backup of ${service}. To see its state, run: ruche volume backup`;
+    const advice = `Started a backup of ${service}. To see its state, run: ruche backup ls`;
     return printResult(flags, started, printable(advice));
   }
   const status = await cancelOnInterrupt(cancel, () => follow(daemon, started));
@@ -76,9 +78,10 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
   return status;
 }
 
-async function listBackups(daemon: DaemonAddress, flags: BackupFlags): Promise<void> {
-  const statuses = await fetchApi(daemon, v1('GET /backups'), { since: '0.3' });
+export async function listBackups(flags: ConnectionOptions & ListFlags): Promise<void> {
+  const statuses = await fetchApi(await resolveDaemon(flags), v1('GET /backups'), { since: '0.3' });
   if (flags.json) return printJson(statuses);
+  if (flags.quiet) return printPlain(...statuses.filter(({ ServiceID }) => ServiceID).map(({ Name }) => Name));
   const rows = statuses.map(({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt }) => [
     ServiceID === undefined ? '(cluster state)' : Name,
     Schedule,

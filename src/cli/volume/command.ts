@@ -3,9 +3,9 @@ import { withConnection } from '../connection.ts';
 import { collect, quietOption } from '../options.ts';
 import { backUp } from './backup.ts';
 import { listVolumes } from './list.ts';
-import { move } from './move.ts';
+import { listMoves, move } from './move.ts';
 import { discardVolumes, inspectVolumes } from './records.ts';
-import { restore } from './restore.ts';
+import { listSnapshots, restore } from './restore.ts';
 import { exportVolume, importVolume } from './transfer.ts';
 
 export function registerVolume(program: Command): void {
@@ -40,24 +40,35 @@ export function registerVolume(program: Command): void {
     .option('-y, --yes', 'Do not prompt before pausing tasks')
     .action(exportVolume);
   withConnection(volume.command('move [service] [node]'))
-    .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes, or list the recent moves')
+    .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes')
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Do not prompt before replacing a volume on the node or stopping other replicas')
     .addOption(
       new Option('-d, --detach', 'Return as soon as the move has started').conflicts(['dryRun', 'cancel', 'json']),
     )
     .addOption(new Option('--cancel <move>', 'Cancel the move with this ID').conflicts(['dryRun', 'yes', 'json']))
-    .option('--json', 'Print the list as JSON')
+    .addOption(new Option('--json').hideHelp())
     .action(move);
+  withConnection(volume.command('history'))
+    .description('Show the moves of the last day, including those in progress')
+    .option('--json', 'Print the list as JSON')
+    .addOption(quietOption('IDs'))
+    .action(listMoves);
   withConnection(volume.command('backup [service]'))
-    .description('Back up a service now, or show the state of all backups')
+    .description('Back up a service now')
     .option('--files', 'Copy the files, even if the service has a backup command')
     .addOption(new Option('-d, --detach', 'Return as soon as the backup has started').conflicts('cancel'))
     .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'json']))
     .option('--json', 'Print the result as JSON')
     .action(backUp);
+  const snapshot = volume.command('snapshot').description('List the snapshots in the backup repository');
+  withConnection(snapshot.command('ls [volume-or-service]'))
+    .description('List the snapshots that can be restored')
+    .option('--json', 'Print the list as JSON')
+    .addOption(quietOption('IDs'))
+    .action(listSnapshots);
   withConnection(volume.command('restore [volume-or-service]'))
-    .description('List snapshots, restore files or a dump, or save one to a file')
+    .description('Restore files or a dump from a snapshot, or save one to a file')
     .option(
       '--snapshot <id>',
       'Snapshot to restore, or "latest". Repeat it to restore several volumes together',
@@ -88,7 +99,7 @@ export function registerVolume(program: Command): void {
         'dryRun',
       ]),
     )
-    .addOption(new Option('--json', 'Print the snapshots as JSON').conflicts(['snapshot', 'cancel']))
+    .addOption(new Option('--json').hideHelp().conflicts(['snapshot', 'cancel']))
     .action(restore);
 }
 

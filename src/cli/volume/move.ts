@@ -5,6 +5,7 @@ import { type MoveInfo, type MovePlanInfo, type MoveRequest, v1 } from '../../co
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
+import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
@@ -30,7 +31,8 @@ export async function move(name: string | undefined, node: string | undefined, f
     throw usageError('name a service and the node to move it to: ruche volume move SERVICE NODE');
   const daemon = await resolveDaemon(flags);
   if (flags.cancel !== undefined) return printPlain(await cancel(daemon, flags.cancel));
-  if (name === undefined || node === undefined) return await listMoves(daemon, flags);
+  // This is the old spelling of `ruche volume history`.
+  if (name === undefined || node === undefined) return await listMoves(flags);
   // The name of a service has no dot.
   const [, Service = name, slot] = /^(.+)\.(\d{1,9})$/.exec(name) ?? [];
   await moveReplica(daemon, { Service, ...(slot !== undefined && { Slot: Number(slot) }), Node: node }, flags);
@@ -49,7 +51,7 @@ export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, o
   if (plan.NeedsConfirmation && !options.yes) await confirm('Move?');
 
   const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
-  if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume move`);
+  if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume history`);
   const result = await cancelOnInterrupt(
     () => cancel(daemon, ID),
     () => follow(daemon, ID),
@@ -99,9 +101,10 @@ async function cancel(daemon: DaemonAddress, id: string): Promise<string> {
   return `Move ${id} has ended: ${(await fetchApi(daemon, v1('POST /moves/{id}/cancel', { id }))).Error}.`;
 }
 
-async function listMoves(daemon: DaemonAddress, flags: MoveFlags): Promise<void> {
-  const moves = await fetchApi(daemon, v1('GET /moves'), { since: '0.3' });
+export async function listMoves(flags: ConnectionOptions & ListFlags): Promise<void> {
+  const moves = await fetchApi(await resolveDaemon(flags), v1('GET /moves'), { since: '0.3' });
   if (flags.json) return printJson(moves);
+  if (flags.quiet) return printPlain(...moves.map(({ ID }) => ID));
   printTable(
     ['ID', 'STARTED (UTC)', 'REPLICA', 'FROM', 'TO', 'PHASE', 'ERROR'],
     moves.map((one) => [

@@ -13,6 +13,7 @@ import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
+import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
@@ -37,13 +38,13 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   const hasRestoreOption =
     (flags.node ?? flags.as ?? flags.volume ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined;
   if (hasRestoreOption && flags.snapshot === undefined)
-    throw usageError('choose what to restore with --snapshot; without any option, this command lists the snapshots');
+    throw usageError('choose what to restore with --snapshot; to list the snapshots, run: ruche volume snapshot ls');
+  // This is the old spelling of `ruche volume snapshot ls`.
+  if (flags.snapshot === undefined) return await listSnapshots(name, flags);
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
-  const all = await fetchApi(daemon, v1('GET /snapshots'), { since: '0.3', timeoutMs: 0 });
-  const matching = name === undefined ? all : await snapshotsOf(daemon, all, name);
-  if (flags.snapshot === undefined) return flags.json ? printJson(matching) : printSnapshots(matching);
+  const matching = await snapshotsOf(daemon, name);
   const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name));
   if (flags.output === undefined) return await restoreVolumes(daemon, snapshots, flags);
 
@@ -54,12 +55,19 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }
 
-/** Returns the snapshots of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
-async function snapshotsOf(
-  daemon: DaemonAddress,
-  all: readonly BackupSnapshot[],
-  name: string,
-): Promise<BackupSnapshot[]> {
+export async function listSnapshots(name: string | undefined, flags: ConnectionOptions & ListFlags): Promise<void> {
+  const snapshots = await snapshotsOf(await resolveDaemon(flags), name);
+  if (flags.json) return printJson(snapshots);
+  if (flags.quiet) return printPlain(...snapshots.map(({ ID }) => shortId(ID)));
+  printSnapshots(snapshots);
+  if (name !== undefined && snapshots.length === 0)
+    printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);
+}
+
+/** Returns all snapshots, or those of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
+async function snapshotsOf(daemon: DaemonAddress, name: string | undefined): Promise<readonly BackupSnapshot[]> {
+  const all = await fetchApi(daemon, v1('GET /snapshots'), { since: '0.3', timeoutMs: 0 });
+  if (name === undefined) return all;
   const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
   const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
   return all.filter(({ Volume, Service = '', VolumeIDs = [] }) => {
@@ -101,7 +109,7 @@ export function selectSnapshots(
     (seriesOf(older) === seriesOf(newest) && !ofReplica.some(({ IsAfterReset }) => IsAfterReset));
   if (!snapshots.every(hasSameData))
     throw usageError(
-      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume restore ${name}`,
+      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume snapshot ls ${name}`,
     );
   // A backup that has failed, or is still running, may have saved only some of the volumes.
   const missing = snapshots.find(
@@ -109,7 +117,7 @@ export function selectSnapshots(
   );
   if (missing?.Volume !== undefined)
     throw usageError(
-      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume restore ${name}`,
+      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
     );
   return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
 }

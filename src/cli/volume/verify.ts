@@ -31,7 +31,7 @@ export async function verifyRepository(flags: VerifyFlags): Promise<void> {
   printNote('Repairing the repository, and reading it again.');
   const remaining = await verify(daemon, { Repair: { Snapshots: damage.Snapshots.map(({ ID }) => ID) } });
   if (remaining === undefined)
-    return printPlain('The repository is repaired. To see which backups must be repeated, run: ruche volume backup');
+    return printPlain('The repository is repaired. To see which backups must be repeated, run: ruche backup ls');
   printDamage(remaining);
   const advice = 'repeat the repair, or continue in a new location: ruche backup repository set';
   throw volumeCliError('backup-repository-damaged', { advice });

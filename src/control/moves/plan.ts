@@ -106,7 +106,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
       `${service.Spec.Name} has several replicas with their own data; name one, such as ${nameOfReplica(named)}`,
     );
   if (source === undefined || group === undefined)
-    throw impossible(`the node with the data of ${nameOfReplica(named)} was removed; see: ruche volume restore`);
+    throw impossible(`the node with the data of ${nameOfReplica(named)} was removed; see: ruche volume snapshot ls`);
 
   const usersOf = (replicas: readonly Replica[], node: Node, matches: (name: string) => boolean) =>
     replicas.filter((replica) => localMountsOn(replica, node).map(sourceOf).some(matches));

@@ -20,7 +20,7 @@ export function moveCreation(view: View, ID: string, { spec: Spec, rejection }: 
   if (rejection !== undefined) throw impossible(rejection);
   if (view.get('node', Spec.Source.NodeID)?.Status.State !== 'ready')
     throw impossible(
-      `${Spec.Source.Hostname} has the data, but it is not ready; if it is lost, see: ruche volume restore`,
+      `${Spec.Source.Hostname} has the data, but it is not ready; if it is lost, see: ruche volume snapshot ls`,
     );
   const active = [...view.list('volumeMove')].filter((move) => !isMoveFinished(move) && move.Spec.Stack === Spec.Stack);
   if (active.length >= MAX_ACTIVE_MOVES) throw moveError('move-too-many', { limit: MAX_ACTIVE_MOVES });
