@@ -25,15 +25,6 @@ test('an option has the same short form and argument in every command', () => {
   }
 });
 
-test('ls and list are the same command, and so are rm and remove', () => {
-  for (const pair of [
-    ['list', 'ls'],
-    ['remove', 'rm'],
-  ])
-    for (const command of commands.filter((each) => pair.includes(each.name())))
-      expect([command.name(), ...command.aliases()].sort()).toEqual(pair);
-});
-
 test.each([
   ['90s', 90],
   ['2d', 172_800],

@@ -73,3 +73,10 @@ test('guides and messages use the current spellings', () => {
   });
   expect(outdated).toEqual([]);
 });
+
+test('"list" and "remove" work wherever "ls" and "rm" do', () => {
+  for (const name of commands.keys()) {
+    const spelledOut = name.replace(/ ls$/, ' list').replace(/ rm$/, ' remove');
+    expect(currentSpelling(program, spelledOut.split(' ')).join(' ')).toBe(name);
+  }
+});
