@@ -46,6 +46,7 @@ test('lists the changed fields and the tasks that they affect', async () => {
   expect(change?.Tasks).toEqual({ Started: 2, Replaced: 1, Stopped: 0 });
   expect(change?.Fields.map(({ Field, Before, After }) => [Field, Before, After]).sort()).toEqual([
     ['command', 'sleep 1000', "sleep '1 h'"],
+    ['deploy.labels.ruche.startup', undefined, 'compose'],
     ['deploy.replicas', '1', '3'],
     ['deploy.resources.reservations.memory', undefined, '1 GiB'],
     ['ports', undefined, '8080-8081:80-81/tcp'],

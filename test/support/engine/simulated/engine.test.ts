@@ -59,6 +59,7 @@ test('delivers events after listening and fails the watch on an outage', async (
   const events = engine.watch(signal)[Symbol.asyncIterator]();
   expect((await events.next()).value).toBe('listening');
   await settle(clock, engine.stopContainer(id, 1000, signal));
+  expect((await events.next()).value).toMatchObject({ kind: 'signaled', id });
   expect((await events.next()).value).toMatchObject({ kind: 'died', id, labels });
   engine.setAvailability('down');
   await expect(events.next()).rejects.toMatchObject({ kind: 'unavailable' });
