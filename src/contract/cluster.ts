@@ -597,6 +597,13 @@ export const clusterOperations = {
     requiredQuery: canaryQuery,
     response: rolloutStatusSchema,
   },
+  'POST /services/{id}/restart': {
+    id: 'restartService',
+    summary: 'Replace all tasks of a service, and keep its pinned image',
+    permission: ['service', 'update'],
+    requiredQuery: { version: integer("The service's version. It keeps a repeated request from restarting it twice.") },
+    response: rolloutStatusSchema,
+  },
   'GET /status': {
     id: 'getStatus',
     summary: 'Get the health of the cluster and what needs attention',

@@ -226,6 +226,10 @@ export const controlError = defineErrors({
     message: ({ reason }: { reason: string }) =>
       `this update cannot have a canary, because ${reason}; make it without the label ruche.update.canary`,
   },
+  'restart-impossible': {
+    kind: 'conflict',
+    message: ({ name, reason }: { name: string; reason: string }) => `${name} cannot be restarted, because ${reason}`,
+  },
   'schedule-absent': {
     kind: 'invalid',
     message: ({ service }: { service: string }) => `service ${service} is not a job with the label ruche.cron.schedule`,

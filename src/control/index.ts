@@ -268,6 +268,7 @@ export {
   type ServiceRequest,
   serviceCreation,
   serviceRemoval,
+  serviceRestart,
   serviceRollback,
   serviceUpdate,
   unusedNetworkRemoval,

@@ -134,6 +134,7 @@ const v1Rules: { readonly [E in V1Endpoint]?: V1Rule<E> } = {
   'GET /nodes/{id}/usage': read.nodeUsage,
   'POST /services/{id}/rebalance': write.operateService,
   'POST /services/{id}/rebalance/cancel': write.operateService,
+  'POST /services/{id}/restart': write.restartService,
   'POST /services/{id}/rollout/promote': write.decideCanary,
   'POST /services/{id}/rollout/abort': write.decideCanary,
   'POST /services/{id}/run': write.runService,

@@ -161,6 +161,14 @@ export const decideCanary: Guard = (context) => {
   return checkVersion(context, 'service', stored);
 };
 
+/** A restart is an update to the stored spec, so it can end in a rollback. */
+export const restartService: Guard = (context) => {
+  const stored = findStored(context, 'service');
+  checkService(context, 'the current spec of the service', stored.Spec);
+  checkAutomaticRollback(context, stored, stored.Spec);
+  return checkVersion(context, 'service', stored);
+};
+
 /** Requires everything that creating the stored service would. */
 export const operateService: Guard = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);

@@ -25,4 +25,5 @@ export {
 } from './service.ts';
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';
+export { serviceRestart } from './service-restart.ts';
 export { initialMeta, timeOfDay, type Write, type WriteContext } from './write.ts';

@@ -1,6 +1,12 @@
 import type { Instant } from '../../../base/index.ts';
 import type { RolloutStatus } from '../../../contract/index.ts';
-import { canaryPromotion, promotionTime, requireCanary, serviceRollback } from '../../../control/index.ts';
+import {
+  canaryPromotion,
+  promotionTime,
+  requireCanary,
+  serviceRestart,
+  serviceRollback,
+} from '../../../control/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../../../control/tasks/index.ts';
 import {
   clockOffsetMs,
@@ -19,12 +25,14 @@ import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
-import { findObject } from '../../lookup/objects.ts';
+import { findObject, findSubject } from '../../lookup/objects.ts';
+import { commitWrite } from '../../manager/commit-write.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 
-export function rolloutHandlers({ swarm }: ApiPorts) {
+export function rolloutHandlers(ports: ApiPorts) {
+  const { swarm } = ports;
   const respond = async (exchange: Exchange) => {
     const view = await consistentView(swarm, exchange.signal);
     return json(rolloutStatus(view, findObject(view, 'service', exchange.param('id'))));
@@ -44,6 +52,15 @@ export function rolloutHandlers({ swarm }: ApiPorts) {
     'POST /services/{id}/rollout/promote': (exchange) => decide(exchange, (_view, service) => canaryPromotion(service)),
     'POST /services/{id}/rollout/abort': (exchange) =>
       decide(exchange, (view, service, now) => serviceRollback(view, service, now).transaction),
+    'POST /services/{id}/restart': async (exchange) => {
+      const version = parseVersionParam(exchange.query, 'service');
+      await commitWrite(ports, exchange, 'the service', (view, context) => {
+        const service = findSubject(view, 'service', exchange);
+        if (service.Version.Index !== version) throw apiError('update-out-of-sequence');
+        return serviceRestart(view, service, context);
+      });
+      return respond(exchange);
+    },
   } satisfies Handlers;
 }
 
