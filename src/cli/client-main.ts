@@ -3,10 +3,12 @@ import { registerDialStdio } from './connection.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
+import { acceptShortServiceNames } from './project.ts';
 import { createRoot, runProgram } from './root.ts';
 import { registerStatus } from './status.ts';
 
 const program = createRoot();
 for (const register of [registerDialStdio, registerExec, registerExplain, registerStatus]) register(program);
+acceptShortServiceNames(program);
 addExamples(program);
 runProgram(program);

@@ -3,11 +3,13 @@ import { messageOf } from '../base/index.ts';
 import type { DataReplica } from '../contract/index.ts';
 import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
+import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
-import { collect } from './options.ts';
+import { listNodes } from './node-list.ts';
+import { collect, quietOption } from './options.ts';
 import { printable } from './output.ts';
 import { moveReplica } from './volume/move.ts';
 
@@ -36,9 +38,9 @@ const advertiseOption = [
   'Interface for cluster traffic, or "public" for the address that you connect to (default: where SSH arrives)',
 ] as const;
 
-/** Registers the commands that set up machines over SSH. */
+/** Registers `ruche cluster` and `ruche node`. */
 export function registerCluster(program: Command): void {
-  const cluster = program.command('cluster').description('Create and upgrade a cluster over SSH');
+  const cluster = program.command('cluster').description('Create, configure and upgrade a cluster');
   cluster
     .command('create <user@host...>')
     .description('Install Ruche over SSH, form a cluster, enable the dashboard and log in')
@@ -60,9 +62,15 @@ export function registerCluster(program: Command): void {
       const packages = await Packages.open(flags.packages, flags.packagesKey);
       await withSession(async (session) => upgradeCluster(session, await resolveDaemon(flags), names, packages));
     });
+  registerSettings(cluster);
   registerFeatureLevel(cluster);
 
-  const node = program.command('node').description('Add and remove nodes over SSH');
+  const node = program.command('node').description('List nodes, and add or remove them over SSH');
+  withConnection(node.command('ls'))
+    .description('List the nodes')
+    .option('--json', 'Print the list as JSON')
+    .addOption(quietOption('IDs'))
+    .action(listNodes);
   withConnection(node.command('add <user@host...>'))
     .description('Install Ruche over SSH, and join the machines to the cluster')
     .option(...packagesOption)

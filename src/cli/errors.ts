@@ -8,6 +8,47 @@ export const cliError = defineErrors({
     message: ({ option, value }: { option: string; value: string }) =>
       `${option} needs a path, but ${value} looks like an option; if that is the path, write ./${value}`,
   },
+  'project-missing': {
+    kind: 'invalid',
+    message: ({ what }: { what: string }) => `name ${what}, or run this command in the directory of a Compose project`,
+  },
+  'project-unreadable': {
+    kind: 'invalid',
+    message: ({ cause }: { cause: unknown }) => `the project in this directory cannot be read: ${messageOf(cause)}`,
+  },
+  'service-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `service ${name} not found; to list the services, run: ruche ps --all-stacks`,
+  },
+  'stack-without-services': {
+    kind: 'notFound',
+    message: ({ stack }: { stack: string }) =>
+      `the stack ${stack} has no services on this cluster; deploy it, or pass --stack with a name from: ruche stack ls`,
+  },
+  'service-not-ready': {
+    kind: 'unavailable',
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `${name}: ${reason}\nTo investigate, run: ruche explain ${name}`,
+  },
+  'restart-without-replicas': {
+    kind: 'invalid',
+    message: ({ names }: { names: string }) =>
+      `${names}: there are no replicas to restart; start a service with "ruche scale", or a job with "ruche run"`,
+  },
+  'scale-argument-invalid': {
+    kind: 'invalid',
+    message: ({ text }: { text: string }) => `invalid argument "${text}"; use SERVICE=COUNT, such as web=3`,
+  },
+  'scale-mode-invalid': {
+    kind: 'invalid',
+    message: ({ name, mode }: { name: string; mode: string }) =>
+      `${name} has the mode ${mode}, and only replicated services can be scaled; nothing was changed`,
+  },
+  'cluster-update-invalid': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `the cluster was not updated: ${reason}`,
+  },
   'logs-interrupted': {
     kind: 'unavailable',
     message: ({ lastTime }: { lastTime: string | undefined }) =>

@@ -4,6 +4,8 @@ import type { Command } from 'commander';
 export const examples: Readonly<Record<string, readonly string[]>> = {
   ruche: [
     'ruche init',
+    'ruche deploy',
+    'ruche ps',
     'ruche exec web',
     'ruche port-forward db 15432:5432',
     'ruche explain -H ssh://admin@manager1 web',
@@ -15,12 +17,16 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche cluster create --advertise eth1 --name staging admin@server1:2222',
   ],
   'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
+  'ruche cluster update': ['ruche cluster update --label-add ruche.eviction.pause=2m'],
   'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],
   'ruche node rm': ['ruche node rm server4', 'ruche node rm server4 --move-to server5'],
   'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token manager', 'ruche join-token --quiet worker'],
   'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
+  'ruche ps': ['ruche ps', 'ruche ps --all web', 'ruche ps --stack shop'],
+  'ruche restart': ['ruche restart web', 'ruche restart --stack shop --yes'],
+  'ruche scale': ['ruche scale web=3 worker=0'],
   'ruche stack rollback': ['ruche stack rollback shop', 'ruche stack rollback shop 4'],
   'ruche stack rm': ['ruche stack rm shop', 'ruche stack rm --volumes shop'],
   'ruche secret rotate': [
@@ -95,6 +101,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche completion fish > ~/.config/fish/completions/ruche.fish',
   ],
   'ruche logs': [
+    'ruche logs -f web',
     'ruche logs shop_web --since 1d --grep "timeout|refused"',
     'ruche logs shop_web --previous --tail 50',
     'ruche logs shop_web shop_db -f --tail 0',

@@ -9,12 +9,15 @@ import { fixedTimestamp, parseTimestamp } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
+import { pickServices, readInventory } from './inventory.ts';
 import { LogCursor } from './log-cursor.ts';
 import { parseTime } from './options.ts';
 import { allowBrokenPipe, paint, printNote } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
+import { requireStack, type StackFlag, StackOption } from './project.ts';
 
 type LogsFlags = ConnectionOptions &
+  StackFlag &
   Omit<QueryOf<'GET /logs'>, 'service'> & { readonly json?: true; readonly raw?: true };
 
 /** The command gives up after this many responses in a row that break before they deliver anything new. */
@@ -31,7 +34,8 @@ export function registerLogs(program: Command): void {
       'Show the logs of services in order of time, including those of tasks and services that have been removed. ' +
         'Exits with 2 if lines may be missing',
     )
-    .argument('<services...>', 'Names or IDs of services')
+    .argument('[services...]', 'Names or IDs of services (default: all current services of the stack)')
+    .addOption(new StackOption())
     .option('--since <time>', 'Show lines from this time on, such as 2h, 7d or 2030-01-31T08:00Z', parseExactTime)
     .option('--until <time>', 'Show lines before this time', parseExactTime)
     .option('-g, --grep <pattern>', 'Show only lines that match this regular expression')
@@ -51,12 +55,13 @@ function parseExactTime(text: string): string {
   return exact ?? parseTime(text);
 }
 
-async function showLogs(services: readonly string[], flags: LogsFlags): Promise<void> {
+async function showLogs(names: readonly string[], flags: LogsFlags): Promise<void> {
   if (flags.raw && flags.json) throw cliError('logs-options-invalid', { reason: 'use either --raw or --json' });
   if (flags.ignoreCase && !flags.grep) throw cliError('logs-options-invalid', { reason: '--ignore-case needs --grep' });
   const { since, until, grep, ignoreCase, previous, task, tail, follow } = flags;
-  const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow };
   const daemon = await resolveDaemon(flags);
+  const services = names.length > 0 ? names : await servicesOfStack(daemon, flags);
+  const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow };
   let chunks = await openSearch(daemon, query);
   allowBrokenPipe(() => process.exit());
   const cursor = new LogCursor(query);
@@ -73,6 +78,11 @@ async function showLogs(services: readonly string[], flags: LogsFlags): Promise<
       throw error instanceof RucheError && error.code === 'watch-failed' ? interrupted(error.cause) : error;
     });
   }
+}
+
+async function servicesOfStack(daemon: DaemonAddress, flags: StackFlag): Promise<string[]> {
+  const stack = await requireStack(flags.stack, 'a service');
+  return pickServices(await readInventory(daemon, ['service']), [], stack).map(({ Name }) => Name);
 }
 
 /** Prints the responses of one search. */

@@ -19,12 +19,16 @@ import { registerMembership } from './membership.ts';
 import { type NodeCommands, nodeCommandPlaceholders, nodeCommands } from './node-commands.ts';
 import { registerNotify } from './notify.ts';
 import { registerPortForward } from './port-forward.ts';
+import { acceptShortServiceNames } from './project.ts';
 import { registerRebalance } from './rebalance.ts';
 import { registerRegistry } from './registry.ts';
 import { registerRollout } from './rollout.ts';
 import { createRoot } from './root.ts';
 import { registerRun } from './run.ts';
 import { registerRotation } from './secret.ts';
+import { registerPs } from './service/ps.ts';
+import { registerRestart } from './service/restart.ts';
+import { registerScale } from './service/scale.ts';
 import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
@@ -52,6 +56,9 @@ function buildProgram(node: NodeCommands): Command {
 
   program.commandsGroup('Work with services:');
   registerDeploy(program);
+  registerPs(program);
+  registerRestart(program);
+  registerScale(program);
   registerStack(program);
   registerRotation(program);
   registerRun(program);
@@ -101,6 +108,7 @@ function buildProgram(node: NodeCommands): Command {
     });
   program.helpCommand(true);
 
+  acceptShortServiceNames(program);
   addExamples(program);
   return program;
 }

@@ -1,4 +1,5 @@
 import { Command } from 'commander';
+import { hintFor } from './hints.ts';
 import { printableLines } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 import { checkFileOptions, currentSpelling } from './spellings.ts';
@@ -7,7 +8,7 @@ import { version } from './version.ts';
 /** Returns the `ruche` command without subcommands. */
 export function createRoot(): Command {
   return new Command('ruche')
-    .description('A container orchestrator compatible with Docker Swarm mode. Manage it with the docker CLI.')
+    .description('A container orchestrator compatible with Docker Swarm mode. The docker CLI works with it too.')
     .version(version, '-v, --version', 'Print the version')
     .enablePositionalOptions()
     .showHelpAfterError('(run with --help for usage)');
@@ -21,6 +22,8 @@ export function runProgram(program: Command): void {
     checkFileOptions(command);
   });
   const words = currentSpelling(program, process.argv.slice(2));
+  const hint = hintFor(program, words);
+  if (hint !== undefined) program.error(`error: ${printableLines(hint)}`);
   program.parseAsync(words, { from: 'user' }).catch((error: unknown) => exitWithError(error, running, 1));
 }
 

@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import type { Argument, Command } from 'commander';
 import { formatList, messageOf, RucheError } from '../base/index.ts';
 import { fetchApi, withoutFailover } from '../client/index.ts';
 import type { Service } from '../model/index.ts';
@@ -17,15 +17,18 @@ export async function serviceNames(options: ConnectionOptions): Promise<string[]
   return services.flatMap(({ Spec }) => Spec.Name ?? []);
 }
 
+/** Reports whether an argument names services of the cluster. A deployment names those of a Compose file instead. */
+export function namesServices(command: Command, argument: Argument): boolean {
+  return argument.name().startsWith('service') && command.name() !== 'deploy';
+}
+
 /** Returns the services of the cluster that a command's arguments name. */
 export function serviceArguments(command: Command): string[] {
-  // A deployment names the services of a Compose file, which have no prefix.
-  if (command.name() === 'deploy') return [];
   const values: string[] = command.registeredArguments.flatMap((argument, at) =>
-    argument.name().startsWith('service') ? (command.processedArgs[at] ?? []) : [],
+    namesServices(command, argument) ? (command.processedArgs[at] ?? []) : [],
   );
-  // A replica such as `db.1` names its service too.
-  return values.map((value) => value.replace(/\.\d+$/, ''));
+  // The forms `db.1` and `db=3` name a service too.
+  return values.map((value) => value.replace(/[.=]\d+$/, ''));
 }
 
 /**
@@ -50,5 +53,6 @@ export async function messageWithSuggestion(
 
 function isNotFound(error: unknown): boolean {
   if (!(error instanceof RucheError)) return false;
-  return error.code === 'target-unknown' || (error.code === 'daemon-rejected' && error.params.status === 404);
+  if (error.code === 'daemon-rejected') return error.params.status === 404;
+  return error.code === 'target-unknown' || error.code === 'service-unknown';
 }

@@ -7,7 +7,8 @@
 
 export { formatDiagnostic, type Location, type Note, type Problem, problemsOf } from './diagnostics.ts';
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
-export { loadProject, type ProjectRequest } from './load/project.ts';
+export { identifyProject, loadProject, type ProjectRequest } from './load/project.ts';
+export { serviceNameOf } from './translate/names.ts';
 export { stackRequestOf } from './translate/request.ts';
 export { selectServices } from './translate/select.ts';
 export type { Stack, StackBuild, StackPayload, StackService, StackVolume } from './translate/stack.ts';

@@ -8,8 +8,8 @@ const INTRODUCTION = `# The \`ruche\` command
 
 <!-- Generated from src/cli. To update it, run: npm run unit -- test/tidy/cli-reference.test.ts --update -->
 
-\`ruche\` runs the daemon and provides the tools that Docker does not have. Use the \`docker\` CLI to manage nodes, services
-and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.`;
+\`ruche\` runs the daemon, and it deploys and operates applications. For a command that only the \`docker\` CLI has, it prints
+that command. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.`;
 
 const CONVENTIONS = `## Conventions
 
@@ -21,7 +21,7 @@ const CONVENTIONS = `## Conventions
 - Durations use Go's syntax, such as \`30s\` or \`1h30m\`, and can start with days, such as \`7d\`. \`--since\` and \`--until\` take a
   duration before now, or a time such as \`2030-01-31T08:00Z\`.
 - \`list\` and \`remove\` work wherever \`ls\` and \`rm\` do.
-- The name of a service includes its stack, as in \`shop_web\`.
+- The name of a service includes its stack, as in \`shop_web\`. [In a project's directory](../guides/everyday-commands.md), \`web\` is enough.
 
 | Exit status | Meaning |
 |---|---|

@@ -14,11 +14,14 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from '../connec
 import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
 import { alignColumns, printable, printJson, printPlain, printResult } from '../output.ts';
+import { requireStack } from '../project.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
 import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
+
+const optionalStack = ['[stack]', 'Name of the stack (default: the project in this directory)'] as const;
 
 export function registerStack(program: Command): void {
   const stack = program.command('stack').description('List, roll back and remove stacks');
@@ -35,18 +38,20 @@ export function registerStack(program: Command): void {
 
   withConnection(stack.command('history'))
     .description('Show who deployed the revisions of a stack, and how they ended')
-    .argument('<stack>', 'Name of the stack')
+    .argument(...optionalStack)
     .option('--json', 'Print the history as JSON')
-    .action(async (name: string, options: JsonOptions) => {
+    .action(async (given: string | undefined, options: JsonOptions) => {
+      const name = await requireStack(given);
       const info = await fetchApi(await resolveDaemon(options), v1('GET /stacks/{name}', { name }));
       printResult(options, info, ...formatHistory(info));
     });
 
   withConnection(withSubmitOptions(stack.command('rollback')))
     .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
-    .argument('<stack>', 'Name of the stack')
+    .argument(...optionalStack)
     .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
-    .action(async (name: string, revision: string | undefined, flags: SubmitFlags) => {
+    .action(async (given: string | undefined, revision: string | undefined, flags: SubmitFlags) => {
+      const name = await requireStack(given);
       if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
         throw cliError('stack-revision-invalid', { text: revision });
       const body = { ...(revision && { Revision: Number(revision) }), ...timeoutField(flags) };
@@ -55,9 +60,10 @@ export function registerStack(program: Command): void {
 
   withConnection(stack.command('wait'))
     .description('Follow the newest deployment of a stack. Exits with 0 only if it succeeds')
-    .argument('<stack>', 'Name of the stack')
+    .argument(...optionalStack)
     .option('--json', 'Print the result as JSON')
-    .action(async (name: string, options: JsonOptions) => {
+    .action(async (given: string | undefined, options: JsonOptions) => {
+      const name = await requireStack(given);
       const status = await watchDeployment(await resolveDaemon(options), name, undefined, options);
       reportResult(name, status, options);
       if (options.json) printJson(status);
@@ -65,8 +71,9 @@ export function registerStack(program: Command): void {
 
   withConnection(stack.command('cancel'))
     .description('End the deployment in progress and roll it back. During a rollback, stop that instead')
-    .argument('<stack>', 'Name of the stack')
-    .action(async (name: string, options: ConnectionOptions) => {
+    .argument(...optionalStack)
+    .action(async (given: string | undefined, options: ConnectionOptions) => {
+      const name = await requireStack(given);
       const daemon = await resolveDaemon(options);
       const canceled = await fetchApi(daemon, v1('POST /stacks/{name}/cancel', { name }));
       const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;

@@ -1,4 +1,5 @@
 import type { FeedObject } from '../../contract/index.ts';
+import type { Inventory } from '../inventory.ts';
 import type { Style } from '../output.ts';
 import type { ClusterState, Usage } from './cluster.ts';
 
@@ -53,7 +54,7 @@ export function matches(text: string, filter: string): boolean {
 }
 
 /** Returns the name of an object, such as `web.2` for a task, or a short ID if it no longer exists. */
-export function nameOf(state: ClusterState, id = ''): string {
+export function nameOf(state: Inventory, id = ''): string {
   const object = state.objects.get(id);
   if (object?.Kind !== 'task') return object?.Name ?? id.slice(0, 12);
   const service = state.objects.get(object.ServiceID);
@@ -129,7 +130,8 @@ function percent(used = 0, total = 0): string {
   return total === 0 ? '-' : `${((100 * used) / total).toFixed(1)}%`;
 }
 
-function formatAge(seconds: number): string {
+/** Formats an age in its largest unit, such as `3h`. */
+export function formatAge(seconds: number): string {
   const [unit, size] = Object.entries({ d: 86_400, h: 3_600, m: 60 }).find(([, each]) => seconds >= each) ?? ['s', 1];
   return `${Math.floor(seconds / size)}${unit}`;
 }

@@ -52,10 +52,7 @@ export interface Project {
  * @throws `compose-rejected` for the first problem, or `compose-file-not-found`. Errors of `files` pass through.
  */
 export function loadProject(request: ProjectRequest): Project {
-  const reader = new Reader(request.files, request.workingDirectory);
-  const { paths, directory, variables } = findInputs(reader, request);
-  const name = projectName(reader, request, paths, reader.scope(directory, variables));
-  const scope = reader.scope(directory, new Map([...variables, ['COMPOSE_PROJECT_NAME', name]]));
+  const { reader, paths, directory, variables, name, scope } = openProject(request);
   const source = withDefaultContexts(combineFiles(reader, paths, scope), directory);
   // As in Compose, the empty profile is enabled by default. Files rely on that with `profiles: ["${NAME:-}"]`.
   const defaultProfiles = (variables.get('COMPOSE_PROFILES') ?? '').split(',').map((profile) => profile.trim());
@@ -64,6 +61,32 @@ export function loadProject(request: ProjectRequest): Project {
   const model = resolveModel({ reader, scope, source, file, name, profiles });
   checkConsistency(model, file, source);
   return { model, directory, source, notes: reader.notes };
+}
+
+/**
+ * Returns the name of a project, and the keys of its services in all profiles. Unless the project includes other files, this works
+ * without the variables that its services require, which often only a pipeline has.
+ *
+ * @throws As `loadProject` does.
+ */
+export function identifyProject(request: ProjectRequest): { name: string; serviceKeys: string[] } {
+  const { reader, paths, name, scope } = openProject(request);
+  const documents = paths.flatMap((path) => reader.documents(path));
+  const hasIncludes = documents.some((document) => childOf(document, 'include') !== undefined);
+  const trees = hasIncludes ? [combineFiles(reader, paths, scope)] : documents;
+  const serviceKeys = trees.flatMap((tree) => {
+    const services = childOf(tree, 'services');
+    return services?.kind === 'mapping' ? [...services.entries.keys()] : [];
+  });
+  return { name, serviceKeys };
+}
+
+function openProject(request: ProjectRequest) {
+  const reader = new Reader(request.files, request.workingDirectory);
+  const { paths, directory, variables } = findInputs(reader, request);
+  const name = projectName(reader, request, paths, reader.scope(directory, variables));
+  const scope = reader.scope(directory, new Map([...variables, ['COMPOSE_PROJECT_NAME', name]]));
+  return { reader, paths, directory, variables, name, scope };
 }
 
 /** An environment file can name the Compose files, and the directory of those can have another environment file. */

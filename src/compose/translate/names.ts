@@ -10,6 +10,11 @@ export function dnsName(name: string): string {
   return failureOf(() => checkDnsName(name)) === undefined ? name : substitute(name);
 }
 
+/** Returns the name on the cluster of the service that has this key in the Compose files. */
+export function serviceNameOf(stack: string, key: string): string {
+  return dnsName(`${stack}_${key}`);
+}
+
 /** Like `dnsName`, for a secret or a config. */
 export function secretName(name: string): string {
   return failureOf(() => checkSecretName(name)) === undefined ? name : substitute(name);

@@ -16,7 +16,7 @@ import { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
 import { reportUntranslatedKeys } from './keys.ts';
 import { type PlacedMount, translateMounts } from './mounts.ts';
-import { dnsName } from './names.ts';
+import { serviceNameOf } from './names.ts';
 import { type LinkAliases, translateAttachments } from './networks.ts';
 import { type Payloads, payloadReferences } from './payloads.ts';
 import {
@@ -96,7 +96,7 @@ export function translateService(
     // The file can also set these labels by itself, as it must for `docker stack deploy`.
     usesDevices: DEVICE_LABELS.some((label) => own(TaskTemplate.ContainerSpec?.Labels, label) !== undefined),
   };
-  const Name = dnsName(`${stackName}_${key}`);
+  const Name = serviceNameOf(stackName, key);
   if (Name !== `${stackName}_${key}`)
     place.note(`The service is named ${Name}. Other services still reach it as ${key}.`);
   payloads.addRouteSecrets(deploy?.labels);

@@ -8,7 +8,7 @@ import {
   serviceModeKind,
 } from '../../model/index.ts';
 import type { Place } from './context.ts';
-import { dnsName } from './names.ts';
+import { dnsName, serviceNameOf } from './names.ts';
 import type { StackService, StackVolume } from './stack.ts';
 
 const WITH_LABEL = 'ruche.placement.with';
@@ -86,6 +86,6 @@ function groupsOf(lists: readonly (readonly string[])[]): ReadonlyMap<string, Re
 
 /** A rule can omit the stack's prefix, unless the service has another name on the cluster. */
 function affinityTarget(stack: string, key: string): string {
-  const name = dnsName(`${stack}_${key}`);
+  const name = serviceNameOf(stack, key);
   return name === `${stack}_${key}` && dnsName(key) === key ? key : name;
 }

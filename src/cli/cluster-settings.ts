@@ -1,0 +1,53 @@
+import type { Command } from 'commander';
+import { fetchApi } from '../client/index.ts';
+import type { Cluster } from '../model/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { collect, parseWholeNumber } from './options.ts';
+import { print, printJson } from './output.ts';
+
+type Swarm = Pick<Cluster, 'ID' | 'Version' | 'Spec'>;
+
+interface UpdateFlags extends ConnectionOptions {
+  readonly labelAdd?: readonly string[];
+  readonly labelRm?: readonly string[];
+  readonly slowFollowerEntries?: number;
+}
+
+/** Registers `ruche cluster inspect` and `ruche cluster update`. */
+export function registerSettings(cluster: Command): void {
+  withConnection(cluster.command('inspect'))
+    .description('Print the settings and the labels of the cluster as JSON')
+    .action(async (flags: ConnectionOptions) => {
+      // The rest of the response includes the join tokens.
+      const { ID, Spec } = await fetchApi<Swarm>(await resolveDaemon(flags), '/swarm');
+      printJson({ ID, Spec });
+    });
+  withConnection(cluster.command('update'))
+    .description('Change the settings for which "docker swarm update" has no option')
+    .option('--label-add <key=value>', 'Set a cluster label, such as ruche.eviction.pause=2m (repeatable)', collect)
+    .option('--label-rm <key>', 'Remove a cluster label, which restores its default (repeatable)', collect)
+    .option('--slow-follower-entries <count>', 'Number of Raft entries to keep after a snapshot', parseWholeNumber)
+    .action(update);
+}
+
+async function update(flags: UpdateFlags): Promise<void> {
+  const { labelAdd = [], labelRm = [], slowFollowerEntries } = flags;
+  const invalid = (reason: string) => cliError('cluster-update-invalid', { reason });
+  if (labelAdd.length + labelRm.length === 0 && slowFollowerEntries === undefined)
+    throw invalid('name a setting; see: ruche cluster update --help');
+  const daemon = await resolveDaemon(flags);
+  const { Version, Spec } = await fetchApi<Swarm>(daemon, '/swarm');
+  const labels = new Map(Object.entries(Spec.Labels ?? {}));
+  for (const key of new Set(labelRm))
+    if (!labels.delete(key)) throw invalid(`it has no label ${key}; see: ruche cluster inspect`);
+  for (const label of labelAdd) {
+    const at = label.indexOf('=');
+    if (at < 1) throw invalid(`--label-add needs KEY=VALUE, but got "${label}"`);
+    labels.set(label.slice(0, at), label.slice(at + 1));
+  }
+  const LogEntriesForSlowFollowers = slowFollowerEntries ?? Spec.Raft?.LogEntriesForSlowFollowers;
+  const body = { ...Spec, Labels: Object.fromEntries(labels), Raft: { ...Spec.Raft, LogEntriesForSlowFollowers } };
+  await fetchApi(daemon, `/swarm/update?version=${Version.Index}`, { body });
+  print('Updated the cluster.');
+}

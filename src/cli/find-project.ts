@@ -1,0 +1,29 @@
+import { RucheError } from '../base/index.ts';
+import { identifyProject, serviceNameOf } from '../compose/index.ts';
+import { cliError } from './errors.ts';
+import { localFiles, projectPath } from './project-files.ts';
+
+export interface LocalProject {
+  readonly stack: string;
+  /** The names of the services on the cluster, by their keys in the Compose files. */
+  readonly services: ReadonlyMap<string, string>;
+}
+
+/**
+ * Returns the project that `ruche deploy` would deploy from the working directory, if there is one.
+ *
+ * @throws {RucheError} `project-unreadable`
+ */
+export function findProject(): LocalProject | undefined {
+  try {
+    const { name, serviceKeys } = identifyProject({
+      files: localFiles,
+      variables: new Map(Object.entries(process.env).map(([key, value = '']) => [key, value])),
+      workingDirectory: projectPath(process.cwd()),
+    });
+    return { stack: name, services: new Map(serviceKeys.map((key) => [key, serviceNameOf(name, key)])) };
+  } catch (cause) {
+    if (cause instanceof RucheError && cause.code === 'compose-file-not-found') return undefined;
+    throw cliError('project-unreadable', { cause });
+  }
+}

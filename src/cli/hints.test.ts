@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest';
+import { hintFor } from './hints.ts';
+import { createClientProgram, createProgram } from './program.ts';
+
+test.each([
+  ['service ls', 'docker service ls'],
+  ['network ls', 'docker network ls'],
+  ['secret create key $file', "docker secret create key '$file'"],
+  ['node promote --context=prod node2', 'docker --context prod node promote node2'],
+  ['info --socket /run/a.sock', 'docker -H unix:///run/a.sock info'],
+  ['up -d', 'ruche deploy'],
+])('"%s" points to: %s', (line, command) => {
+  for (const program of [createProgram(), createClientProgram()])
+    expect(hintFor(program, line.split(' '))?.split(': ').at(-1)).toBe(command);
+});
+
+test.each(['node ls', 'node', 'node lss', 'logs service', 'services', '--help', ''])('"%s" gets no hint', (line) => {
+  expect(hintFor(createProgram(), line.split(' '))).toBeUndefined();
+});

@@ -1,0 +1,48 @@
+/** Advice for the commands that users know from Docker and Compose, but that `ruche` does not have. It never runs them. */
+import type { Command } from 'commander';
+import { formatShellArgument } from '../base/index.ts';
+
+const dockerCommands = [
+  /^(attach|container|context|cp|events|info|inspect|kill|plugin|pull|push|service|swarm|system|tag) /,
+  /^node (demote|inspect|promote|ps|update) /,
+  /^network (connect|create|disconnect|inspect|list|ls|prune|remove|rm) /,
+  /^(config|secret) (create|inspect|list|ls|remove|rm) /,
+  /^image (build|history|inspect|load|prune|pull|push|save|tag) /,
+  /^volume (create|prune) /,
+  /^stack (config|services) /,
+];
+
+const equivalents = new Map([
+  ['up', 'To deploy a project, run: ruche deploy'],
+  ['compose', 'To deploy a project, run: ruche deploy'],
+  ['stack deploy', 'To deploy a project, run: ruche deploy'],
+  ['build', 'To build the images of a project and deploy it, run: ruche deploy'],
+  ['down', 'To remove a stack and keep its volumes, run: ruche stack rm STACK'],
+  ['stop', 'To stop the tasks of a service, run: ruche scale SERVICE=0'],
+  ['rollback', 'To return to an earlier revision, run: ruche stack rollback'],
+  ['ls', 'To list the stacks, run: ruche stack ls'],
+  ['stack ps', 'To list the tasks of a stack, run: ruche ps --stack STACK'],
+  ['images', 'To list the images that the cluster stores, run: ruche image ls'],
+  ['stats', 'To see the usage of CPU and memory, run: ruche top'],
+  ['node drain', 'To move the tasks off a node, run: docker node update --availability drain NODE'],
+]);
+
+/** Returns what to run instead of a command line, if it has a well-known command that `program` lacks. */
+export function hintFor(program: Command, words: readonly string[]): string | undefined {
+  const [first = '', second = ''] = words;
+  const noun = program.commands.find((command) => command.name() === first);
+  if (noun?.commands.some((command) => command.name() === second)) return undefined;
+  const name = noun === undefined ? first : `${first} ${second}`;
+  const isDockerCommand = dockerCommands.some((pattern) => pattern.test(`${name} `));
+  const advice = isDockerCommand ? `The docker CLI has it: ${dockerLine(words)}` : equivalents.get(name);
+  return advice && `unknown command '${name}'\n${advice}`;
+}
+
+/** The docker CLI takes the option that selects a daemon before its command. */
+function dockerLine(words: readonly string[]): string {
+  const rest = words.flatMap((word) => /^(--context|--socket)=(.*)$/.exec(word)?.slice(1) ?? word);
+  const at = rest.findIndex((word) => ['-H', '--context', '--socket'].includes(word));
+  const given = at < 0 ? [] : rest.splice(at, 2);
+  const connection = given[0] === '--socket' ? ['-H', `unix://${given[1] ?? ''}`] : given;
+  return ['docker', ...connection, ...rest].map(formatShellArgument).join(' ');
+}

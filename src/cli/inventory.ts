@@ -1,0 +1,56 @@
+import { compareText } from '../base/index.ts';
+import { type DaemonAddress, followFeed, streamTransport } from '../client/index.ts';
+import type { FeedKind, FeedMessage, FeedObject, ServiceSummary } from '../contract/index.ts';
+import { cliError } from './errors.ts';
+import { PROBLEM_STATUS } from './exit-status.ts';
+import { printNote } from './output.ts';
+
+/** The objects that the user can see, by ID. */
+export interface Inventory {
+  readonly objects: ReadonlyMap<string, FeedObject>;
+  readonly leader?: string | undefined;
+}
+
+/** Reads one snapshot of the feed, which also works while the cluster has no leader. */
+export async function readInventory(daemon: DaemonAddress, kinds: readonly FeedKind[]): Promise<Inventory> {
+  const done = new AbortController();
+  let inventory: Inventory = { objects: new Map() };
+  await followFeed<FeedMessage>(streamTransport(daemon), {
+    kinds,
+    signal: done.signal,
+    onSync: ({ objects, leader }) => {
+      inventory = { objects: new Map(objects), leader };
+      done.abort();
+    },
+    onOutage: (error) => {
+      throw error;
+    },
+  });
+  return inventory;
+}
+
+/** Without a leader, prints a warning and sets the exit status. */
+export function warnIfStale({ leader }: Inventory): void {
+  if (leader !== undefined) return;
+  printNote('ruche: the cluster has no leader, so this list may be out of date; run: ruche status');
+  process.exitCode = PROBLEM_STATUS;
+}
+
+/**
+ * Returns the named services, or else those of the stack, or else all. The prefix of an ID does not match, because a mistyped
+ * name could be one.
+ *
+ * @throws {RucheError} `service-unknown` or `stack-without-services`
+ */
+export function pickServices({ objects }: Inventory, names: readonly string[], stack?: string): ServiceSummary[] {
+  const services = [...objects.values()].filter((object) => object.Kind === 'service');
+  if (names.length > 0)
+    return [...new Set(names)].map((name) => {
+      const found = services.find(({ ID, Name }) => name === Name || name === ID);
+      if (found === undefined) throw cliError('service-unknown', { name });
+      return found;
+    });
+  const selected = services.filter(({ Stack }) => stack === undefined || Stack === stack);
+  if (stack !== undefined && selected.length === 0) throw cliError('stack-without-services', { stack });
+  return selected.sort((a, b) => compareText(a.Name, b.Name));
+}

@@ -1,0 +1,71 @@
+/** Lets commands use the Compose project in the working directory. What a name means never depends on the cluster's state. */
+import { type Command, Option } from 'commander';
+import { messageOf } from '../base/index.ts';
+import { cliError } from './errors.ts';
+import type { LocalProject } from './find-project.ts';
+import { printNote } from './output.ts';
+import { namesServices } from './service-names.ts';
+
+export interface StackFlag {
+  readonly stack?: string;
+}
+
+/** The option that takes the place of a project. The `--stack` of other commands is a filter or an owner. */
+export class StackOption extends Option {
+  constructor() {
+    super('--stack <name>', 'Stack of the services (default: the project in this directory)');
+  }
+}
+
+async function localProject(): Promise<LocalProject | undefined> {
+  // The Compose loader would slow down the start of the commands that do not need it.
+  const { findProject } = await import('./find-project.ts');
+  return findProject();
+}
+
+/** Returns the given stack, or else that of the project, if there is one. Rejects if the project cannot be read. */
+export async function selectedStack(given: string | undefined): Promise<string | undefined> {
+  return given ?? (await localProject())?.stack;
+}
+
+/** Like `selectedStack`, but without a stack, it tells the user to name `what`. */
+export async function requireStack(given: string | undefined, what = 'a stack'): Promise<string> {
+  const stack = await selectedStack(given);
+  if (stack === undefined) throw cliError('project-missing', { what });
+  return stack;
+}
+
+/** Makes all commands accept `web` for the project's service `shop_web`, also in `web.2` and `web=3`. */
+export function acceptShortServiceNames(program: Command): void {
+  program.hook('preAction', async (_program, command) => {
+    for (const [at, argument] of command.registeredArguments.entries()) {
+      const given: string | string[] | undefined = command.processedArgs[at];
+      if (!namesServices(command, argument) || !given?.length) continue;
+      const qualify = await qualifierFor(command);
+      command.processedArgs[at] = typeof given === 'string' ? qualify(given) : given.map(qualify);
+    }
+  });
+}
+
+async function qualifierFor(command: Command): Promise<(name: string) => string> {
+  const { stack } = command.opts<StackFlag>();
+  if (stack !== undefined) {
+    const isSelector = command.options.some((option) => option instanceof StackOption);
+    return (name) => (!isSelector || name.startsWith(`${stack}_`) ? name : `${stack}_${name}`);
+  }
+  try {
+    const project = await localProject();
+    return (name) => (project === undefined ? name : qualifyInProject(project, name));
+  } catch (error) {
+    // A file that is being edited must not keep anyone from reaching a service.
+    printNote(`Warning: services need their full names, because ${messageOf(error)}`);
+    return (name) => name;
+  }
+}
+
+function qualifyInProject({ services }: LocalProject, name: string): string {
+  const keys = [...services.keys()].filter((key) => name.startsWith(key) && /^($|[.=])/.test(name.slice(key.length)));
+  // A key can have dots itself.
+  const [longest] = keys.sort((a, b) => b.length - a.length);
+  return longest === undefined ? name : `${services.get(longest)}${name.slice(longest.length)}`;
+}

@@ -1,0 +1,102 @@
+import { type Command, Option } from 'commander';
+import type { ServiceSummary, TaskSummary } from '../../contract/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
+import { type Inventory, pickServices, readInventory, warnIfStale } from '../inventory.ts';
+import { type ListFlags, quietOption } from '../options.ts';
+import { printJson, printPlain, printTable } from '../output.ts';
+import { type StackFlag, StackOption, selectedStack } from '../project.ts';
+import { formatAge, nameOf } from '../top/table.ts';
+
+interface PsFlags extends ConnectionOptions, ListFlags, StackFlag {
+  readonly all?: true;
+  readonly allStacks?: true;
+}
+
+interface ListedTask extends TaskSummary {
+  readonly Name: string;
+  readonly Node: string;
+  /** The state for people, which takes the task's readiness and its node into account. */
+  readonly Status: string;
+  /** Why the previous task of the replica has failed. It is all that shows a crash loop between two crashes. */
+  readonly PreviousError: string | undefined;
+}
+
+type ListedService = ServiceSummary & { readonly Tasks: readonly ListedTask[] };
+
+const MAX_LISTED_PORTS = 3;
+/** A task that has run for this long is taken to have recovered from the failure of its predecessor. */
+const RECOVERY_MS = 10 * 60_000;
+
+export function registerPs(program: Command): void {
+  withConnection(program.command('ps [services...]'))
+    .description("List the tasks of services (default: the project's services, or else all)")
+    .addOption(new StackOption())
+    .addOption(new Option('-A, --all-stacks', "List all services, also in a project's directory").conflicts('stack'))
+    .option('-a, --all', 'Also list the tasks that have been replaced')
+    .option('--json', 'Print the services with their tasks as JSON')
+    .addOption(quietOption('IDs'))
+    .action(async (names: readonly string[], flags: PsFlags) => {
+      const stack = names.length > 0 || flags.allStacks ? undefined : await selectedStack(flags.stack);
+      const inventory = await readInventory(await resolveDaemon(flags), ['node', 'service', 'task']);
+      const services = withTasks(inventory, pickServices(inventory, names, stack), flags);
+      if (flags.json) printJson(services);
+      else if (flags.quiet) for (const { Tasks } of services) printPlain(...Tasks.map(({ ID }) => ID));
+      else printTable(['NAME', 'NODE', 'STATE', 'SINCE', 'PORTS', 'ERROR'], services.flatMap(rowsOf));
+      warnIfStale(inventory);
+    });
+}
+
+/** Adds the tasks to list to each service. They are ordered by replica, and then from new to old. */
+export function withTasks(inventory: Inventory, services: readonly ServiceSummary[], flags: PsFlags): ListedService[] {
+  const tasks = [...inventory.objects.values()].filter((object) => object.Kind === 'task');
+  tasks.sort((a, b) => a.Slot - b.Slot || Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt));
+  const byService = Map.groupBy(tasks, ({ ServiceID }) => ServiceID);
+  return services.map((service) => {
+    const replicas = Map.groupBy(byService.get(service.ID) ?? [], ({ ID }) => nameOf(inventory, ID));
+    const Tasks = [...replicas].flatMap(([Name, history]) => {
+      const described = history.map((task, at) => ({
+        ...task,
+        Name,
+        Node: nameOf(inventory, task.NodeID),
+        Status: statusOf(inventory, task),
+        PreviousError: history[at + 1]?.Error,
+      }));
+      return described.filter((task, at) => flags.all || isWanted(task) || (at === 0 && isUnreplaced(task)));
+    });
+    return { ...service, Tasks };
+  });
+}
+
+const isWanted = ({ DesiredState }: TaskSummary) => DesiredState !== 'shutdown' && DesiredState !== 'remove';
+
+/** The newest task of a replica stays in the list while it stops, and if it has ended on its own. */
+const isUnreplaced = ({ State, DesiredState }: TaskSummary) => DesiredState === 'shutdown' && State !== 'shutdown';
+
+function statusOf({ objects }: Inventory, task: TaskSummary): string {
+  // The state `ready` means that the container has not been started yet.
+  if (task.State === 'ready') return 'waiting to start';
+  if (task.State !== 'running') return task.State;
+  const node = objects.get(task.NodeID ?? '');
+  if (node?.Kind !== 'node' || node.State === 'down') return 'unknown (node down)';
+  if (!isWanted(task)) return 'stopping';
+  return task.Unready ? 'running (not ready)' : 'running';
+}
+
+function rowsOf(service: ListedService): string[][] {
+  const ports = formatPorts(service);
+  if (service.Tasks.length === 0) return [[service.Name, '-', service.Run ? 'scheduled' : 'no tasks', '-', ports]];
+  return service.Tasks.map((task) => {
+    const ageMs = Math.max(0, Date.now() - Date.parse(task.Since));
+    const hasRecovered = task.State === 'complete' || (task.State === 'running' && ageMs > RECOVERY_MS);
+    const previous = task.PreviousError === undefined || hasRecovered ? '' : `previous task: ${task.PreviousError}`;
+    return [task.Name, task.Node || '-', task.Status, formatAge(ageMs / 1000), ports, task.Error ?? previous];
+  });
+}
+
+function formatPorts({ Ports }: ServiceSummary): string {
+  const listed = Ports.slice(0, MAX_LISTED_PORTS).map(
+    ({ Addresses = ['*'], PublishedPort, TargetPort, Protocol }) =>
+      `${Addresses.join('+')}:${PublishedPort || 'auto'}->${TargetPort}/${Protocol}`,
+  );
+  return listed.join(', ') + (Ports.length > listed.length ? ` and ${Ports.length - listed.length} more` : '');
+}

@@ -1,0 +1,56 @@
+import type { Command } from 'commander';
+import { plural } from '../../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import type { Service } from '../../model/index.ts';
+import { resolveDaemon } from '../connection.ts';
+import { cliError } from '../errors.ts';
+import { detachOnInterrupt } from '../interrupt.ts';
+import { pickServices, readInventory } from '../inventory.ts';
+import { parseSeconds } from '../options.ts';
+import { printNote, printPlain } from '../output.ts';
+import { type Change, type ChangeFlags, readRollout, waitForChange, withChangeOptions } from './wait.ts';
+
+export function registerScale(program: Command): void {
+  withChangeOptions(program.command('scale <service=count...>'))
+    .description('Set the number of replicas of services, and wait until they are ready')
+    .action(scale);
+}
+
+async function scale(words: readonly string[], flags: ChangeFlags): Promise<void> {
+  const timeoutSeconds = parseSeconds('--timeout', flags.timeout);
+  const counts = new Map(words.map(parseCount));
+  const daemon = await resolveDaemon(flags);
+  const inventory = await readInventory(daemon, ['service']);
+  const targets = [...counts].flatMap(([name, count]) =>
+    pickServices(inventory, [name]).map((service) => ({ ...service, count })),
+  );
+  const unscalable = targets.find(({ Mode }) => Mode !== 'replicated');
+  if (unscalable !== undefined) throw cliError('scale-mode-invalid', { name: unscalable.Name, mode: unscalable.Mode });
+
+  const changes: Change[] = [];
+  for (const { ID, Name, count } of targets) {
+    await setReplicas(daemon, ID, count);
+    printPlain(`Scaling ${Name} to ${plural(count, 'replica')}.`);
+    changes.push({ kind: 'scale', started: await readRollout(daemon, ID) });
+  }
+  if (targets.some(({ Stack, Autoscaled }) => Stack !== undefined && !Autoscaled))
+    printNote('To keep the count after the next deployment, set deploy.replicas in the Compose file.');
+  if (flags.detach) return;
+  const stopListening = detachOnInterrupt(() => 'Detached. The cluster continues to scale.');
+  for (const change of changes) await waitForChange(daemon, change, timeoutSeconds);
+  stopListening();
+}
+
+function parseCount(text: string): [name: string, count: number] {
+  const [, name, count] = /^([^=]+)=(\d{1,9})$/.exec(text) ?? [];
+  if (name === undefined) throw cliError('scale-argument-invalid', { text });
+  return [name, Number(count)];
+}
+
+async function setReplicas(daemon: DaemonAddress, id: string, Replicas: number): Promise<void> {
+  const { Spec, Version } = await fetchApi<Service>(daemon, `/services/${id}`);
+  const body = { ...Spec, Mode: { Replicated: { Replicas } } };
+  const path = `/services/${id}/update?version=${Version.Index}`;
+  const { Warnings } = await fetchApi<{ Warnings: string[] | null }>(daemon, path, { body });
+  for (const warning of Warnings ?? []) printNote(`Warning: ${warning}`);
+}

@@ -1,0 +1,118 @@
+// This test follows docs/guides/everyday-commands.md. The tests share one stack, and build on each other.
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { run } from '../../support/command.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+const BUNDLE = resolve('dist/ruche.mjs');
+const serve = (script: string) => `[sh, -c, 'trap "exit 0" TERM; ${script}; sleep 9999 & wait']`;
+const PROJECT = `
+name: shop
+services:
+  migrate: {image: busybox, command: [echo, migrated]}
+  db:
+    image: busybox
+    command: ${serve('test -f /data/broken && exit 3; echo db started')}
+    volumes: [data:/data]
+    deploy: {update_config: {monitor: 1s}}
+  web:
+    image: busybox
+    command: ${serve('echo web started')}
+    ports: ["8080:80"]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    deploy: {update_config: {monitor: 1s}, placement: {max_replicas_per_node: 2}}
+volumes: {data: {}}
+`;
+
+let swarm: LabSwarm;
+let directory: string;
+
+function tryRuche(line: string, from = directory) {
+  const env = { DOCKER_HOST: `unix://${swarm.socketOf('node1')}` };
+  return run('env', ['-C', from, process.execPath, BUNDLE, ...line.split(' ')], { env, timeoutMs: 120_000 });
+}
+
+async function ruche(line: string, from = directory): Promise<string> {
+  const { status, stdout, stderr } = await tryRuche(line, from);
+  expect(status, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+async function failure(line: string, from = directory): Promise<string> {
+  const { status, stdout, stderr } = await tryRuche(line, from);
+  expect(status, stdout + stderr).toBe(1);
+  return stdout + stderr;
+}
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'ruche-everyday-'));
+  await writeFile(join(directory, 'compose.yaml'), PROJECT);
+  swarm = await LabSwarm.up(`everyday-${process.pid}`, { managers: 1, workers: 0, heartbeat: 'long' });
+  await ruche('deploy --yes');
+});
+afterAll(async () => {
+  await swarm?.down();
+  await rm(directory, { recursive: true, force: true });
+});
+
+test("commands know the stack in the project's directory, and only there", async () => {
+  const tasks = /shop_db.1 +node1 +running.*\nshop_migrate.* complete.*\nshop_web.1 .*8080->80/;
+  expect(await ruche('ps')).toMatch(tasks);
+  expect(await ruche('ps', '/')).toMatch(tasks);
+  expect((await ruche('logs --raw')).trim().split('\n').sort()).toEqual(['db started', 'migrated', 'web started']);
+  expect(await ruche('logs --raw web')).toBe('web started\n');
+  expect(await ruche('stack history')).toContain('succeeded');
+  expect(await failure('logs', '/')).toContain('name a service');
+  expect(await failure('scale web=2', '/')).toContain('Did you mean shop_web?');
+  expect(await failure('ps --stack blog')).toContain('no services');
+});
+
+test('a restart replaces the tasks, keeps the data, and runs no job', async () => {
+  await ruche('exec -n db touch /data/kept');
+  const before = (await ruche('ps -q')).trim().split('\n');
+  expect(await failure('restart')).toContain('Restart shop_db, shop_web?');
+  await ruche('restart --yes');
+  const after = await ruche('ps -q');
+  expect(before.map((id) => after.includes(id))).toEqual([false, true, false]);
+  expect(await ruche('exec -n db ls /data')).toBe('kept\n');
+});
+
+test('scaling waits for the replicas, and says why one is missing', async () => {
+  expect(await failure('scale web=2 migrate=2')).toContain('replicated-job');
+  expect(await ruche('scale web=2')).toContain('2/2 ready');
+  expect(await failure('scale web=3 --timeout 5s')).toMatch(/2\/3 ready \(.*replicas/);
+  await ruche('scale web=0');
+  expect(await ruche('ps web')).toContain('no tasks');
+  await ruche('deploy --yes');
+  expect(await ruche('ps web')).toMatch(/shop_web.1 +node1 +running/);
+});
+
+test('a failed restart spares the remaining services', async () => {
+  await ruche('exec -n db touch /data/broken');
+  expect(await failure('restart db web')).toMatch(/Not restarted: shop_web.*ruche explain shop_db/s);
+  await expect.poll(() => ruche('ps db')).toContain('exit (3)');
+  await ruche('scale --detach db=0');
+});
+
+test('lists the nodes, and changes the settings of the cluster', async () => {
+  expect(await ruche('node list')).toMatch(/node1 +ready +active +manager \(leader\)/);
+  const inspect = async () => JSON.parse(await ruche('cluster inspect')).Spec;
+  const before = await inspect();
+  await ruche('cluster update --label-add ruche.eviction.pause=2m --slow-follower-entries 7');
+  expect((await inspect()).Labels['ruche.eviction.pause']).toBe('2m');
+  expect(await failure('cluster update --label-add ruche.eviction.puase=2m')).toContain('ruche.eviction.pause');
+  await ruche('cluster update --label-rm ruche.eviction.pause');
+  expect(await inspect()).toEqual({ ...before, Raft: { ...before.Raft, LogEntriesForSlowFollowers: 7 } });
+});
+
+test('lists have commands of their own, and an unknown command does nothing', async () => {
+  expect(await ruche('volume ls -q')).toBe('shop_data\n');
+  expect(await ruche('volume history')).toContain('PHASE');
+  expect(await ruche('backup ls')).toContain('LAST SUCCESS');
+  expect(await failure('volume snapshot ls')).toContain('no backup repository');
+  expect(await failure('backup lss')).toContain("unknown command 'lss'");
+  expect(await failure('service rm shop_web')).toContain('docker service rm shop_web');
+  expect(await readdir(directory)).toEqual(['compose.yaml']);
+});
