@@ -42,7 +42,7 @@ export function hintFor(program: Command, words: readonly string[]): string | un
 function dockerLine(words: readonly string[]): string {
   const rest = words.flatMap((word) => /^(--context|--socket)=(.*)$/.exec(word)?.slice(1) ?? word);
   const at = rest.findIndex((word) => ['-H', '--context', '--socket'].includes(word));
-  const given = at < 0 ? [] : rest.splice(at, 2);
-  const connection = given[0] === '--socket' ? ['-H', `unix://${given[1] ?? ''}`] : given;
+  const connectionArgs = at < 0 ? [] : rest.splice(at, 2);
+  const connection = connectionArgs[0] === '--socket' ? ['-H', `unix://${connectionArgs[1] ?? ''}`] : connectionArgs;
   return ['docker', ...connection, ...rest].map(formatShellArgument).join(' ');
 }

@@ -24,13 +24,13 @@ async function localProject(): Promise<LocalProject | undefined> {
 }
 
 /** Returns the given stack, or else that of the project, if there is one. Rejects if the project cannot be read. */
-export async function selectedStack(given: string | undefined): Promise<string | undefined> {
-  return given ?? (await localProject())?.stack;
+export async function selectedStack(explicitName: string | undefined): Promise<string | undefined> {
+  return explicitName ?? (await localProject())?.stack;
 }
 
 /** Like `selectedStack`, but without a stack, it tells the user to name `what`. */
-export async function requireStack(given: string | undefined, what = 'a stack'): Promise<string> {
-  const stack = await selectedStack(given);
+export async function requireStack(explicitName: string | undefined, what = 'a stack'): Promise<string> {
+  const stack = await selectedStack(explicitName);
   if (stack === undefined) throw cliError('project-missing', { what });
   return stack;
 }
@@ -39,10 +39,10 @@ export async function requireStack(given: string | undefined, what = 'a stack'):
 export function acceptShortServiceNames(program: Command): void {
   program.hook('preAction', async (_program, command) => {
     for (const [at, argument] of command.registeredArguments.entries()) {
-      const given: string | string[] | undefined = command.processedArgs[at];
-      if (!namesServices(command, argument) || !given?.length) continue;
+      const value: string | string[] | undefined = command.processedArgs[at];
+      if (!namesServices(command, argument) || !value?.length) continue;
       const qualify = await qualifierFor(command);
-      command.processedArgs[at] = typeof given === 'string' ? qualify(given) : given.map(qualify);
+      command.processedArgs[at] = typeof value === 'string' ? qualify(value) : value.map(qualify);
     }
   });
 }

@@ -27,13 +27,15 @@ export type QueryOf<E extends V1Endpoint> = Encodable<
 >;
 
 /** Rejects unknown fields. TypeScript itself does that only for a literal, and not for a variable or a spread. */
-type Exact<Given, Expected> = Given & NoInfer<Expected & KnownFields<Given, NonNullable<Expected>>>;
-type KnownFields<Given, Expected> = Given extends string | number
-  ? Given
-  : Given extends ReadonlyArray<infer Item>
+type Exact<Actual, Expected> = Actual & NoInfer<Expected & KnownFields<Actual, NonNullable<Expected>>>;
+type KnownFields<Actual, Expected> = Actual extends string | number
+  ? Actual
+  : Actual extends ReadonlyArray<infer Item>
     ? ReadonlyArray<KnownFields<Item, Expected[number & keyof Expected]>>
     : {
-        [Key in keyof Given]: Key extends keyof Expected ? KnownFields<Given[Key], NonNullable<Expected[Key]>> : never;
+        [Key in keyof Actual]: Key extends keyof Expected
+          ? KnownFields<Actual[Key], NonNullable<Expected[Key]>>
+          : never;
       };
 
 type Input<E extends V1Endpoint, Query, Body> = Record<PathParameter<E>, string | number> & {

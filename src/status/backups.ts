@@ -87,7 +87,7 @@ export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBack
   return newest && { Time: timestamp(Math.round(newest.At + clockOffsetMs(view))), Kind: newest.Kind };
 }
 
-/** Says why a backup that has succeeded may still be incomplete. */
+/** Explains why a backup that has succeeded may still be incomplete. */
 function doubtsAbout(name: string, state: BackupState | undefined) {
   const snapshots = state?.record?.Snapshots ?? [];
   const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);

@@ -134,7 +134,7 @@ export interface TaskMachine {
   readonly healthDeadline: Instant | undefined;
   /** The result of the agent's own health checks. It counts until the engine has one. */
   readonly earlyHealth?: 'healthy' | 'unhealthy' | undefined;
-  /** The hooks that have ended in this process. The reason in the status tells about earlier processes. */
+  /** The hooks that have ended in this process. The reason in the status covers earlier processes. */
   readonly hookResults?: Readonly<Partial<Record<HookKind, HookResult>>>;
   readonly wasSignaled?: true;
   /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */

@@ -61,13 +61,13 @@ export function withTasks(inventory: Inventory, services: readonly ServiceSummar
         Status: statusOf(inventory, task),
         PreviousError: history[at + 1]?.Error,
       }));
-      return described.filter((task, at) => flags.all || isWanted(task) || (at === 0 && isUnreplaced(task)));
+      return described.filter((task, at) => flags.all || shouldRun(task) || (at === 0 && isUnreplaced(task)));
     });
     return { ...service, Tasks };
   });
 }
 
-const isWanted = ({ DesiredState }: TaskSummary) => DesiredState !== 'shutdown' && DesiredState !== 'remove';
+const shouldRun = ({ DesiredState }: TaskSummary) => DesiredState !== 'shutdown' && DesiredState !== 'remove';
 
 /** The newest task of a replica stays in the list while it stops, and if it has ended on its own. */
 const isUnreplaced = ({ State, DesiredState }: TaskSummary) => DesiredState === 'shutdown' && State !== 'shutdown';
@@ -78,7 +78,7 @@ function statusOf({ objects }: Inventory, task: TaskSummary): string {
   if (task.State !== 'running') return task.State;
   const node = objects.get(task.NodeID ?? '');
   if (node?.Kind !== 'node' || node.State === 'down') return 'unknown (node down)';
-  if (!isWanted(task)) return 'stopping';
+  if (!shouldRun(task)) return 'stopping';
   return task.Unready ? 'running (not ready)' : 'running';
 }
 

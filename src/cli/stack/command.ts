@@ -40,8 +40,8 @@ export function registerStack(program: Command): void {
     .description('Show who deployed the revisions of a stack, and how they ended')
     .argument(...optionalStack)
     .option('--json', 'Print the history as JSON')
-    .action(async (given: string | undefined, options: JsonOptions) => {
-      const name = await requireStack(given);
+    .action(async (argument: string | undefined, options: JsonOptions) => {
+      const name = await requireStack(argument);
       const info = await fetchApi(await resolveDaemon(options), v1('GET /stacks/{name}', { name }));
       printResult(options, info, ...formatHistory(info));
     });
@@ -50,8 +50,8 @@ export function registerStack(program: Command): void {
     .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
     .argument(...optionalStack)
     .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
-    .action(async (given: string | undefined, revision: string | undefined, flags: SubmitFlags) => {
-      const name = await requireStack(given);
+    .action(async (argument: string | undefined, revision: string | undefined, flags: SubmitFlags) => {
+      const name = await requireStack(argument);
       if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
         throw cliError('stack-revision-invalid', { text: revision });
       const body = { ...(revision && { Revision: Number(revision) }), ...timeoutField(flags) };
@@ -62,8 +62,8 @@ export function registerStack(program: Command): void {
     .description('Follow the newest deployment of a stack. Exits with 0 only if it succeeds')
     .argument(...optionalStack)
     .option('--json', 'Print the result as JSON')
-    .action(async (given: string | undefined, options: JsonOptions) => {
-      const name = await requireStack(given);
+    .action(async (argument: string | undefined, options: JsonOptions) => {
+      const name = await requireStack(argument);
       const status = await watchDeployment(await resolveDaemon(options), name, undefined, options);
       reportResult(name, status, options);
       if (options.json) printJson(status);
@@ -72,8 +72,8 @@ export function registerStack(program: Command): void {
   withConnection(stack.command('cancel'))
     .description('End the deployment in progress and roll it back. During a rollback, stop that instead')
     .argument(...optionalStack)
-    .action(async (given: string | undefined, options: ConnectionOptions) => {
-      const name = await requireStack(given);
+    .action(async (argument: string | undefined, options: ConnectionOptions) => {
+      const name = await requireStack(argument);
       const daemon = await resolveDaemon(options);
       const canceled = await fetchApi(daemon, v1('POST /stacks/{name}/cancel', { name }));
       const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;

@@ -20,7 +20,7 @@ import { matches } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 import { meetsCondition, type Readiness } from './readiness.ts';
 
-/** How long an application may keep exiting if nothing tells whether its dependencies are up, in milliseconds. */
+/** How long an application may keep exiting if it is unknown whether its dependencies are up, in milliseconds. */
 const RETRY_PERIOD_MS = 120_000;
 
 /** Adds the labels that select Compose's behavior. A service from before them gets them with its next change. */

@@ -167,7 +167,7 @@ export class Restic {
    * Checks the repository's structure and reads its data. No backup may be running.
    *
    * @param round Selects a share of a large repository. Consecutive rounds cover all of it.
-   * @returns What restic says about the damage, or `undefined` if there is none.
+   * @returns restic's description of the damage, or `undefined` if there is none.
    */
   async check(access: RepositoryAccess, round: number | 'all', signal: AbortSignal): Promise<string | undefined> {
     await this.unlock(access, signal);

@@ -15,7 +15,7 @@ const MAX_STDERR_CHARACTERS = 400;
 const STOP_TIMEOUT_MS = 30_000;
 
 const wrapped = (...args: string[]) => ['/bin/sh', '-c', readScript('backup-command.sh'), 'sh', ...args];
-/** An exec leads its own process group, which the first line of errors names. That line also says if a pipeline can hide a failure. */
+/** An exec leads its own process group, whose ID is in the first line of stderr. That line also reports whether a pipeline can hide a failure. */
 const GROUP_LINE = /^group (\d{1,10})( unchecked)?\n/;
 /** The first signal lets a script release its locks. */
 const STOP_SCRIPT = 'kill -TERM "-$1" || exit 0; sleep 5; kill -KILL "-$1"';

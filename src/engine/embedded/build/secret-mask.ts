@@ -32,16 +32,16 @@ export class SecretMask {
 
   #replace(text: string, isLast: boolean): string {
     if (this.#values.length === 0) return text;
-    let shown = '';
+    let masked = '';
     let rest = text;
     while (rest !== '') {
       const mayContinue = this.#values.some((value) => value.length > rest.length && value.startsWith(rest));
       if (mayContinue && !isLast) break;
       const secret = this.#values.find((value) => rest.startsWith(value));
-      shown += secret === undefined ? rest.charAt(0) : REPLACEMENT;
+      masked += secret === undefined ? rest.charAt(0) : REPLACEMENT;
       rest = rest.slice(secret?.length ?? 1);
     }
     this.#held = rest;
-    return shown;
+    return masked;
   }
 }
