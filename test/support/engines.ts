@@ -19,8 +19,9 @@ export const engineKinds: readonly EngineKind[] = ['embedded', 'docker'];
 export async function createDaemonFixture(
   engine: EngineKind,
   options: Partial<DaemonOptions> = {},
+  dockerdOptions?: Parameters<typeof startDockerd>[2],
 ): Promise<DaemonFixture> {
-  const dockerd = engine === 'docker' ? await startDockerd('e2e', options.network) : undefined;
+  const dockerd = engine === 'docker' ? await startDockerd('e2e', options.network, dockerdOptions) : undefined;
   try {
     const docker = dockerd === undefined ? {} : { dockerSocket: dockerd.socket };
     const daemon = await Daemon.start({ engine, ...docker, ...options });

@@ -95,7 +95,8 @@ describe('Ruche compared with Docker in swarm mode', { ...requiresDockerd, timeo
     reference = await initSwarm(dockerd.socket, dockerNetwork);
     for (const [index, engine] of engineKinds.entries()) {
       const network = others[index] as NetworkNamespace;
-      const { daemon, dispose } = await createDaemonFixture(engine, { network });
+      // Ruche passes on the responses of a Docker Engine, so that engine must have the version of the reference.
+      const { daemon, dispose } = await createDaemonFixture(engine, { network }, SYSTEM_DOCKER);
       cleanups.push(dispose);
       servers.set(engine, await initSwarm(daemon.socket, network));
     }
