@@ -7,7 +7,7 @@ import { Card, Loading, Table } from './basics.tsx';
 
 const REFRESH_MS = 2_000;
 
-/** Compares a service's canary with its stable version, and offers to promote or abort it. */
+/** Compares a service's canary with its stable version, and offers to promote or cancel it. */
 export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service: ServiceSummary }) {
   const { data, error } = useApi(v1('GET /services/{id}/rollout', { id: ID }), {
     everyMs: REFRESH_MS,
@@ -36,8 +36,8 @@ export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service:
           The remaining replicas are updated to {data.Current.Image}.
         </Confirm>
       </Action>
-      <Action label="Abort" subject={Name} denied={denial.operate(Stack)}>
-        <Confirm verb="Abort" isDestructive command={`ruche rollout cancel ${Name}`} run={decide('abort')}>
+      <Action label="Cancel canary" subject={Name} denied={denial.operate(Stack)}>
+        <Confirm verb="Cancel canary" isDestructive command={`ruche rollout cancel ${Name}`} run={decide('abort')}>
           The service returns to its previous spec, with {data.Previous?.Image}.
         </Confirm>
       </Action>

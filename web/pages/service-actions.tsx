@@ -5,7 +5,7 @@ import { Action, Confirm } from '../components/action.tsx';
 import { Loading } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Entries } from '../components/entries.tsx';
-import { get, post, request } from '../data/api.ts';
+import { get, post, request, send, v1 } from '../data/api.ts';
 import { changeFlags, count, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { Service, ServiceSpec, ServiceSummary } from '../data/types.ts';
@@ -133,13 +133,12 @@ function Update({ service }: FormProps) {
 }
 
 function Restart({ service }: FormProps) {
-  const { Spec } = service;
-  const TaskTemplate = { ...Spec.TaskTemplate, ForceUpdate: Number(Spec.TaskTemplate?.ForceUpdate ?? 0) + 1 };
+  const { ID, Spec, Version } = service;
   return (
     <Confirm
       verb="Restart"
-      command={`docker service update --force ${Spec.Name}`}
-      run={() => update(service, { ...Spec, TaskTemplate })}
+      command={`ruche restart ${Spec.Name}`}
+      run={() => send(v1('POST /services/{id}/restart', { id: ID, query: { version: Version.Index } }))}
     >
       All tasks are replaced, in the order and at the pace of the service's update settings.
     </Confirm>
