@@ -13,8 +13,14 @@ import { DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-file
 /** The minimum supported major version of Node.js. */
 export const NODE_MAJOR = 24;
 
-/** These commands run from src/cli/client-main.ts, because compiling the whole daemon would take most of their time. */
-export const CLIENT_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
+/** These commands run from src/cli/quick-main.ts, because scripts and SSH connections start them often. */
+export const QUICK_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
+
+/** These commands run from src/cli/main.ts, which has all the code. Any unlisted command runs from src/cli/client-main.ts. */
+export const NODE_COMMANDS = ['doctor', 'lab', 'migrate', 'network', 'restore', 'stop-containers', 'teardown'];
+
+/** These first arguments lead to a list of all commands, including those of a node. */
+const HELP_ARGUMENTS = ['', 'help', '-h', '--help'];
 
 /** These commands run from src/cli/daemon-main.ts, so that a daemon does not keep the other commands in memory. */
 export const DAEMON_COMMANDS = ['daemon', 'start'];
@@ -114,15 +120,16 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
  * The file consists of a small loader and compressed files. See docs/decisions/74-bundle-layout.md.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
-  const [helpers, dashboard, daemon, client, cli, libraries] = await Promise.all([
+  const [helpers, dashboard, daemon, quick, client, cli, libraries] = await Promise.all([
     bundleHelpers(plugins),
     bundleDashboard(plugins),
     bundleProgram('ruche-daemon', 'src/cli/daemon-main.ts', outfile, plugins),
+    bundleProgram('ruche-quick', 'src/cli/quick-main.ts', outfile, plugins),
     bundleProgram('ruche-client', 'src/cli/client-main.ts', outfile, plugins),
     bundleProgram('ruche', 'src/cli/main.ts', outfile, plugins),
     Promise.all(OPTIONAL_LIBRARIES.map((name) => bundleLibrary(name, outfile, plugins))),
   ]);
-  const programs = [daemon, client, cli];
+  const programs = [daemon, quick, client, cli];
   const files = new EmbeddedFiles();
   const index: FileIndex = {
     programs: await files.addAll(programs),
@@ -131,8 +138,12 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     dashboard: await files.add({ name: 'dashboard', text: JSON.stringify(dashboard) }),
     precompiled: { runtime: RUNTIME, programs: { [daemon.name]: await files.addBytes(precompile(daemon)) } },
   };
-  const isAmong = (commands: readonly string[]) => `${JSON.stringify(commands)}.includes(process.argv[2])`;
-  const program = `${isAmong(CLIENT_COMMANDS)}?'${client.name}':${isAmong(DAEMON_COMMANDS)}?'${daemon.name}':'${cli.name}'`;
+  const programsByArgument = [
+    ...[...QUICK_COMMANDS, '-v', '--version'].map((word) => [word, quick.name]),
+    ...DAEMON_COMMANDS.map((word) => [word, daemon.name]),
+    ...[...NODE_COMMANDS, ...HELP_ARGUMENTS, '__complete'].map((word) => [word, cli.name]),
+  ];
+  const program = `new Map(${JSON.stringify(programsByArgument)}).get(process.argv[2]||'')||'${client.name}'`;
   const start = `loader.run(${program},function(){/*${files.base64}*/},${JSON.stringify(index)},require,bundleUrl);`;
   await mkdir(dirname(outfile), { recursive: true });
   await writeFile(outfile, `${prelude}\n${await bundleLoader('embedded-files.ts')}${start}\n`);

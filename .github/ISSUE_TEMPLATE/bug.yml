@@ -25,6 +25,5 @@ body:
       required: true
   - type: textarea
     attributes:
-      label: Logs
-      description: The relevant lines of `journalctl -u ruche` on the affected nodes.
-      render: text
+      label: Report
+      description: Run `sudo ruche doctor --report` on the affected nodes and on a manager. Read the archives, and attach them.

@@ -4,7 +4,7 @@ import { type AuditRecord, type QueryOf, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { parseTime } from './options.ts';
-import { alignColumns, allowBrokenPipe, printNote } from './output.ts';
+import { alignColumns, formatUtcTime, printNote } from './output.ts';
 
 type AuditFlags = ConnectionOptions & QueryOf<'GET /audit'> & { readonly json?: true };
 
@@ -36,7 +36,6 @@ async function showAudit(flags: AuditFlags): Promise<void> {
   const lines = flags.json
     ? Records.map((record) => JSON.stringify(record))
     : alignColumns([HEADER, ...Records.map(toRow)]);
-  allowBrokenPipe();
   process.stdout.write(lines.map((line) => `${line}\n`).join(''));
   if (Records.length === Number(flags.limit))
     printNote(`For older records, raise --limit or add: --until ${Records[0]?.Time}`);
@@ -67,7 +66,7 @@ function toRow(record: AuditRecord): string[] {
     ? Request.split('/').at(-1)
     : undefined;
   return [
-    Time.replace(/\.\d+/, ''),
+    formatUtcTime(Time),
     Node,
     User ?? `(${Via === 'https' ? 'anonymous' : Via})`,
     Address,

@@ -10,6 +10,7 @@ import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { quietOption } from './options.ts';
+import { formatUtcTime } from './output.ts';
 import { version } from './version.ts';
 import { listBackups } from './volume/backup.ts';
 import { usageError } from './volume/errors.ts';
@@ -135,5 +136,5 @@ export async function readPassphrase({ passphraseFile: file }: PassphraseOption)
 }
 
 function formatSummary({ clusterId, createdAt, nodes, services }: BackupSummary): string {
-  return `swarm ${clusterId}, backed up at ${createdAt}, ${nodes} nodes, ${services} services`;
+  return `swarm ${clusterId}, backed up at ${formatUtcTime(createdAt)}, ${nodes} nodes, ${services} services`;
 }

@@ -1,14 +1,7 @@
-// The bundle runs this smaller program for the commands that `CLIENT_COMMANDS` in tools/bundle.ts lists.
-import { registerDialStdio } from './connection.ts';
-import { addExamples } from './examples.ts';
-import { registerExec } from './exec.ts';
-import { registerExplain } from './explain.ts';
-import { acceptShortServiceNames } from './project.ts';
-import { createRoot, runProgram } from './root.ts';
-import { registerStatus } from './status.ts';
+// The bundle runs this program, which has none of the daemon's code, unless tools/bundle.ts lists the command.
+import { handleOutputErrors } from './output.ts';
+import { createClientProgram } from './program.ts';
+import { runProgram } from './root.ts';
 
-const program = createRoot();
-for (const register of [registerDialStdio, registerExec, registerExplain, registerStatus]) register(program);
-acceptShortServiceNames(program);
-addExamples(program);
-runProgram(program);
+handleOutputErrors();
+runProgram(createClientProgram());

@@ -12,7 +12,18 @@ test.each([
   ['exec -t -u root w', ['web']],
   ['port-forward --context=prod ', ['prod', 'web']],
   ['exec web ', []],
+  ['logs web d', ['db']],
+  ['deploy ', []],
+  ['stack rollback ', ['stack1']],
+  ['ps --stack ', ['stack1']],
+  ['node rm a --move-to ', ['node1']],
+  ['volume move web ', ['node1']],
+  ['volume rm a ', ['volume1']],
+  ['volume restore ', ['db', 'volume1', 'web']],
+  ['ingress enable --node-label ', []],
 ])('completes "ruche %s"', async (line, expected) => {
-  const found = await complete(createProgram(), line.split(' '), async ({ context = 'db' }) => ['web', context]);
+  const found = await complete(createProgram(), line.split(' '), async (kind, { context = 'db' }) =>
+    kind === 'service' ? ['web', context] : [`${kind}1`, `${kind}1`, 'a;reboot', '--force'],
+  );
   expect(found).toEqual(expected);
 });

@@ -1,5 +1,6 @@
 import { Argument, type Command, type Option } from 'commander';
-import { serviceNames } from './service-names.ts';
+import { type NameKind, nameKinds, objectNames } from './object-names.ts';
+import { localProject } from './project.ts';
 import { currentSpelling } from './spellings.ts';
 
 /** Each script passes the words up to the cursor to `ruche __complete`, and completes file names if it prints nothing. */
@@ -30,7 +31,7 @@ complete -c ruche -f -a '(__ruche_complete)'`,
 export function registerCompletion(program: Command): void {
   program
     .command('completion')
-    .description('Print a script for bash, zsh or fish that completes commands, options and service names')
+    .description('Print a script for bash, zsh or fish that completes commands, options and names')
     .addArgument(new Argument('<shell>').choices(Object.keys(completionScripts)))
     .action((shell: string) => void process.stdout.write(`${completionScripts[shell]}\n`));
   program.command('__complete [words...]', { hidden: true }).action(async (words: string[]) => {
@@ -38,21 +39,43 @@ export function registerCompletion(program: Command): void {
   });
 }
 
-/** Returns the completions of the last word. Arguments whose names start with `service` complete to service names. */
-export async function complete(
-  program: Command,
-  words: readonly string[],
-  listServices = serviceNames,
-): Promise<string[]> {
+/** A worker chooses its own name, and bash inserts a completion without quoting it. */
+const SAFE_NAME = /^\w[\w.-]*$/;
+
+/** Returns the completions of the last word. */
+export async function complete(program: Command, words: readonly string[], listNames = objectNames): Promise<string[]> {
   const current = words.at(-1) ?? '';
-  const matching = (names: readonly string[] = []) => names.filter((name) => name.startsWith(current)).sort();
+  const matching = (names: readonly string[]) => [...new Set(names)].filter((name) => name.startsWith(current)).sort();
   const { command, position, values, pending } = parseWords(program, currentSpelling(program, words.slice(0, -1)));
   const help = command.createHelp();
-  if (pending !== undefined) return matching(pending.argChoices);
-  if (current.startsWith('-')) return matching(help.visibleOptions(command).flatMap(({ long }) => long ?? []));
-  if (command.commands.length > 0) return matching(help.visibleCommands(command).map((child) => child.name()));
-  const argument = command.registeredArguments[position];
-  return matching(argument?.name().startsWith('service') ? await listServices(values) : argument?.argChoices);
+  if (pending === undefined) {
+    if (current.startsWith('-')) return matching(help.visibleOptions(command).flatMap(({ long }) => long ?? []));
+    if (command.commands.length > 0) return matching(help.visibleCommands(command).map((child) => child.name()));
+  }
+  const { registeredArguments } = command;
+  const parameter = pending ?? registeredArguments[position] ?? registeredArguments.find(({ variadic }) => variadic);
+  if (parameter === undefined) return [];
+  if (parameter.argChoices !== undefined) return matching(parameter.argChoices);
+
+  const kinds = kindsOf(parameter);
+  const acceptsShortNames = pending === undefined && kinds[0] === 'service' && values.stack === undefined;
+  const shortNames = acceptsShortNames ? matching(await projectServices()) : [];
+  const isProjectEnough = shortNames.length > 0 || command.name() === 'deploy';
+  const names = isProjectEnough ? shortNames : (await Promise.all(kinds.map((kind) => listNames(kind, values)))).flat();
+  return matching(names).filter((name) => SAFE_NAME.test(name));
+}
+
+/** Returns what a parameter names, judging by `<nodes...>`, `<volume-or-service>`, `--stack <name>` or `--to <node>`. */
+function kindsOf(parameter: Argument | Option): NameKind[] {
+  const placeholder = parameter instanceof Argument ? parameter.name() : /<(.+)>/.exec(parameter.flags)?.[1];
+  const words = (placeholder === 'name' ? parameter.name() : (placeholder ?? '')).split(/\W/);
+  return words.flatMap((word) => nameKinds.filter((kind) => word === kind || word === `${kind}s`));
+}
+
+async function projectServices(): Promise<string[]> {
+  // The full names still work while a Compose file is invalid.
+  const project = await localProject().catch(() => undefined);
+  return [...(project?.services.keys() ?? [])];
 }
 
 /** Finds the subcommand, the number of its arguments, its option values, and the option that still needs a value. */

@@ -8,7 +8,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
 import { type ListFlags, quietOption } from './options.ts';
-import { alignColumns, paint, print, printable, printJson, printPlain } from './output.ts';
+import { alignColumns, formatZonedTime, paint, print, printable, printJson, printPlain } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 const report = (line: string) => void process.stderr.write(`${line}\n`);
@@ -152,7 +152,7 @@ function formatDuration({ DurationMs }: RunInfo): string {
   return DurationMs === undefined ? '-' : formatMs(DurationMs);
 }
 
-/** Formats a time as `2030-01-31 08:00:00` in the time zone of the job, so that it can be compared with the schedule. */
+/** Formats a time in the time zone of the job, so that it can be compared with the schedule. */
 function formatTime(time: string, { TimeZone }: ScheduledJobInfo): string {
-  return new Date(time).toLocaleString('sv-SE', { timeZone: TimeZone });
+  return formatZonedTime(time, TimeZone);
 }

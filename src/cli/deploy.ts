@@ -18,6 +18,7 @@ interface DeployFlags extends ProjectFlags, SubmitFlags {
 export function registerDeploy(program: Command): void {
   const command = program
     .command('deploy')
+    .summary('Deploy the Compose project in this directory')
     .description(
       'Plan and deploy a Compose project, and roll it back if it fails. Exits with 0 only if the new revision runs',
     )

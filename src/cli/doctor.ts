@@ -1,21 +1,35 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { callApi, fetchApi } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, type Finding, formatFindings } from '../diagnostics/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
 import { printResult } from './output.ts';
+import { type ReportFlags, writeReport } from './report/report.ts';
 
 /** Registers `ruche doctor`, which exits with status 1 if the host lacks a prerequisite. */
 export function registerDoctor(program: Command): void {
   program
     .command('doctor')
+    .summary('Check this host, or write a bug report')
     .description('Check that this host meets the requirements of Ruche, and suggest fixes')
     .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
     .option('--json', 'Print the results as JSON')
-    .action(async (options: { config?: string; json?: true }) => {
-      const configuration = await readConfiguration(options.config);
-      const findings = await checkHost(configuration, () => fetchApi(configuration.dockerSocket, '/version'));
+    .addOption(
+      new Option('--report', 'Write an archive for a bug report to this directory, without secrets').conflicts('json'),
+    )
+    .addOption(
+      new Option('--daemon-log <file>', "For the report, the daemon's log (default: the journal)").implies({
+        report: true,
+      }),
+    )
+    .action(async (options: ReportFlags & { json?: true; report?: true }) => {
+      const check = async () => {
+        const configuration = await readConfiguration(options.config);
+        return checkHost(configuration, () => fetchApi(configuration.dockerSocket, '/version'));
+      };
+      if (options.report) return writeReport(options, check);
+      const findings = await check();
       printResult(options, findings, formatFindings(findings));
       if (findings.some((finding) => finding.state === 'missing')) process.exitCode = 1;
     });

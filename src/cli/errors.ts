@@ -244,6 +244,11 @@ export const cliError = defineErrors({
     kind: 'forbidden',
     message: () => "inspecting this node's networks requires root; run: sudo ruche network doctor",
   },
+  'report-log-unavailable': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) =>
+      `${reason}; run this command as root on a node, and add --daemon-log FILE if systemd does not run the daemon`,
+  },
   'exec-option-misplaced': {
     kind: 'invalid',
     message: ({ option }: { option: string }) => `put options such as ${option} before the service name`,

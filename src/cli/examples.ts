@@ -149,7 +149,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche rollout cancel': ['ruche rollout cancel web'],
   'ruche rebalance': ['ruche rebalance --dry-run', 'ruche rebalance --yes web api', 'ruche rebalance --cancel'],
   'ruche what-if': ['ruche what-if', 'ruche what-if --lose-label zone=a', 'ruche what-if --drain node2 --scale web=50'],
-  'ruche doctor': ['ruche doctor --json'],
+  'ruche doctor': ['ruche doctor --json', 'sudo ruche doctor --report'],
   'ruche network doctor': ['sudo ruche network doctor'],
   'ruche lab up': ['ruche lab up --managers 1 --workers 2', 'ruche lab up --lab large --simulated-workers 1000'],
   'ruche lab exec': ['ruche lab exec node2 docker ps'],

@@ -13,6 +13,7 @@ type ExecFlags = ConnectionOptions & ProcessFlags;
 /** Registers `ruche exec`, which exits with the status of the command that it runs. */
 export function registerExec(program: Command): void {
   withProcessOptions(withConnection(program.command('exec <service-or-task> [command...]')))
+    .summary('Run a command in a running task')
     .description('Run a command (default: sh) in a running task of a service, on any node')
     .action(execute);
 }

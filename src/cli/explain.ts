@@ -26,6 +26,7 @@ const TITLES: Readonly<Record<Problem['Reason'], string>> = {
 
 export function registerExplain(program: Command): void {
   withConnection(program.command('explain <service-or-task>'))
+    .summary('Show why a service or task is not running')
     .description('Show why a service or task is not running, and which nodes can run it')
     .option('--all', 'List all nodes')
     .option('--json', 'Print the explanation as JSON')

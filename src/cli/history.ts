@@ -12,7 +12,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { parseTime } from './options.ts';
-import { allowBrokenPipe, paint, printable, printNote, printResult } from './output.ts';
+import { formatUtcTime, paint, printable, printNote, printResult } from './output.ts';
 
 type HistoryFlags = ConnectionOptions & QueryOf<'GET /history'> & { readonly logs: boolean; readonly json?: true };
 
@@ -46,19 +46,15 @@ async function showHistory(service: string | undefined, flags: HistoryFlags): Pr
   const query = { service, stack, node, kind, since, until, limit };
   const report = await fetchApi(await resolveDaemon(flags), v1('GET /history', { query }), { since: '0.3' });
   const Entries = flags.logs ? report.Entries : report.Entries.map(({ Logs: _logs, ...entry }) => entry);
-  allowBrokenPipe();
   printResult(flags, { ...report, Entries }, formatTimeline(Entries));
   if (report.Omitted > 0) printNote(`Older entries are not shown (${report.Omitted}). Raise --limit, or use --until.`);
-  for (const period of report.Incomplete) printNote(`ruche: ${describeIncomplete(period, localTime)}`);
+  for (const period of report.Incomplete) printNote(`ruche: ${describeIncomplete(period, formatUtcTime)}`);
   // Every history starts somewhere. That is an error only if the user has asked for an earlier time.
   if (report.Incomplete.some(({ IsStart }) => !IsStart)) process.exitCode = PROBLEM_STATUS;
 }
 
-/** Formats a time in the local time zone, as `2030-01-31 08:00:00`. */
-const localTime = (time: string) => new Date(time).toLocaleString('sv-SE');
-
 /** Formats one line per entry. The details and the log of a failure follow on indented lines. */
-function formatTimeline(entries: readonly HistoryEntry[], formatTime = localTime): string {
+function formatTimeline(entries: readonly HistoryEntry[]): string {
   if (entries.length === 0) return 'No entries match.';
   const widthOf = (cell: (entry: HistoryEntry) => string) => Math.max(...entries.map((entry) => cell(entry).length));
   const [subjectWidth, actionWidth] = [widthOf(subjectOf), widthOf(actionOf)];
@@ -66,14 +62,14 @@ function formatTimeline(entries: readonly HistoryEntry[], formatTime = localTime
     const { Time, Kind, Severity, Message, Logs = [] } = entry;
     const action = actionOf(entry).padEnd(actionWidth);
     const cells = [
-      paint('dim', formatTime(Time)),
+      paint('dim', formatUtcTime(Time)),
       paint('bold', subjectOf(entry).padEnd(subjectWidth)),
       Severity === 'info' ? action : paint(colors[Severity], action),
       printable(Message),
     ];
     const details = [
-      ...(Kind === 'failure' ? [describeCircumstances(entry, formatTime)] : []),
-      ...Logs.flatMap((log) => [describeLog(log, formatTime), ...(log.Lines ?? []).map((line) => `| ${line}`)]),
+      ...(Kind === 'failure' ? [describeCircumstances(entry, formatUtcTime)] : []),
+      ...Logs.flatMap((log) => [describeLog(log, formatUtcTime), ...(log.Lines ?? []).map((line) => `| ${line}`)]),
     ];
     return [cells.join('  '), ...details.map((line) => `    ${printable(line)}`)];
   });

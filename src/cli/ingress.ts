@@ -16,7 +16,7 @@ import {
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
-import { alignColumns, paint, printable, printResult } from './output.ts';
+import { alignColumns, formatUtcTime, paint, printable, printResult } from './output.ts';
 
 const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
@@ -172,7 +172,7 @@ async function renewCertificate(daemon: DaemonAddress, host: string): Promise<vo
 }
 
 function describeCertificate({ Source, ExpiresAt }: CertificateStatus): string {
-  return `${Source} certificate${ExpiresAt === undefined ? '' : ` until ${ExpiresAt.slice(0, 'YYYY-MM-DD'.length)}`}`;
+  return `${Source} certificate${ExpiresAt === undefined ? '' : ` until ${formatUtcTime(ExpiresAt)}`}`;
 }
 
 /** Explains each host name whose certificate needs attention. The reasons are too long for a column. */

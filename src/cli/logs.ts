@@ -12,7 +12,7 @@ import { PROBLEM_STATUS } from './exit-status.ts';
 import { pickServices, readInventory } from './inventory.ts';
 import { LogCursor } from './log-cursor.ts';
 import { parseTime } from './options.ts';
-import { allowBrokenPipe, paint, printNote } from './output.ts';
+import { paint, printNote } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { requireStack, type StackFlag, StackOption } from './project.ts';
 
@@ -63,7 +63,7 @@ async function showLogs(names: readonly string[], flags: LogsFlags): Promise<voi
   const services = names.length > 0 ? names : await servicesOfStack(daemon, flags);
   const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow };
   let chunks = await openSearch(daemon, query);
-  allowBrokenPipe(() => process.exit());
+  process.stdout.on('error', () => process.exit());
   const cursor = new LogCursor(query);
   const printer = new LogPrinter(flags, cursor);
   for (let fruitlessResponses = 0; ; ) {

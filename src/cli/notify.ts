@@ -83,20 +83,18 @@ async function list(flags: CommonFlags & ListFlags): Promise<void> {
     MaskedURL,
     Format === 'heartbeat' ? '-' : Stacks.join(',') || '(all)',
     State,
-    DeliveredAt === undefined ? '-' : formatTime(DeliveredAt),
+    formatUtcTime(DeliveredAt),
   ]);
   const table = alignColumns([['NAME', 'FORMAT', 'URL', 'STACKS', 'STATE', 'LAST MESSAGE'], ...rows]);
   printResult(flags, destinations, ...table, ...destinations.flatMap(describeFailure));
 }
-
-const formatTime = (time: string) => `${formatUtcTime(time)} UTC`;
 
 function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): string[] {
   if (Failure === undefined) return [];
   const retried = QueuedEvents === 0 ? '' : ` and has ${plural(QueuedEvents, 'event')} to send`;
   return [
     '',
-    `${Name} has been failing since ${formatTime(Failure.Since)}, because ${Failure.Reason}.`,
+    `${Name} has been failing since ${formatUtcTime(Failure.Since)}, because ${Failure.Reason}.`,
     `The leader keeps trying${retried}. To change the URL, use "ruche notify create --replace".`,
   ];
 }

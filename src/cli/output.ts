@@ -1,4 +1,5 @@
 import { stripVTControlCharacters, styleText } from 'node:util';
+import { formatTimestamp } from '../base/index.ts';
 import { errorCode } from '../os/index.ts';
 
 export type Style = 'bold' | 'dim' | 'inverse' | 'red' | 'green' | 'yellow';
@@ -60,15 +61,33 @@ export function printResult({ json }: { readonly json?: boolean }, result: unkno
   else print(lines.join('\n'));
 }
 
-/** Lets a reader such as `head` close the standard output early. That is then no error, and it calls `onClosed`. */
-export function allowBrokenPipe(onClosed?: () => void): void {
-  process.stdout.on('error', (error) => {
-    if (errorCode(error) !== 'EPIPE') throw error;
-    onClosed?.();
+/**
+ * Handles the errors of the standard output and error. A reader such as `head` may close them early, and the command then
+ * continues, so that no change is left half done. Any other error, such as a full disk, makes the command fail.
+ */
+export function handleOutputErrors(): void {
+  let failure: Error | undefined;
+  const record = (error: Error) => {
+    if (errorCode(error) !== 'EPIPE') failure ??= error;
+  };
+  process.stdout.on('error', record);
+  process.stderr.on('error', record);
+  process.once('exit', (status) => {
+    if (failure === undefined) return;
+    printNote(`ruche: the output is incomplete: ${failure.message}`);
+    process.exitCode = status || 1;
   });
 }
 
-/** Formats an RFC 3339 time in UTC as `2030-01-31 08:00:00`, and a missing one as a dash. */
+/** Formats a time as `2030-01-31T08:00:00Z`, which `--since` and `--until` accept, and a missing one as a dash. */
 export function formatUtcTime(time: string | undefined): string {
-  return time?.slice(0, 19).replace('T', ' ') ?? '-';
+  return time === undefined ? '-' : formatTimestamp(time);
+}
+
+/** Like `formatUtcTime`, but in an IANA time zone: `2030-01-31T09:00:00+01:00`. */
+export function formatZonedTime(time: string, timeZone: string): string {
+  const localTime = new Date(time).toLocaleString('sv-SE', { timeZone }).replace(' ', 'T');
+  const withZoneName = new Date(time).toLocaleString('en', { timeZone, timeZoneName: 'longOffset' });
+  const offset = /[+-](?!00:00)\d\d:\d\d$/.exec(withZoneName)?.[0] ?? 'Z';
+  return localTime + offset;
 }

@@ -17,6 +17,7 @@ interface ForwardFlags extends ConnectionOptions {
 /** Registers `ruche port-forward`, which runs until it is interrupted. */
 export function registerPortForward(program: Command): void {
   withConnection(program.command('port-forward <service-or-task> <ports...>'))
+    .summary('Forward local TCP ports to a task')
     .description('Forward local TCP ports to a task on any node (format: <local>:<remote> or one port for both)')
     .option('--address <ip>', 'Local address to listen on', '127.0.0.1')
     .option('--json', 'Print each listening address as a line of JSON')

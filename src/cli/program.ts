@@ -49,20 +49,25 @@ export function createClientProgram(): Command {
 function buildProgram(node: NodeCommands): Command {
   const program = createRoot();
   // A heading applies to the commands that are registered after it.
+  program.commandsGroup('Everyday commands:');
+  registerDeploy(program);
+  registerPs(program);
+  registerLogs(program);
+  registerExec(program);
+  registerRun(program);
+  registerRestart(program);
+  registerScale(program);
+  registerStack(program);
+  registerStatus(program);
+  registerExplain(program);
+
   program.commandsGroup('Set up a cluster:');
   registerCluster(program);
   node.registerDaemon(program);
   registerMembership(program);
 
-  program.commandsGroup('Work with services:');
-  registerDeploy(program);
-  registerPs(program);
-  registerRestart(program);
-  registerScale(program);
-  registerStack(program);
+  program.commandsGroup('Manage applications:');
   registerRotation(program);
-  registerRun(program);
-  registerExec(program);
   registerPortForward(program);
   registerImage(program);
   registerRegistry(program);
@@ -72,10 +77,7 @@ function buildProgram(node: NodeCommands): Command {
   registerRebalance(program);
 
   program.commandsGroup('Monitor and troubleshoot:');
-  registerStatus(program);
   registerTop(program);
-  registerLogs(program);
-  registerExplain(program);
   registerHistory(program);
   registerWhatIf(program);
   registerNotify(program);

@@ -17,7 +17,8 @@ export class StackOption extends Option {
   }
 }
 
-async function localProject(): Promise<LocalProject | undefined> {
+/** Returns the project in the working directory or above it. Rejects if its files cannot be read. */
+export async function localProject(): Promise<LocalProject | undefined> {
   // The Compose loader would slow down the start of the commands that do not need it.
   const { findProject } = await import('./find-project.ts');
   return findProject();

@@ -18,6 +18,7 @@ interface RebalanceOptions extends ConnectionOptions {
 
 export function registerRebalance(program: Command): void {
   withConnection(program.command('rebalance'))
+    .summary('Move running tasks to restore their spread')
     .description('Move running tasks to restore their spread, for example after a node has returned')
     .argument('[service...]', 'The services to move. The default is all that you operate')
     .option('--dry-run', 'Print the plan, and change nothing')

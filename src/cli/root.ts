@@ -8,8 +8,9 @@ import { version } from './version.ts';
 /** Returns the `ruche` command without subcommands. */
 export function createRoot(): Command {
   return new Command('ruche')
-    .description('A container orchestrator compatible with Docker Swarm mode. The docker CLI works with it too.')
+    .description('A container orchestrator that is compatible with Docker Swarm mode')
     .version(version, '-v, --version', 'Print the version')
+    .configureHelp({ subcommandTerm: (command) => command.name() })
     .enablePositionalOptions()
     .showHelpAfterError('(run with --help for usage)');
 }

@@ -43,6 +43,7 @@ interface RunFlags extends ConnectionOptions, ProcessFlags {
 /** Registers `ruche run`, which exits with the status of the command that it runs. */
 export function registerRun(program: Command): void {
   withProcessOptions(withConnection(program.command('run <service> [command...]')))
+    .summary('Run a command once in a new task of a service')
     .description("Run a command once in a new task with a service's image, environment, secrets, mounts and networks")
     .option('--entrypoint <program>', 'Replace the entrypoint; an empty value removes it')
     .option('--node <node>', 'Node to run on (default: the one with the volumes, or else any)')

@@ -1,21 +1,7 @@
 import type { Argument, Command } from 'commander';
 import { formatList, messageOf, RucheError } from '../base/index.ts';
-import { fetchApi, withoutFailover } from '../client/index.ts';
-import type { Service } from '../model/index.ts';
-import { type ConnectionOptions, resolveDaemon } from './connection.ts';
-
-/** How long a completion or a suggestion waits for the names of services, in milliseconds. */
-const LOOKUP_TIMEOUT_MS = 2_000;
-
-/** Returns the names of the services that the user can see. */
-export async function serviceNames(options: ConnectionOptions): Promise<string[]> {
-  // A shell cannot wait for a failover, and it would hide the notice about it.
-  const daemon = withoutFailover(await resolveDaemon(options));
-  const services = await fetchApi<Service[]>(daemon, '/services', {
-    timeoutMs: LOOKUP_TIMEOUT_MS,
-  });
-  return services.flatMap(({ Spec }) => Spec.Name ?? []);
-}
+import type { ConnectionOptions } from './connection.ts';
+import { objectNames } from './object-names.ts';
 
 /** Reports whether an argument names services of the cluster. A deployment names those of a Compose file instead. */
 export function namesServices(command: Command, argument: Argument): boolean {
@@ -39,7 +25,7 @@ export async function messageWithSuggestion(
   error: unknown,
   requested: readonly string[],
   options: ConnectionOptions,
-  listServices = serviceNames,
+  listServices = (connection: ConnectionOptions) => objectNames('service', connection),
 ): Promise<string> {
   const message = messageOf(error);
   if (requested.length === 0 || !isNotFound(error)) return message;

@@ -27,6 +27,7 @@ const NOTE_AFTER_MS = 3_000;
 
 export function registerWhatIf(program: Command): void {
   withConnection(program.command('what-if'))
+    .summary('Predict the effect of a failure, a drain or scaling')
     .description(
       'Predict the effect of a failure, a drain or scaling. Without options, try the loss of each node. Exits with 2 if the quorum, a service or data is lost',
     )

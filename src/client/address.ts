@@ -70,6 +70,12 @@ export function formatAddress(address: DaemonAddress): string {
   return (address.failover?.current ?? address).url.href;
 }
 
+/** Names a cluster as the user has selected it: by its address, and by the name of its login if there is one. */
+export function describeCluster(address: DaemonAddress): string {
+  const name = typeof address === 'string' ? undefined : address.context?.name;
+  return name === undefined ? formatAddress(address) : `${name} (${formatAddress(address)})`;
+}
+
 /**
  * Selects a daemon as the docker CLI does: by the options, `DOCKER_HOST`, `DOCKER_CONTEXT`, and then the current docker
  * context. Returns `undefined` if that selects the default context without a host.

@@ -1,5 +1,12 @@
 /** A minimal client for the daemon's API over a Unix socket, TCP, TLS or SSH, used by the CLI and the lab. */
-export { type DaemonAddress, dockerAddress, formatAddress, parseEndpoint, readDockerConfig } from './address.ts';
+export {
+  type DaemonAddress,
+  describeCluster,
+  dockerAddress,
+  formatAddress,
+  parseEndpoint,
+  readDockerConfig,
+} from './address.ts';
 export {
   type ApiResponse,
   type ApiTarget,

@@ -3,9 +3,11 @@ import { existsSync } from 'node:fs';
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Command } from 'commander';
 import type { Plugin } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { bundle, CLIENT_COMMANDS, DAEMON_COMMANDS } from '../../tools/bundle.ts';
+import { nodeCommandPlaceholders } from '../../src/cli/node-commands.ts';
+import { bundle, DAEMON_COMMANDS, NODE_COMMANDS, QUICK_COMMANDS } from '../../tools/bundle.ts';
 import { skipUnless } from '../support/skip.ts';
 
 /** The system Node.js, which is outdated on many hosts. */
@@ -13,17 +15,19 @@ const SYSTEM_NODE = '/usr/bin/node';
 
 let directory: string;
 let file: string;
-/** The source files that have code in the daemon's program. */
-let daemonInputs: string[] = [];
+/** The source files that have code in each program, by its entry point. */
+const programInputs = new Map<string | undefined, string[]>();
 
-const recordDaemonInputs: Plugin = {
-  name: 'record the inputs of the daemon',
+const recordInputs: Plugin = {
+  name: 'record the inputs of the programs',
   setup({ initialOptions, onEnd }) {
     initialOptions.metafile = true;
     onEnd(({ metafile }) => {
       for (const { entryPoint, inputs } of Object.values(metafile?.outputs ?? {}))
-        if (entryPoint === 'src/cli/daemon-main.ts')
-          daemonInputs = Object.entries(inputs).flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? path : []));
+        programInputs.set(
+          entryPoint,
+          Object.entries(inputs).flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? path : [])),
+        );
     });
   },
 };
@@ -31,7 +35,7 @@ const recordDaemonInputs: Plugin = {
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-bundle-'));
   file = join(directory, 'ruche.mjs');
-  await bundle(file, [recordDaemonInputs]);
+  await bundle(file, [recordInputs]);
 });
 afterAll(() => rm(directory, { recursive: true }));
 
@@ -65,6 +69,7 @@ describe('optional parts', () => {
   });
 
   test('are not in the program of the daemon', () => {
+    const daemonInputs = programInputs.get('src/cli/daemon-main.ts') ?? [];
     const libraries = new Set(
       daemonInputs.flatMap((path) => /.*node_modules\/((@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []),
     );
@@ -98,7 +103,7 @@ describe('optional parts', () => {
         return createRequire(path);
       }`;
     const scripts = await compiledScripts(['deploy', '--offline', '-f', stackFile], copy, overwrite);
-    expect(scripts).toEqual(['ruche', 'library-yaml']);
+    expect(scripts).toEqual(['ruche-client', 'library-yaml']);
     expect(await readFile(copy, 'utf8')).toBe('another version');
   });
 });
@@ -111,8 +116,21 @@ describe('the bundle', () => {
     expect((await run(process.execPath, [installed, 'version'])).stdout).toMatch(/^ruche \d\S+ /);
   });
 
-  test.each(CLIENT_COMMANDS)('has the command %s in its client program', async (name) => {
+  test.each(QUICK_COMMANDS)('has the command %s in its smallest program', async (name) => {
     expect((await run(process.execPath, [file, name, '--help'])).stdout).toContain(`Usage: ruche ${name} `);
+  });
+
+  test("runs a client command without the daemon's code", async () => {
+    expect(await compiledScripts(['ps', '--help'])).toEqual(['ruche-client']);
+    const isDaemonCode = (path: string) => /^src\/(agent|control|engine|manager|raft|replication|rpc)\//.test(path);
+    expect(programInputs.get('src/cli/client-main.ts')?.filter(isDaemonCode)).toEqual([]);
+  });
+
+  test('has a program for each command that the client lacks', () => {
+    const placeholders = new Command();
+    for (const register of Object.values(nodeCommandPlaceholders)) register(placeholders);
+    const listed = [...NODE_COMMANDS, ...DAEMON_COMMANDS, ...QUICK_COMMANDS];
+    expect(listed).toEqual(expect.arrayContaining(placeholders.commands.map((command) => command.name())));
   });
 
   test('has no import statements, which an older Node.js would reject before the version check runs', async () => {

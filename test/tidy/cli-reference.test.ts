@@ -20,6 +20,8 @@ const CONVENTIONS = `## Conventions
 - \`--detach\` returns as soon as the cluster has started an operation.
 - Durations use Go's syntax, such as \`30s\` or \`1h30m\`, and can start with days, such as \`7d\`. \`--since\` and \`--until\` take a
   duration before now, or a time such as \`2030-01-31T08:00Z\`.
+- Times are printed in the format of RFC 3339, such as \`2030-01-31T08:00:00Z\`. They are in UTC, except that \`ruche cron ls\` uses the job's time zone.
+- If a reader such as \`head\` closes the output, a command still finishes its work. A command that streams logs or data ends.
 - \`list\` and \`remove\` work wherever \`ls\` and \`rm\` do.
 - The name of a service includes its stack, as in \`shop_web\`. [In a project's directory](../guides/everyday-commands.md), \`web\` is enough.
 
@@ -52,7 +54,8 @@ test('docs/reference/cli.md matches the command definitions', async () => {
 
 test('the help lists every command under a topic', () => {
   const help = createProgram().helpInformation();
-  expect(help).toMatch(/^Monitor and troubleshoot:\n {2}status /m);
+  const firstScreen = help.split('\n').slice(0, 24).join('\n');
+  expect(firstScreen).toMatch(/^Everyday commands:\n( {2}\w.{0,77}\n){10}\n/m);
   expect(help).not.toMatch(/^Commands:/m);
 });
 

@@ -6,7 +6,7 @@ import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, parseSeconds } from '../options.ts';
-import { alignColumns, printResult } from '../output.ts';
+import { alignColumns, formatUtcTime, printResult } from '../output.ts';
 import { readSecret } from '../prompt.ts';
 import {
   addGrants,
@@ -124,8 +124,8 @@ function show(flags: CommonFlags, info: EndpointInfo): void {
   const { Enabled, URLs, CACertificate, Rotation, Sso, GroupGrants } = info;
   const rows = [
     ['Endpoint:', Enabled ? URLs.join(', ') : 'disabled'],
-    ...(Rotation ? [['CA rotated:', Rotation.At]] : []),
-    ...(Rotation?.GraceUntil ? [['Grace period ends:', Rotation.GraceUntil]] : []),
+    ...(Rotation ? [['CA rotated:', formatUtcTime(Rotation.At)]] : []),
+    ...(Rotation?.GraceUntil ? [['Grace period ends:', formatUtcTime(Rotation.GraceUntil)]] : []),
     ['Single sign-on:', Sso?.Issuer ?? 'disabled'],
     ...GroupGrants.map(({ Group, Grants }) => [`Group ${Group}:`, formatGrants(Grants)]),
   ];

@@ -16,7 +16,7 @@ import {
 import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
 import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { printable, printResult } from '../output.ts';
+import { formatUtcTime, printable, printResult } from '../output.ts';
 import { prompt, readSecret } from '../prompt.ts';
 import { apiCommand, type CommonFlags, formatGrants } from './flags.ts';
 
@@ -164,5 +164,7 @@ async function signOn(daemon: DaemonAddress): Promise<LoginRequest> {
 }
 
 function describeSession({ User, Credential }: SessionInfo): string {
-  return printable(`You are logged in as ${User.Name} (${formatGrants(User.Grants)}) until ${Credential.ExpiresAt}.`);
+  return printable(
+    `You are logged in as ${User.Name} (${formatGrants(User.Grants)}) until ${formatUtcTime(Credential.ExpiresAt)}.`,
+  );
 }

@@ -5,7 +5,7 @@ import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
-import { alignColumns, printable, printPlain, printResult } from '../output.ts';
+import { alignColumns, formatUtcTime, printable, printPlain, printResult } from '../output.ts';
 import { prompt, readNewPassword } from '../prompt.ts';
 import {
   addGrants,
@@ -94,7 +94,7 @@ export function registerToken(program: Command): void {
         User,
         Type,
         Name,
-        ExpiresAt,
+        formatUtcTime(ExpiresAt),
         Scope ? formatScope(Scope) : '-',
       ]);
       printResult(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES', 'LIMITS'], ...rows]));

@@ -4,6 +4,7 @@
  * Each result gets a tag that is derived from its image IDs, and the services refer to that tag. A name that a service
  * uses therefore never moves, so a dry run, a declined plan or a concurrent deployment cannot change what a service runs.
  */
+
 import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { formatBytes, formatList, plural } from '../../base/index.ts';
@@ -11,7 +12,7 @@ import { callApi, type DaemonAddress, fetchApi, responseError } from '../../clie
 import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
-import { imageReferenceOf, isInProgress, normalImageTag } from '../../model/index.ts';
+import { imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { uploadImage } from '../image-upload.ts';
 import { printable } from '../output.ts';
@@ -19,18 +20,21 @@ import { isRemote, translateBuild } from './arguments.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
+import { BuildLog } from './log.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
 
 export interface BuildFlags extends BuilderFlags {
   readonly dryRun?: true;
+  readonly verbose?: true;
 }
 
-/** What all builds of one deployment share. */
+/** What the steps of one build share. */
 interface Session {
   readonly cluster: DaemonAddress;
   readonly stack: string;
   readonly builder: Builder;
   readonly signal: AbortSignal;
+  readonly log: BuildLog;
 }
 
 const TAG_DIGITS = 12;
@@ -64,7 +68,7 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   const tags = new Map<string, string>();
   try {
     for (const target of targets) {
-      const tag = await buildTarget({ cluster, stack: stack.name, builder, signal }, target, flags);
+      const tag = await buildWithLog({ cluster, stack: stack.name, builder, signal }, target, flags);
       for (const { key } of target.services) tags.set(key, tag);
     }
     signal.throwIfAborted();
@@ -113,13 +117,38 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
   return problems.map((problem) => `services.${key}.build.${problem}`);
 }
 
+/** Like `buildTarget`, but prints only one line if the services already have the result. */
+async function buildWithLog(session: Omit<Session, 'log'>, target: Target, flags: BuildFlags): Promise<string> {
+  const log = new BuildLog(process.stderr);
+  if (flags.verbose) log.flush();
+  try {
+    const tag = await buildTarget({ ...session, log }, target, flags);
+    if (await isDeployed(session, target, tag))
+      log.replaceWith(`The image of ${formatList(target.services.map(({ key }) => key))} is unchanged.`);
+    return tag;
+  } finally {
+    log.flush();
+  }
+}
+
+async function isDeployed(
+  { cluster, signal }: Omit<Session, 'log'>,
+  { services }: Target,
+  tag: string,
+): Promise<boolean> {
+  const filters = JSON.stringify({ name: services.map(({ spec }) => spec.Name) });
+  const live = await fetchApi<Service[]>(cluster, `/services?${new URLSearchParams({ filters })}`, { signal });
+  const images = new Map(live.map(({ Spec }) => [Spec.Name, imageReferenceOf(Spec)]));
+  return services.every((service) => images.get(service.spec.Name) === taggedImageOf(service, tag));
+}
+
 /** Returns the tag under which the cluster knows the result, in the repository of each service's image. */
 async function buildTarget(session: Session, target: Target, { dryRun }: BuildFlags): Promise<string> {
   const { builder, signal } = session;
   const ids: string[] = [];
   for (const platform of target.platforms) {
     const services = formatList(target.services.map(({ key }) => key));
-    report(`Building the image of ${services} for ${platform} with ${builder.description}.`);
+    session.log.write(`Building the image of ${services} for ${platform} with ${builder.description}.\n`);
     ids.push(await buildImage(builder, target, platform, session));
   }
   const tag = await publish(session, target, ids);
@@ -140,7 +169,7 @@ async function publish(session: Session, target: Target, ids: readonly string[])
     return tag;
   }
   if (await isInUse(session, namesWith(tag), ids)) {
-    report(`The cluster already has ${formatList(namesWith(tag))}.`);
+    session.log.write(`The cluster already has ${formatList(namesWith(tag))}.\n`);
     return tag;
   }
   return withExportedImages(builder, ids, signal, async (images) => {
@@ -177,14 +206,23 @@ async function isInUse(session: Session, names: readonly string[], ids: readonly
   });
 }
 
-async function upload({ cluster, stack, signal }: Session, name: string, images: readonly SavedImage[]): Promise<void> {
-  const result = await uploadImage(cluster, { name, stack, images, signal, onProgress: showProgress });
+async function upload(
+  { cluster, stack, signal, log }: Session,
+  name: string,
+  images: readonly SavedImage[],
+): Promise<void> {
+  const onProgress = (layer: SavedLayer, readBytes: number) => {
+    log.flush();
+    showProgress(layer, readBytes);
+  };
+  const result = await uploadImage(cluster, { name, stack, images, signal, onProgress });
   const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
   const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const sent = `${result.sentLayers.length} of ${plural(layerCount, 'layer')} (${formatBytes(sentBytes)})`;
-  report(`Uploaded ${name}: sent ${sent}.`);
-  for (const { Node, Reason } of result.images.flatMap(({ Failures }) => Failures))
-    report(`Warning: ${printable(`${Node} has no copy of ${name}: ${Reason}`)}`);
+  log.write(`Uploaded ${name}: sent ${sent}.\n`);
+  const failures = result.images.flatMap(({ Failures }) => Failures);
+  if (failures.length > 0) log.flush();
+  for (const { Node, Reason } of failures) report(`Warning: ${printable(`${Node} has no copy of ${name}: ${Reason}`)}`);
 }
 
 function showProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {

@@ -15,7 +15,7 @@ import { type BuildRequest, requestBuild } from './request.ts';
 import { architectureOf, type Target } from './targets.ts';
 
 /**
- * Builds a target for one platform. The builder's output goes to the standard error.
+ * Builds a target for one platform. The builder's output goes to `log`.
  *
  * @returns The builder's ID of the image. Unlike a tag, it cannot be moved by a concurrent build.
  * @throws {RucheError} `deploy-build-failed`
@@ -24,20 +24,24 @@ export async function buildImage(
   builder: Builder,
   { key, build }: Target,
   platform: string,
-  { stack, signal }: Pick<BuildRequest, 'stack' | 'signal'>,
+  { stack, signal, log }: Pick<BuildRequest, 'stack' | 'signal' | 'log'>,
 ): Promise<string> {
   const failure = (reason: string) => deployBuildError('deploy-build-failed', { service: key, reason });
   const architecture = architectureOf(platform);
   // Old versions of the classic builder pull the base image again whenever they get a platform.
   const isImplied = builder.kind !== 'buildkit' && platform === `linux/${builder.architecture}`;
   const run = builder.client === 'ruche' ? requestBuild : runDockerBuild;
-  const reportedId = await run(builder, { build, stack, platform: isImplied ? undefined : platform, signal }).catch(
-    (error: unknown) => {
-      const reason = printable(messageOf(error)).replace(/^build failed: /, '');
-      const emulation = `; ${platform} needs an emulator on this builder, or else set "platform" on the service`;
-      throw failure(architecture === builder.architecture ? reason : reason + emulation);
-    },
-  );
+  const reportedId = await run(builder, {
+    build,
+    stack,
+    platform: isImplied ? undefined : platform,
+    signal,
+    log,
+  }).catch((error: unknown) => {
+    const reason = printable(messageOf(error)).replace(/^build failed: /, '');
+    const emulation = `; ${platform} needs an emulator on this builder, or else set "platform" on the service`;
+    throw failure(architecture === builder.architecture ? reason : reason + emulation);
+  });
   const id = parseDigest(reportedId, 'the ID of the built image');
   // The classic builder can return a base image or a cached step of another architecture.
   const image = await fetchApi<{ Architecture?: string }>(builder.address, `/images/${id}/json`, { signal });
@@ -48,7 +52,7 @@ export async function buildImage(
 }
 
 /** Runs the docker CLI without a shell, and returns the image ID that it reports. */
-async function runDockerBuild(builder: Builder, { build, platform, signal }: BuildRequest): Promise<string> {
+async function runDockerBuild(builder: Builder, { build, platform, signal, log }: BuildRequest): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-build-'));
   try {
     const idFile = join(directory, 'id');
@@ -62,10 +66,11 @@ async function runDockerBuild(builder: Builder, { build, platform, signal }: Bui
     const child = spawn('docker', [...builder.options, 'build', ...options, '--', build.context], {
       env: { ...builder.env, ...secretEnvironment(build) },
       // BuildKit draws its progress on the standard error, so it needs the terminal there.
-      stdio: ['pipe', process.stderr, builder.kind === 'buildkit' ? process.stderr : 'pipe'],
+      stdio: ['pipe', 'pipe', builder.kind === 'buildkit' && !log.isBuffering ? process.stderr : 'pipe'],
       signal,
     });
-    if (child.stderr !== null) forwardWithoutNotice(child.stderr, (text) => process.stderr.write(text));
+    if (child.stderr !== null) forwardWithoutNotice(child.stderr, (text) => log.write(text));
+    child.stdout?.setEncoding('utf8').on('data', (text: string) => log.write(text));
     child.stdin?.end(build.dockerfile_inline);
     const { code } = await waitForExit(child);
     if (code !== 0) throw deployBuildError('deploy-build-stopped', { reason: 'see the output above' });

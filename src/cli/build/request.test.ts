@@ -11,6 +11,7 @@ import { type BuildSecrets, receiveSecrets } from '../../engine/embedded/build/s
 import { selectRegistryAuth } from '../../images/index.ts';
 import { BARE_HEADER, encodeHeader, readTar } from '../../images/tar/index.ts';
 import { chooseBuilder } from './builder.ts';
+import { BuildLog } from './log.ts';
 import { requestBuild } from './request.ts';
 
 /** Creates a context with these files, and a daemon that decodes builds as the embedded engine does. */
@@ -58,7 +59,10 @@ async function setUp(files: Record<string, string>, components = ['Ruche'], Vers
   const choose = (env = {}) => chooseBuilder(socket, {}, { PATH: directory, DOCKER_CONFIG: directory, ...env });
   async function send(keys: Partial<StackBuild> = {}) {
     const build = { image: 'web', context, secrets: [], ...keys };
+    const log = new BuildLog(process.stderr);
+    log.flush();
     await requestBuild(await choose(), {
+      log,
       build,
       stack: 'shop',
       platform: undefined,

@@ -1,4 +1,5 @@
 /** Builds an image with `POST /build`, for which the client needs no docker CLI. */
+
 import { readFile } from 'node:fs/promises';
 import { formatBytes } from '../../base/index.ts';
 import { streamUpload } from '../../client/index.ts';
@@ -10,6 +11,7 @@ import { translateBuild } from './arguments.ts';
 import type { Builder } from './builder.ts';
 import { packContext } from './context.ts';
 import { deployBuildError } from './errors.ts';
+import type { BuildLog } from './log.ts';
 
 /** A line of progress is printed whenever this much more of the context has been sent. */
 const PROGRESS_BYTES = 100_000_000;
@@ -20,12 +22,13 @@ export interface BuildRequest {
   /** Absent for the builder's own platform. */
   readonly platform: string | undefined;
   readonly signal: AbortSignal;
+  readonly log: BuildLog;
 }
 
-/** Sends the context, prints the builder's output to the standard error, and returns the image ID that it reports. */
+/** Sends the context, writes the builder's output to the log, and returns the image ID that it reports. */
 export async function requestBuild(
   { address, kind, rucheVersion = '' }: Builder,
-  { build, stack, platform, signal }: BuildRequest,
+  { build, stack, platform, signal, log }: BuildRequest,
 ): Promise<string> {
   // These versions would take the secrets for the start of the context, and write them to their disk.
   if (build.secrets.length > 0 && /^0\.[0-3]\./.test(rucheVersion))
@@ -44,7 +47,7 @@ export async function requestBuild(
   if (secrets.length > 0) query.set('secretsbytes', String(secrets.length));
   async function* body(): AsyncGenerator<Buffer> {
     yield secrets;
-    yield* compressFor(address, withProgress(archive));
+    yield* compressFor(address, withProgress(archive, log));
   }
   const headers = { 'x-registry-config': await registryConfigHeader() };
   let imageId: string | undefined;
@@ -52,8 +55,8 @@ export async function requestBuild(
     headers,
     signal,
   })) {
-    if (stream !== undefined) process.stderr.write(printableLines(stream));
-    if (status !== undefined && !progress) process.stderr.write(`${printable(id ? `${id}: ${status}` : status)}\n`);
+    if (stream !== undefined) log.write(printableLines(stream));
+    if (status !== undefined && !progress) log.write(`${printable(id ? `${id}: ${status}` : status)}\n`);
     imageId = aux?.ID ?? imageId;
   }
   if (imageId === undefined)
@@ -71,15 +74,13 @@ async function encodeSecrets({ secrets }: StackBuild): Promise<Buffer> {
   return Buffer.from(values.size === 0 ? '' : JSON.stringify(Object.fromEntries(values)));
 }
 
-async function* withProgress(archive: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* withProgress(archive: AsyncIterable<Buffer>, log: BuildLog): AsyncGenerator<Buffer> {
   let sentBytes = 0;
   for await (const chunk of archive) {
     yield chunk;
     sentBytes += chunk.length;
     if (sentBytes % PROGRESS_BYTES < chunk.length && sentBytes >= PROGRESS_BYTES)
-      process.stderr.write(
-        `Sending the build context: ${formatBytes(sentBytes)} so far. A .dockerignore file can reduce it.\n`,
-      );
+      log.write(`Sending the build context: ${formatBytes(sentBytes)} so far. A .dockerignore file can reduce it.\n`);
   }
-  process.stderr.write(`Sent the build context (${formatBytes(sentBytes)}).\n`);
+  log.write(`Sent the build context (${formatBytes(sentBytes)}).\n`);
 }

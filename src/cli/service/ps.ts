@@ -29,6 +29,7 @@ const RECOVERY_MS = 10 * 60_000;
 
 export function registerPs(program: Command): void {
   withConnection(program.command('ps [services...]'))
+    .summary('List the tasks of services')
     .description("List the tasks of services (default: the project's services, or else all)")
     .addOption(new StackOption())
     .addOption(new Option('-A, --all-stacks', "List all services, also in a project's directory").conflicts('stack'))

@@ -14,6 +14,7 @@ import { type ChangeFlags, readRollout, waitForChange, withChangeOptions } from 
 
 export function registerRestart(program: Command): void {
   withChangeOptions(program.command('restart [services...]'))
+    .summary('Restart services')
     .description("Replace the tasks of services (default: the project's), and keep their images and settings")
     .option('-y, --yes', 'Do not prompt before restarting a whole stack')
     .action(restart);

@@ -12,6 +12,7 @@ import { type Change, type ChangeFlags, readRollout, waitForChange, withChangeOp
 
 export function registerScale(program: Command): void {
   withChangeOptions(program.command('scale <service=count...>'))
+    .summary('Set the number of replicas of services')
     .description('Set the number of replicas of services, and wait until they are ready')
     .action(scale);
 }

@@ -40,12 +40,23 @@ export interface LocalNotes {
   readonly warnings?: readonly string[];
 }
 
+interface PlanOptions extends LocalNotes {
+  /** Names the cluster that the plan is for. */
+  readonly cluster: string;
+  /** Lists the fields of new services, which are otherwise summarized. */
+  readonly isVerbose?: boolean;
+}
+
 /** Returns the lines of a plan. What needs attention comes last, next to the prompt. */
-export function formatPlan(plan: Plan, { notes = [], warnings = [] }: LocalNotes = {}): string[] {
+export function formatPlan(plan: Plan, { cluster, isVerbose, notes = [], warnings = [] }: PlanOptions): string[] {
+  const changes = changedServices(plan);
+  const summarized = isVerbose ? [] : changes.filter(isCreation);
+  const detailed = changes.filter((change) => !summarized.includes(change));
   const isUnchanged = plan.Unchanged && plan.Objects.length === 0;
   const blocks = [
-    isUnchanged ? [] : formatTitle(plan),
-    ...changedServices(plan).map(formatService),
+    [`Cluster: ${printable(cluster)}`, ...(isUnchanged ? [] : formatTitle(plan))],
+    summarized.flatMap(summarizeService),
+    ...detailed.map(formatService),
     plan.Objects.map(formatObject),
     section('bold', 'Data:', (plan.Data ?? []).map(printable)),
     section('bold', 'Notes:', notes.map(printable)),
@@ -53,10 +64,14 @@ export function formatPlan(plan: Plan, { notes = [], warnings = [] }: LocalNotes
     section('yellow', 'Warnings:', [...warnings, ...plan.Warnings].map(printable)),
     section('red', 'Data that is left behind or at risk:', plan.DataWarnings.map(printable)),
     section('red', 'Tasks that do not fit:', formatUnplaced(plan)),
-    isUnchanged ? [`The stack ${plan.Stack} is unchanged. Revision ${plan.Revision} is running.`] : formatSummary(plan),
+    isUnchanged
+      ? [`The stack ${plan.Stack} is unchanged. Revision ${plan.Revision} is running.`]
+      : formatSummary(plan, detailed),
   ];
   return blocks.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));
 }
+
+const isCreation = ({ Action }: ServiceChange) => Action === 'create';
 
 function section(style: Style, heading: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [paint(style, heading), ...lines.map((line) => `  ${line}`)];
@@ -75,10 +90,28 @@ function sign(action: Action): string {
   return paint(style, text);
 }
 
+function formatHeading(change: ServiceChange): string {
+  const { Name, Action } = change;
+  return `${sign(Action)} ${Action} ${paint('bold', printable(Name))}: ${printable(describeEffects(change))}`;
+}
+
 function formatService(change: ServiceChange): string[] {
-  const { Name, Action, Fields } = change;
-  const heading = `${sign(Action)} ${Action} ${paint('bold', printable(Name))}: ${printable(describeEffects(change))}`;
-  return [heading, ...formatFields(Fields).map((line) => `    ${line}`)];
+  return [formatHeading(change), ...formatFields(change.Fields).map((line) => `    ${line}`)];
+}
+
+/** Shows what a new service runs, how it is reached, what it mounts, and which privileges it has. */
+function summarizeService(change: ServiceChange): string[] {
+  const facts = change.Fields.flatMap(({ Field, After }) => {
+    if (After === undefined) return [];
+    if (Field === 'image') return shortenDigests(After);
+    if (/labels\.ruche\.http\.([^.]+\.)?host$/.test(Field)) return `host ${After}`;
+    if (Field.startsWith('volumes.') && /^(volume|bind) /.test(After)) return After;
+    const setting = /^(?:(?:deploy\.)?labels\.ruche\.(?:container\.)?)?(ports|cap_add|privileged|devices|pid)$/.exec(
+      Field,
+    )?.[1];
+    return setting === undefined ? [] : `${setting} ${After}`;
+  });
+  return [formatHeading(change), `    ${printable(facts.join('; '))}`];
 }
 
 function formatFields(fields: readonly FieldChange[]): string[] {
@@ -141,15 +174,17 @@ function formatUnplaced({ Fit }: Plan): string[] {
   return (Fit?.Unplaced ?? []).map(({ Service, Reason }) => printable(`${Service}: ${Reason}`));
 }
 
-function formatSummary({ Changes, ManualChanges, Fit }: Plan): string[] {
+function formatSummary({ Changes, ManualChanges, Fit }: Plan, detailed: readonly ServiceChange[]): string[] {
   const counts = (['create', 'update', 'replace', 'restart', 'run', 'remove', 'none'] as const).flatMap((action) => {
     const { length } = Changes.filter(({ Action }) => Action === action);
     return length === 0 ? [] : `${length} ${action === 'none' ? 'unchanged' : `to ${action}`}`;
   });
   const hasChanges = Changes.some(({ Action }) => Action !== 'none');
-  const hasHidden = [...Changes, ...ManualChanges].some(({ Fields }) => Fields.some(({ Redacted }) => Redacted));
+  const hasHidden = [...detailed, ...ManualChanges].some(({ Fields }) => Fields.some(({ Redacted }) => Redacted));
+  const hasSummarized = Changes.some(isCreation) && !detailed.some(isCreation);
   const fits = hasChanges && Fit?.State === 'fits' ? ' All tasks fit.' : '';
   return [
+    hasSummarized && paint('dim', 'To see every field of the new services, add --verbose.'),
     hasHidden && paint('dim', 'Values that may contain a password are hidden. To see them, add --show-values.'),
     `Services: ${counts.join(', ')}.${fits}`,
     !hasChanges && 'The deployment restarts nothing. It records the revision once all services are ready.',

@@ -69,7 +69,24 @@ test('a plan shows where two long values differ, and no control characters', () 
     { Field: 'command', Action: 'change', Before: `${long}old`, After: `${long}new` },
     { Field: 'labels.a', Action: 'add', After: '\x1b[2J\n' },
   ];
-  const text = formatPlan({ ...routine, Changes: [{ ...web, Fields }] }).join('\n');
+  const text = formatPlan({ ...routine, Changes: [{ ...web, Fields }] }, { cluster: 'test' }).join('\n');
   expect(text).toMatch(/ \.\.\.x{30}old\n +-> \.\.\.x{30}new\n/);
   expect(text).toContain(String.raw`labels.a  "\u001b[2J\n"`);
+});
+
+test('a new service takes two lines, which still show its access to the host', () => {
+  const values = {
+    image: 'nginx:1',
+    'environment.MODE': 'fast',
+    'volumes./host': 'bind /',
+    ports: '80:80/tcp',
+    'deploy.labels.ruche.http.host': 'shop.test',
+  };
+  const Fields = Object.entries(values).map(([Field, After]) => ({ Field, After, Action: 'add' as const }));
+  const plan = { ...routine, Changes: [{ ...web, Action: 'create' as const, Fields }] };
+  const summary = formatPlan(plan, { cluster: 'production' });
+  expect(summary[0]).toBe('Cluster: production');
+  expect(summary).toContain('    nginx:1; bind /; ports 80:80/tcp; host shop.test');
+  expect(summary.join()).not.toContain('MODE');
+  expect(formatPlan(plan, { cluster: 'production', isVerbose: true }).join()).toContain('environment.MODE');
 });

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { RucheError } from '../../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
 import { type Plan, type PlanQuery, planRisks, type StackChange, stackChangeRequest } from '../../contract/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -21,6 +21,7 @@ export interface SubmitFlags extends ConnectionOptions {
   readonly dryRun?: true;
   readonly detach?: true;
   readonly showValues?: true;
+  readonly verbose?: true;
   readonly timeout?: string;
   readonly json?: true;
 }
@@ -34,6 +35,7 @@ type Request = StackChange & {
 export function withSubmitOptions(command: Command): Command {
   return command
     .option('--dry-run', 'Print the plan, and change nothing')
+    .option('--verbose', 'Show every field of new services, and all output of builds')
     .option('--show-values', 'Show the values of environment variables and driver options in the plan')
     .option('-y, --yes', 'Apply the plan without a prompt')
     .option('-d, --detach', 'Return as soon as the deployment has started')
@@ -60,7 +62,8 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   // A manager of version 0.3 takes the selected services for the whole stack.
   if (request.isPartial && plan.Changes.some(({ Action }) => Action === 'remove'))
     throw cliError('stack-partial-unsupported');
-  print(...formatPlan(plan, request.notesFor?.(plan)));
+  const isVerbose = flags.verbose === true || flags.showValues === true;
+  print(...formatPlan(plan, { ...request.notesFor?.(plan), cluster: describeCluster(daemon), isVerbose }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (flags.dryRun || !hasWork) return finish(plan);

@@ -9,6 +9,7 @@ const MAX_NOTICES = 10;
 /** Registers `ruche top`, the full-screen terminal UI. */
 export function registerTop(program: Command): void {
   withConnection(program.command('top'))
+    .summary('Show live CPU and memory usage')
     .description('Show services, nodes and tasks with their live CPU and memory usage, in a full-screen view')
     .action(async (options: ConnectionOptions) => {
       if (!process.stdin.isTTY || !process.stdout.isTTY || process.env.TERM === 'dumb')

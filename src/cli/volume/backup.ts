@@ -89,7 +89,7 @@ export async function listBackups(flags: ConnectionOptions & ListFlags): Promise
     formatUtcTime(SucceededAt),
     formatUtcTime(NextAt),
   ]);
-  printTable(['SERVICE', 'SCHEDULE', 'STATE', 'LAST SUCCESS (UTC)', 'NEXT (UTC)'], rows);
+  printTable(['SERVICE', 'SCHEDULE', 'STATE', 'LAST SUCCESS', 'NEXT'], rows);
   printPlain(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
   printWarnings(statuses);
 }

@@ -19,7 +19,7 @@ export async function listVolumes(flags: ConnectionOptions & ListFlags & { reado
   ]);
   if (flags.json) printJson(listing);
   else if (flags.quiet) printPlain(...new Set(listing.Volumes.map(({ Name }) => Name)));
-  else printTable(['NAME', 'NODE', 'SIZE', 'USED BY', 'LAST BACKUP (UTC)'], rows);
+  else printTable(['NAME', 'NODE', 'SIZE', 'USED BY', 'LAST BACKUP'], rows);
   const lines = listing.Missing.map(({ Hostname, Reason }) => printable(`${Hostname}: ${Reason}`));
   if (lines.length > 0) throw volumeCliError('volume-list-incomplete', { lines });
 }

@@ -106,7 +106,7 @@ export async function listMoves(flags: ConnectionOptions & ListFlags): Promise<v
   if (flags.json) return printJson(moves);
   if (flags.quiet) return printPlain(...moves.map(({ ID }) => ID));
   printTable(
-    ['ID', 'STARTED (UTC)', 'REPLICA', 'FROM', 'TO', 'PHASE', 'ERROR'],
+    ['ID', 'STARTED', 'REPLICA', 'FROM', 'TO', 'PHASE', 'ERROR'],
     moves.map((one) => [
       one.ID,
       formatUtcTime(one.CreatedAt),

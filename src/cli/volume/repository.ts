@@ -50,7 +50,7 @@ export function registerRepository(backup: Command): void {
     .action(async (flags: ConnectionOptions & { readonly json?: true }) => {
       const info = await fetchApi(await resolveDaemon(flags), v1('GET /backup-repository'), { since: '0.3' });
       if (flags.json) return printJson(info);
-      const maintenance = `Last pruned and checked (UTC): ${formatUtcTime(info.MaintainedAt)}`;
+      const maintenance = `Last pruned and checked: ${formatUtcTime(info.MaintainedAt)}`;
       const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
       printPlain(`Location: ${info.Location}`, ...describeSettings(info), maintenance + failure);
       if (info.Damage) printPlain(`It is damaged: ${info.Damage.Reason}`, 'Run: ruche backup verify --repair');

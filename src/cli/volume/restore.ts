@@ -134,13 +134,13 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
     ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
   ]);
   printTable(
-    ['SNAPSHOT', 'TIME (UTC)', 'REPLICA', 'VOLUME', 'NODE', 'SIZE', ...(hasSeveralClusters ? ['CLUSTER'] : [])],
+    ['SNAPSHOT', 'TIME', 'REPLICA', 'VOLUME', 'NODE', 'SIZE', ...(hasSeveralClusters ? ['CLUSTER'] : [])],
     rows,
   );
 }
 
 function describeSnapshot({ ID, Time, Hostname, SizeBytes }: BackupSnapshot): string {
-  const details = [`${formatUtcTime(Time)} UTC`, ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
+  const details = [formatUtcTime(Time), ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
   return `snapshot ${shortId(ID)} (${details.join(', ')})`;
 }
 

@@ -41,7 +41,7 @@ function printDamage({ Reason, Snapshots }: Damage): void {
   printPlain(Reason);
   if (Snapshots.length === 0) return;
   const rows = Snapshots.map(({ ID, Time, Path }) => [shortId(ID), formatUtcTime(Time), Path.slice(1)]);
-  printTable(['DAMAGED SNAPSHOT', 'TIME (UTC)', 'CONTENT'], rows);
+  printTable(['DAMAGED SNAPSHOT', 'TIME', 'CONTENT'], rows);
 }
 
 async function verify(daemon: DaemonAddress, body: { Repair?: { Snapshots: string[] } }): Promise<Damage | undefined> {

@@ -69,7 +69,9 @@ describe('scheduled jobs', () => {
       '-c',
       'echo out; echo err >&2; exit $CODE',
     );
-    expect((await ruche('cron ls')).stdout).toMatch(/report +0 3 29 2 \* +Europe\/Paris +\d{4}-02-29 03:00:00 +-/);
+    expect((await ruche('cron ls')).stdout).toMatch(
+      /report +0 3 29 2 \* +Europe\/Paris +\d{4}-02-29T03:00:00\+01:00 +-/,
+    );
     expect(await ruche('cron run report')).toMatchObject({
       status: 0,
       stdout: 'out\n',

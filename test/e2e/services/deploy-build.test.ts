@@ -79,7 +79,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(await served(stack)).toContain(`${GREETING}\none\n`);
     const tasks = await tasksOf(stack);
     await write('app/version', 'one\n');
-    expect(await deploy()).toContain('unchanged');
+    expect(await deploy()).toMatch(/The image of .* is unchanged/);
 
     await write('app/version', 'two\n');
     const dryRun = await deploy('--dry-run');
@@ -113,7 +113,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
   });
 
   test('after a check of the privileges, and again when the same image gets more of them', slow, async () => {
-    const deployAsOperator = () => as('operator', 'ruche', ...deployment('shop'));
+    const deployAsOperator = () => as('operator', 'ruche', ...deployment('shop'), '--verbose');
     await write('compose.yaml', composeFile({}, { cap_add: ['NET_ADMIN'] }));
     const denied = await deployAsOperator();
     expect(denied).toMatchObject({ status: 1, stderr: expect.stringMatching(/you lack \(capability:NET_ADMIN\)/) });
@@ -126,7 +126,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
 
     await write('compose.yaml', composeFile({}, { cap_add: ['SYS_TIME'] }));
     const manager = ['--socket', swarm.socketOf('node1')];
-    expect(await ok('operator', 'ruche', ...deployment('shop'), ...manager)).toContain('sent 0 of 3');
+    expect(await ok('operator', 'ruche', ...deployment('shop'), ...manager, '--verbose')).toContain('sent 0 of 3');
   });
 
   test('and keeps the stack if the operator may not delete its volumes', slow, async () => {
