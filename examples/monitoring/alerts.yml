@@ -116,6 +116,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} cannot reach a log collector. Its log has the reason.'
+      - alert: LogsUnconfirmed
+        expr: increase(ruche_log_unconfirmed_bytes_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'A log collector has not confirmed lines from {{ $labels.instance }}, so they may be missing.'
       - alert: LogsDropped
         expr: ruche_log_dropped_bytes_total > 0 unless ruche_log_dropped_bytes_total == ruche_log_dropped_bytes_total offset 15m
         labels: { severity: warning }

@@ -19,7 +19,7 @@ export type { EngineBackend } from './engine-routes.ts';
 export { apiError } from './errors.ts';
 export type { TunnelCaller } from './http/exchange.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
-export { engineVersion } from './http/path.ts';
+export { engineVersion, serverVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';
 export { RequestQueue } from './http/request-queue.ts';
 export type {

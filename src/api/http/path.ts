@@ -10,11 +10,19 @@ export const MAX_API_VERSION = `1.${MAX_API_MINOR}`;
 const DOCKER_RELEASE = '28.3.0';
 
 /**
- * Returns the engine version that clients see, such as `28.3.0+ruche.0.1.0`. Tools compare it with Docker's releases to
+ * Returns the engine version in a node's description, such as `28.3.0+ruche.0.1.0`. Tools compare it with Docker's releases to
  * enable features. The suffix is build metadata, because version ranges exclude a prerelease suffix.
  */
 export function engineVersion(rucheVersion: string): string {
   return `${DOCKER_RELEASE}+ruche.${rucheVersion}`;
+}
+
+/**
+ * Returns the version in `GET /version` and `GET /info`, such as `28.3.0+ruche.0-4-0`. cAdvisor rejects a text with more than
+ * one `x.y.z`. A node's description keeps the dots, because the upgrade command of version 0.3 waits for them.
+ */
+export function serverVersion(rucheVersion: string): string {
+  return engineVersion(rucheVersion.replaceAll('.', '-'));
 }
 
 /** A parsed request target. */

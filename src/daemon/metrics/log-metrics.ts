@@ -15,6 +15,11 @@ export function logMetrics(counters: NodeEngine['logCounters']): Metric[] {
       byDriver('droppedBytes'),
     ),
     counter(
+      'ruche_log_unconfirmed_bytes_total',
+      'Bytes of log files that a collector has not confirmed, and that will not be sent again',
+      byDriver('unconfirmedBytes'),
+    ),
+    counter(
       'ruche_log_shipping_failures_total',
       'Failed attempts to deliver logs to a collector',
       byDriver('failures'),

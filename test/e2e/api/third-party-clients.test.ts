@@ -12,7 +12,7 @@ describe('a manager with the embedded engine and a worker with a Docker Engine',
   afterAll(() => cluster?.dispose());
 
   test('reports the Docker version whose API it serves, and its own version', async () => {
-    const dockerVersion = expect.stringMatching(/^28\.3\.0\+ruche\.\d+\.\d+\.\d+/);
+    const dockerVersion = expect.stringMatching(/^28\.3\.0\+ruche\.\d+-\d+-\d+[^.]*$/);
     expect((await cluster.manager.get('/version')).body).toMatchObject({
       Version: dockerVersion,
       Platform: { Name: expect.stringMatching(/^Ruche \d/) },

@@ -3,7 +3,7 @@ import { present } from '../../../model/index.ts';
 import { evictionPauseWarnings } from '../../../status/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { engineVersion, MAX_API_VERSION, MIN_API_VERSION } from '../../http/path.ts';
+import { MAX_API_VERSION, MIN_API_VERSION, serverVersion } from '../../http/path.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../../ports.ts';
@@ -146,11 +146,11 @@ function versionDocument(ports: ApiPorts): Readonly<Record<string, unknown>> {
   return {
     Platform: { Name: `Ruche ${build.version}` },
     Components: [
-      { Name: 'Engine', Version: engineVersion(build.version), Details: { ...common, Experimental: 'false' } },
+      { Name: 'Engine', Version: serverVersion(build.version), Details: { ...common, Experimental: 'false' } },
       { Name: 'Ruche', Version: build.version },
       ...build.components,
     ],
-    Version: engineVersion(build.version),
+    Version: serverVersion(build.version),
     ...common,
   };
 }

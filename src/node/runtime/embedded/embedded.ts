@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { createEmbeddedBackend } from '../../../api/docker/engine/index.ts';
-import { type ApiEvent, engineVersion } from '../../../api/index.ts';
+import { type ApiEvent, engineVersion, serverVersion } from '../../../api/index.ts';
 import { wallTime } from '../../../base/index.ts';
 import { toBuffers } from '../../../distribution/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
@@ -22,7 +22,7 @@ import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
   const { configuration, clock, random, log } = context;
-  const version = engineVersion(context.version);
+  const version = serverVersion(context.version);
   const { stateDirectory, sharedImages } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
   const publish = (event: ApiEvent) => {
@@ -51,7 +51,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     clock,
     random,
     log,
-    version,
+    version: engineVersion(context.version),
     labels: configuration.labels,
     logDefaults: { driver: configuration.logDriver, options: configuration.logOptions },
     logArchive: archive,

@@ -5,7 +5,7 @@ import { connect as connectPlain, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { unreachable } from '../../../../base/index.ts';
 import { parseLogFlag } from '../../../../model/index.ts';
-import { readHostFile, requireResponsivePath, statHostPath } from '../../../../os/index.ts';
+import { errorCode, readHostFile, requireResponsivePath, statHostPath } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import type { DatagramRelays } from './datagram-relays.ts';
 import type { EncodedBatch } from './formats.ts';
@@ -20,11 +20,16 @@ const MAX_RESPONSE_BYTES = 256;
 
 const recentPems = new Map<string, string>();
 
+/** How a collector responds to the end of a stream. No log protocol prescribes this. */
+export type CloseKind = 'orderly' | 'reset';
+
 /** A connection to a collector. Its calls must not overlap, and the caller limits their duration. */
 export interface Connection {
   send(batch: EncodedBatch): Promise<void>;
-  /** Resolves when the collector has read everything, as far as the protocol can tell. Nothing can be sent afterward. */
-  confirm(): Promise<void>;
+  /** Ends the stream, and waits until the collector closes its side. Rejects if the connection has ended earlier. */
+  end(): Promise<CloseKind>;
+  /** Only a stream has this. It reports an orderly close by the collector before `end`. */
+  onEarlyClose?(listener: () => void): void;
 }
 
 /** Connects to a collector. The connection is released when `signal` aborts. */
@@ -35,7 +40,7 @@ export async function connect(
 ): Promise<Connection> {
   switch (address.protocol) {
     case 'unixgram':
-      return { send: ({ frames }) => relays.send(address.path, frames), confirm: async () => undefined };
+      return { send: ({ frames }) => relays.send(address.path, frames), end: async () => 'orderly' };
     case 'udp':
       return openUdp(address.host, address.port, signal);
     case 'unix':
@@ -80,10 +85,6 @@ async function readPem(path: string | undefined): Promise<string | undefined> {
   return pem;
 }
 
-/**
- * A successful write only means that the kernel has the data. A collector closes its side after it has read the end of
- * the stream, so an orderly close confirms the data. If the collector exits with unread data, the connection is reset.
- */
 async function openStream(socket: Socket, readyEvent: string, signal: AbortSignal): Promise<Connection> {
   const closed = new AbortController();
   let response = '';
@@ -100,12 +101,26 @@ async function openStream(socket: Socket, readyEvent: string, signal: AbortSigna
   return {
     async send({ frames, ack }) {
       closed.signal.throwIfAborted();
-      if (!socket.write(Buffer.concat(frames))) await next('drain');
+      await new Promise<void>((resolve, reject) =>
+        socket.write(Buffer.concat(frames), (error) => (error ? reject(error) : resolve())),
+      );
       while (ack !== undefined && !response.includes(ack)) await next('data');
     },
-    async confirm() {
+    async end() {
+      closed.signal.throwIfAborted();
       socket.end();
-      await next('end');
+      try {
+        await next('end');
+        return 'orderly';
+      } catch (error) {
+        if (errorCode(error) === 'ECONNRESET') return 'reset';
+        throw error;
+      }
+    },
+    onEarlyClose(listener) {
+      socket.prependOnceListener('end', () => {
+        if (!socket.writableEnded && socket.writableLength === 0) listener();
+      });
     },
   };
 }
@@ -126,6 +141,9 @@ async function openUdp(host: string, port: number, signal: AbortSignal): Promise
       failed.signal.throwIfAborted();
       await Promise.all(frames.map(sendFrame));
     },
-    confirm: async () => failed.signal.throwIfAborted(),
+    async end() {
+      failed.signal.throwIfAborted();
+      return 'orderly';
+    },
   };
 }

@@ -63,12 +63,21 @@ const GELF_CHUNK_BYTES = GELF_DATAGRAM_BYTES - 12;
 /** Together with the limits on lines and attributes, this keeps a message within GELF's 128 chunks. */
 const MAX_COMMAND_LENGTH = 4096;
 
+/**
+ * Returns the field for a label or a variable. GELF forbids `_id`. Logstash removes the first underscore, reads brackets as
+ * a path, and lets the result replace its own fields.
+ */
+function gelfField(name: string): string {
+  const field = name.replaceAll(/[^\w./-]/g, '_').replace(/^_+/, '');
+  return /^(id|host|source_host|message|)$/.test(field) ? `_attribute_${field}` : `_${field}`;
+}
+
 function gelf(target: ShippingTarget): Encoder {
   const { options, address, attributes } = target;
   const common = JSON.stringify({
     version: '1.1',
     host: target.hostname,
-    ...Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name.replace(/^_?/, '_'), value])),
+    ...Object.fromEntries(Object.entries(attributes).map(([name, value]) => [gelfField(name), value])),
     _command: target.command.slice(0, MAX_COMMAND_LENGTH),
     _container_id: target.id,
     _container_name: target.name,

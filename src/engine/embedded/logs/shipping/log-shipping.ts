@@ -33,7 +33,7 @@ interface LogShippingOptions {
   readonly log: EngineLogger;
 }
 
-const zero = (): ShippingCounters => ({ shippedLines: 0, droppedBytes: 0, failures: 0 });
+const zero = (): ShippingCounters => ({ shippedLines: 0, droppedBytes: 0, unconfirmedBytes: 0, failures: 0 });
 
 /** Runs a shipper for each container whose log driver has a collector. A shipper can outlive its container. */
 export class LogShipping {

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
+import { setImmediate } from 'node:timers/promises';
 import { pack, unpack } from 'msgpackr';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../../../../test/support/base/manual-clock.ts';
 import { Semaphore } from '../../../../base/index.ts';
 import { listLogFiles } from '../files.ts';
@@ -28,7 +29,7 @@ function setUp(overrides: Partial<ShippingTarget> = {}) {
   mkdirSync(directory);
   onTestFinished(() => rmSync(root, { recursive: true }));
   const clock = new ManualClock();
-  const counters = { shippedLines: 0, droppedBytes: 0, failures: 0 };
+  const counters = { shippedLines: 0, droppedBytes: 0, unconfirmedBytes: 0, failures: 0 };
   const warnings: unknown[] = [];
   const log = { info: () => undefined, warn: (fields: unknown) => warnings.push(fields), error: () => undefined };
   const target: ShippingTarget = { ...base, address: { protocol: 'unix', path }, ...overrides };
@@ -114,7 +115,12 @@ test.for([
   }
   await shipper.ship();
   expect(received()).toEqual(['shipped', 'older', 'newer']);
-  expect(counters).toEqual({ shippedLines: 3, droppedBytes: (line('lost') + line('lost too')).length, failures: 0 });
+  expect(counters).toEqual({
+    shippedLines: 3,
+    droppedBytes: (line('lost') + line('lost too')).length,
+    unconfirmedBytes: 0,
+    failures: 0,
+  });
 });
 
 test('repeats a batch until Fluentd acknowledges it', async () => {
@@ -165,4 +171,132 @@ test.for(['gelf', 'fluentd', 'journald'] as const)('a label cannot forge the ori
   const text = encode([{ stream: 'stdout', at, bytes: Buffer.from('hello') }]).frames.join('');
   expect(text).toContain('hello');
   expect(text).not.toContain('forged');
+});
+
+test.for([
+  'host',
+  '_host',
+  '[host]',
+  'message',
+  '__container_id',
+])('the label %s replaces no field in Logstash', (name) => {
+  const encode = createEncoder({
+    ...base,
+    driver: 'gelf',
+    attributes: { [name]: 'forged' },
+    options: { 'gelf-compression-type': 'none' },
+  });
+  const event = JSON.parse(encode([{ stream: 'stdout', at, bytes: Buffer.from('hello') }]).frames.join(''));
+  event.message = event.short_message;
+  for (const key of Object.keys(event).filter((key) => key.startsWith('_')))
+    event[key.slice(1).replace(/^\[(.*)\]$/, '$1')] = event[key];
+  expect(event).toMatchObject({ host: 'host', message: 'hello', container_id: 'id' });
+});
+
+describe.for(['syslog', 'gelf', 'fluentd'] as const)('the %s driver', (driver) => {
+  /** Ships one line over TCP. `serve` gets each connection and its number, which starts at 1. */
+  async function shipTo(serve: (socket: Socket, number: number) => void, hasEnded = true) {
+    const sockets: Socket[] = [];
+    let received = '';
+    const server = createServer({ allowHalfOpen: true }, (socket) => {
+      socket.on('data', (bytes) => {
+        received += bytes;
+      });
+      socket.on('error', () => socket.destroy());
+      serve(socket, sockets.push(socket));
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => {
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    });
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    const { write, open, clock, counters } = setUp({ driver, address: { protocol: 'tcp', host: '127.0.0.1', port } });
+    write(line('marker'));
+    const shipper = await open(hasEnded);
+    void shipper.ship();
+    const copies = () => received.split('marker').length - 1;
+    /** Sockets on loopback react within a few turns of the event loop, so no timer overtakes them. */
+    async function finish(): Promise<void> {
+      while (!shipper.isIdle) {
+        for (let turn = 0; turn < 10; turn++) await setImmediate();
+        clock.advance(200);
+      }
+    }
+    return { sockets, clock, counters, copies, finish };
+  }
+
+  /** The inputs of Graylog and Logstash close their side when they have read the end of the stream. */
+  const closeInOrder = (socket: Socket) => socket.on('end', () => socket.end());
+  /** Fluentd sets SO_LINGER to 0. */
+  const closeWithReset = (socket: Socket) => socket.on('end', () => socket.resetAndDestroy());
+  const rejectLine = (socket: Socket) => socket.on('data', () => socket.resetAndDestroy());
+
+  test.for([closeInOrder, closeWithReset])('sends a line once with %o', async (serve) => {
+    const { finish, copies, counters } = await shipTo(serve);
+    await finish();
+    expect([copies(), counters]).toMatchObject([1, { shippedLines: 1, failures: 0 }]);
+  });
+
+  test('sends a line once to a collector that never closes, and reports it as unconfirmed', async () => {
+    const { finish, copies, counters } = await shipTo(() => undefined);
+    await finish();
+    expect([copies(), counters]).toMatchObject([1, { shippedLines: 0, unconfirmedBytes: line('marker').length }]);
+  });
+
+  test.for([
+    ['restarts', closeWithReset],
+    ['stalls', () => undefined],
+  ] as const)('repeats a line if the collector %s', async ([, fail]) => {
+    const { finish, copies, counters } = await shipTo((socket, number) => (number === 1 ? fail : closeInOrder)(socket));
+    await finish();
+    expect([copies(), counters]).toMatchObject([2, { shippedLines: 1, failures: 1, unconfirmedBytes: 0 }]);
+  });
+
+  test('stops repeating a line that the collector rejects', async () => {
+    const { finish, copies, counters } = await shipTo((socket) => closeInOrder(rejectLine(socket)));
+    await finish();
+    expect([copies(), counters]).toMatchObject([5, { shippedLines: 0, unconfirmedBytes: line('marker').length }]);
+  });
+
+  test('waits while a proxy has no collector behind it', async () => {
+    const { finish, copies, counters } = await shipTo((socket, number) => {
+      if (number === 1) rejectLine(socket);
+      else if (number < 20) socket.resetAndDestroy();
+      else closeInOrder(socket);
+    });
+    await finish();
+    expect([copies(), counters]).toMatchObject([2, { shippedLines: 1, unconfirmedBytes: 0 }]);
+  });
+
+  test('repeats nothing if the collector closes an idle connection', async () => {
+    const { sockets, clock, copies, counters } = await shipTo(closeInOrder, false);
+    await expect.poll(copies, POLL).toBe(1);
+    clock.advance(1_000);
+    sockets[0]?.end();
+    await expect.poll(() => counters, POLL).toMatchObject({ shippedLines: 1, failures: 0 });
+  });
+});
+
+test('does not repeat what Fluentd has acknowledged before it fails', async () => {
+  const { write, open, listen, clock, counters } = setUp({
+    driver: 'fluentd',
+    options: { 'fluentd-request-ack': 'true' },
+  });
+  const received: string[] = [];
+  await listen((socket) =>
+    socket.on('data', (bytes: Buffer) => {
+      const [, entries, { chunk }] = unpack(bytes);
+      for (const [, record] of entries) received.push(record.log);
+      if (received.length === 2) socket.destroy();
+      else socket.write(pack({ ack: chunk }));
+    }),
+  );
+  // The unfinished line is sent in a batch of its own.
+  write(line('a') + line('b', 'P'));
+  const shipped = (await open()).ship();
+  await expect.poll(() => counters.failures, POLL).toBe(1);
+  clock.advance(1000);
+  await shipped;
+  expect([received, counters.shippedLines]).toEqual([['a', 'b', 'b'], 2]);
 });

@@ -17,12 +17,19 @@ const READ_BYTES = 131_072;
 const LINGER_MS = 25;
 const RETRY = { initialMs: 250, maxMs: 8_000 };
 const MAX_RETRY_OPTION_MS = 3_600_000;
+/** A collector that rejects a line may do so forever. Without acknowledgments, it gets at most this many copies. */
+const MAX_COPIES = 5;
+
+/** A position that advances while a file is read. */
+type Cursor = Omit<ShippedPosition, 'offset'> & { offset: number };
 
 /** The totals of one log driver since the daemon started. */
 export interface ShippingCounters {
   shippedLines: number;
   /** The bytes of log files that were deleted before they were shipped. */
   droppedBytes: number;
+  /** The bytes of log files that were sent without a confirmation, and will not be sent again. */
+  unconfirmedBytes: number;
   failures: number;
 }
 
@@ -33,7 +40,7 @@ interface ShipperOptions extends DeliveryContext {
   readonly positionFile: string;
 }
 
-/** Sends one container's log files to its collector, at least once and in order. The container never waits for it. */
+/** Sends one container's log files to its collector, in order. The container never waits for it. */
 export class Shipper {
   readonly #options: ShipperOptions;
   readonly #stopped = new AbortController();
@@ -47,6 +54,9 @@ export class Shipper {
   #hasMore = false;
   /** Set from a failure until the next confirmation. */
   #backoff: Backoff | undefined;
+  /** How often the collector may have received the line at the position. */
+  #copies = 0;
+  #hasWarnedOfUnconfirmed = false;
   /** The sequence number of the file after the last gap that was counted. */
   #countedGap = 0;
 
@@ -145,10 +155,12 @@ export class Shipper {
   /** Makes one delivery from the oldest file that has not been shipped. */
   async #deliverNext(): Promise<'more' | 'ended'> {
     const source = this.#source;
-    const delivery = new Delivery(this.target, this.#options);
+    const delivery = new Delivery(this.target, this.#options, this.#copies);
     this.#delivery = delivery;
     const notifier = new ChangeNotifier(source, delivery.due);
     try {
+      // An outage behind a proxy must not use up the copies.
+      if (this.#copies > 0) await delivery.probe();
       const hasEnded = source.hasEnded();
       const files = await listLogFiles(source.directory);
       if (source !== this.#source) return 'more';
@@ -174,41 +186,67 @@ export class Shipper {
   async #deliverFile(delivery: Delivery, file: LogFile, atEnd: 'next' | 'finish' | ChangeNotifier): Promise<boolean> {
     let handle: FileHandle | undefined;
     this.#reading = { file };
+    const saved = this.#position;
+    const cursor = structuredClone<Cursor>(this.#startIn(file));
     try {
       handle = await openIfExists(file);
       if (handle === undefined) return false;
-      const start = this.#startIn(file);
-      const cursor = { ...start, unfinished: { ...start.unfinished } };
       // A power failure can leave the file shorter than the saved position.
       cursor.offset = Math.min(cursor.offset, (await handle.stat()).size);
       const isAtEnd = await this.#send(delivery, handle, cursor, typeof atEnd === 'string' ? undefined : atEnd);
       if (isAtEnd && atEnd === 'finish') await delivery.send(finishLines(cursor.unfinished));
-      await delivery.confirm();
-      this.#position = isAtEnd && atEnd === 'next' ? startOfFile(file.sequence + 1, cursor.unfinished) : cursor;
-      this.#options.counters.shippedLines += delivery.count;
-      if (delivery.count > 0) await writePosition(this.#options.positionFile, this.#position);
+      if ((await delivery.confirm()) === 'unconfirmed') this.#countUnconfirmed(file, cursor);
+      else this.#options.counters.shippedLines += delivery.count;
+      this.#advance(isAtEnd && atEnd === 'next' ? startOfFile(file.sequence + 1, cursor.unfinished) : cursor);
       return isAtEnd;
+    } catch (error) {
+      if (delivery.hasAcknowledgments) this.#options.counters.shippedLines += delivery.count;
+      if (delivery.isInDoubt && !this.#stopped.signal.aborted) this.#copies++;
+      if (this.#copies === MAX_COPIES) {
+        this.#countUnconfirmed(file, cursor);
+        this.#advance(cursor);
+      }
+      throw error;
     } finally {
       this.#countLoss(file, this.#reading.expiredSize ?? 0);
       this.#reading = undefined;
       await handle?.close();
+      const hasSent = delivery.count > 0 || delivery.isInDoubt;
+      if (hasSent && this.#position !== saved) await writePosition(this.#options.positionFile, this.#position);
     }
+  }
+
+  #advance(position: ShippedPosition): void {
+    this.#position = structuredClone(position);
+    this.#copies = 0;
+  }
+
+  #countUnconfirmed(file: LogFile, cursor: Cursor): void {
+    const { counters, log, target } = this.#options;
+    counters.unconfirmedBytes += Math.max(0, cursor.offset - this.#startIn(file).offset);
+    if (!this.#hasWarnedOfUnconfirmed)
+      log.warn(
+        { container: target.id },
+        'the log collector has not confirmed some lines, which will not be sent again',
+      );
+    this.#hasWarnedOfUnconfirmed = true;
   }
 
   /** Sends lines and advances `cursor`. Returns true at the end of a complete file, which has no notifier. */
   async #send(
     delivery: Delivery,
     handle: FileHandle,
-    cursor: { offset: number; unfinished: ShippedPosition['unfinished'] },
+    cursor: Cursor,
     notifier: ChangeNotifier | undefined,
   ): Promise<boolean> {
     const buffer = Buffer.allocUnsafe(READ_BYTES);
     while (!delivery.due.aborted) {
       const { bytesRead } = await handle.read(buffer, 0, READ_BYTES, cursor.offset);
       const length = buffer.subarray(0, bytesRead).lastIndexOf(0x0a) + 1;
-      await delivery.send(toMessages(new LineSplitter().push(buffer.subarray(0, length)), cursor.unfinished));
       // A full buffer without a newline is damage from a power failure.
       cursor.offset += length === 0 && bytesRead === READ_BYTES ? READ_BYTES : length;
+      await delivery.send(toMessages(new LineSplitter().push(buffer.subarray(0, length)), cursor.unfinished));
+      if (delivery.hasAcknowledgments) this.#advance(cursor);
       if (bytesRead === READ_BYTES) continue;
       if (notifier === undefined) return true;
       await sleep(this.#options.clock, LINGER_MS, delivery.due);
