@@ -31,7 +31,9 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
     // A misspelled `--scope swarm` would otherwise create a local network.
     if (badScope !== undefined) throw modelError('spec-unusable', { reason: `network: ${badScope}` });
     checkFreeInSwarm(ports.swarm.manager()?.view(), requested);
-    return json(await callLocalEngine(ports, exchange, { method: 'POST', body: requested }), 201);
+    // A config-only network has no driver, but Docker 26 accepts the name `overlay` only in its own swarm mode.
+    const body = requested.Driver === 'overlay' ? { ...requested, Driver: '' } : requested;
+    return json(await callLocalEngine(ports, exchange, { method: 'POST', body }), 201);
   }
   requireManagerForNetwork(ports.swarm, requested);
   // An invalid spec is reported before a conflict with a local network.
