@@ -41,6 +41,7 @@ const packages = {
   ],
   full: [
     ...imageTools,
+    ['keepalived', 'moves the floating address of the ingress', ['/usr/sbin/keepalived']],
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
     ['prometheus', 'runs in the monitoring example', ['/usr/bin/prometheus']],
     ['prometheus-alertmanager', 'runs in the monitoring example', ['/usr/bin/prometheus-alertmanager']],

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { type FlagValues, type ReadyReport, readConfiguration, runDaemon } from '../daemon/index.ts';
-import { stopEmbeddedContainers } from '../node/index.ts';
+import { prepareIngressForShutdown, stopEmbeddedContainers } from '../node/index.ts';
 import { systemClock } from '../os/index.ts';
 import { tearDown } from '../provision/index.ts';
 import { shellAlias } from './executable.ts';
@@ -65,9 +65,14 @@ export function registerDaemon(program: Command): void {
     .command('teardown', { hidden: true })
     .action(async () => tearDown(await readConfiguration(undefined), systemClock()));
   // The systemd unit runs this command when the host shuts down.
-  program
-    .command('stop-containers', { hidden: true })
-    .action(async () => stopEmbeddedContainers(await readConfiguration(undefined)));
+  program.command('stop-containers', { hidden: true }).action(async () => {
+    const configuration = await readConfiguration(undefined);
+    try {
+      await prepareIngressForShutdown(configuration, systemClock());
+    } finally {
+      await stopEmbeddedContainers(configuration);
+    }
+  });
 }
 
 function withFlags(command: Command): Command {

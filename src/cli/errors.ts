@@ -59,6 +59,14 @@ export const cliError = defineErrors({
     message: ({ lines }: { lines: readonly string[] }) =>
       `${lines.join('\n')}\nYou can run the command again. It continues where it stopped.`,
   },
+  'floating-address-failing': {
+    kind: 'unavailable',
+    message: ({ reasons }: { reasons: readonly string[] }) =>
+      [
+        'the floating address does not work. The nodes keep trying until you pass --no-floating-address:',
+        ...reasons,
+      ].join('\n  '),
+  },
   'ingress-not-running': {
     kind: 'unavailable',
     message: ({ reasons }: { reasons: readonly string[] }) =>

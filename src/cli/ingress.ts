@@ -24,6 +24,9 @@ const POLL_MS = 200;
 /** A node can take this long to try again after a failure, so an earlier problem may be outdated. */
 const RETRY_TIMEOUT_MS = 10_000;
 
+/** A second holder of the floating address shows within this time. */
+const HOLDER_STABLE_MS = 4_000;
+
 /** The leader gives up an order after three minutes, and others may be ahead of it. */
 const RENEWAL_TIMEOUT_MS = 300_000;
 const RENEWAL_POLL_MS = 1_000;
@@ -33,6 +36,7 @@ interface EnableFlags {
   readonly nodeLabel?: string | false;
   readonly httpPort?: string;
   readonly httpsPort?: string;
+  readonly floatingAddress?: string | false;
   readonly trustedProxies?: string | false;
   readonly proxyProtocol?: boolean;
   readonly defaultTls?: string;
@@ -51,6 +55,8 @@ export function registerIngress(program: Command): void {
     .option('--no-node-label', 'Run the proxy on all nodes, as it does at first')
     .option('--http-port <port>', 'Port for HTTP (at first: 80)')
     .option('--https-port <port>', 'Port for HTTPS (at first: 443)')
+    .option('--floating-address <address>', 'Keep this unused IPv4 address on one working ingress node')
+    .option('--no-floating-address', 'Use no floating address, as at first')
     .option('--trusted-proxies <ranges>', "Comma-separated load balancers that may report a client's address")
     .option('--no-trusted-proxies', 'Trust no load balancer')
     .option('--proxy-protocol', 'Require the PROXY protocol from trusted proxies')
@@ -113,6 +119,7 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
     'node-label': flags.nodeLabel,
     'http-port': flags.httpPort,
     'https-port': flags.httpsPort,
+    'floating-address': flags.floatingAddress,
     'trusted-proxies': flags.trustedProxies,
     'proxy-protocol': flags.proxyProtocol,
     'default-tls': flags.defaultTls,
@@ -131,6 +138,26 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
       `${describeDefaultTls(status)}${status.DefaultTLS === 'acme' ? '. Ordering one accepts the terms of that CA' : ''}.\n`,
   );
   for (const warning of trustWarnings(status)) process.stderr.write(`Warning: ${printable(warning)}\n`);
+  if (status.FloatingAddress !== undefined) await waitForHolder(daemon);
+}
+
+async function waitForHolder(daemon: DaemonAddress): Promise<void> {
+  process.stderr.write('Waiting for a node to take the floating address.\n');
+  const startedAt = performance.now();
+  let lastProblemAt = startedAt;
+  for (;;) {
+    const { FloatingAddress } = await readStatus(daemon);
+    if (FloatingAddress === undefined) return;
+    const { Address, Holders, Problems } = FloatingAddress;
+    if (Problems.length > 0) lastProblemAt = performance.now();
+    if (lastProblemAt - startedAt > START_TIMEOUT_MS)
+      throw cliError('floating-address-failing', { reasons: Problems.map(printable) });
+    if (performance.now() - lastProblemAt > HOLDER_STABLE_MS) {
+      process.stdout.write(`${printable(`${Holders[0]} holds ${Address}`)}. Point your DNS records to this address.\n`);
+      return;
+    }
+    await delay(POLL_MS);
+  }
 }
 
 /** The connections of a container come from the address of its node, so trusting a node trusts all its containers. */
@@ -234,11 +261,12 @@ async function waitForProxies(daemon: DaemonAddress): Promise<IngressStatus> {
   }
 }
 
-function isHealthy({ Enabled, Problem, Nodes, Routes }: IngressStatus): boolean {
+function isHealthy({ Enabled, Problem, Nodes, Routes, FloatingAddress }: IngressStatus): boolean {
   if (!Enabled) return Routes.length === 0;
   return (
     Problem === undefined &&
-    Nodes.every(({ State }) => State === 'running') &&
+    (FloatingAddress?.Problems ?? []).length === 0 &&
+    Nodes.every(({ State, HealthProblem }) => State === 'running' && HealthProblem === undefined) &&
     Routes.every(({ Tasks, Withheld, Certificate }) => (Tasks > 0 || Withheld) && Certificate?.Problem === undefined)
   );
 }
@@ -262,6 +290,11 @@ function formatIngressStatus(status: IngressStatus): string {
   const routes = section('Routes', String(Routes.length), routeRows);
   if (!Enabled) return `${section('Ingress', 'disabled. To start it, run: ruche ingress enable', [])}\n\n${routes}`;
   const notes = [[describeDefaultTls(status)]];
+  if (status.FloatingAddress !== undefined) {
+    const { Address, Holders, Problems } = status.FloatingAddress;
+    notes.push([`Floating address: ${Address}, held by ${Holders.length === 0 ? 'no node' : formatList(Holders)}`]);
+    for (const problem of Problems) notes.push([`Warning: ${problem}`]);
+  }
   if (status.AccessLog !== undefined) notes.push([`Access log: ${status.AccessLog}`]);
   if (TrustedProxies.length > 0)
     notes.push([
@@ -276,7 +309,7 @@ function formatIngressStatus(status: IngressStatus): string {
     section(
       'Nodes',
       `${running} of ${Nodes.length} running${NodeLabel === undefined ? '' : `, selected by the label ${NodeLabel}`}`,
-      Nodes.map((node) => [node.Name, node.Addr, node.State, node.Problem ?? '']),
+      Nodes.map((node) => [node.Name, node.Addr, node.State, node.Problem ?? node.HealthProblem ?? '']),
     ),
     routes,
     ...(problems.length > 0 ? [section('Certificates', 'some need attention', problems)] : []),

@@ -44,7 +44,7 @@ export function registerWhatIf(program: Command): void {
       );
       const result = await fetchApi(daemon, analysisOf(options), { timeoutMs: 0 }).finally(() => clearTimeout(note));
       const report = 'NodesTried' in result ? formatResilience(result) : formatWhatIf(result);
-      const text = report + formatCaveat(result.Unconverged);
+      const text = report + formatDomains(result) + formatCaveat(result.Unconverged);
       printResult(options, result, text);
       if (!result.Survives) process.exitCode = PROBLEM_STATUS;
     });
@@ -58,6 +58,13 @@ function analysisOf({
 }: WhatIfOptions): V1Request<Resilience | WhatIf> {
   const query = { lose, 'lose-label': loseLabel, drain, scale };
   return Object.values(query).flat().length === 0 ? v1('GET /resilience') : v1('GET /what-if', { query });
+}
+
+function formatDomains(result: Resilience | WhatIf): string {
+  if (result.Domains === undefined) return '';
+  const header = ['DOMAIN', 'NodesTried' in result ? 'WORST CASE' : 'OUTCOME', 'DETAILS'];
+  const rows = result.Domains.map(({ Host, Outcome, Reason }) => [Host, Outcome, Reason]);
+  return `\n\n${alignColumns([header, ...rows]).join('\n')}`;
 }
 
 function formatCaveat(unconverged: readonly string[]): string {

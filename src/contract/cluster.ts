@@ -237,7 +237,7 @@ const drainEffect = named('DrainEffect', {
 export type DrainEffect = Type.Static<typeof drainEffect>;
 
 const risk = named('Risk', {
-  Kind: oneOf('quorum', 'data', 'down', 'unplaced'),
+  Kind: oneOf('quorum', 'data', 'down', 'unplaced', 'ingress'),
   Critical: flag('False if the service keeps running with fewer replicas than it should have.'),
   ServiceID: optional(text()),
   Message: text(),
@@ -259,6 +259,13 @@ const serviceForecast = named('ServiceForecast', {
 });
 export type ServiceForecast = Type.Static<typeof serviceForecast>;
 
+const domainForecast = named('DomainForecast', {
+  Host: text(),
+  Outcome: oneOf('reachable', 'depends', 'unreachable'),
+  Reason: text(),
+});
+export type DomainForecast = Type.Static<typeof domainForecast>;
+
 const unconverged = list(
   text(),
   'The services that are missing tasks now. The prediction starts those that get a node.',
@@ -271,6 +278,7 @@ export const whatIfSchema = named('WhatIf', {
   Drained: list(text()),
   Quorum: Type.Object({ Managers: integer(), Remaining: integer(), Holds: flag() }),
   Services: list(serviceForecast, 'The affected services that the caller may see.'),
+  Domains: optional(list(domainForecast, 'The host names of the routes that the caller may see.')),
   Risks: list(risk),
 });
 export type WhatIf = Type.Static<typeof whatIfSchema>;
@@ -279,6 +287,7 @@ export const resilienceSchema = named('Resilience', {
   Survives: flag('False if any node is a single point of failure.'),
   Unconverged: unconverged,
   NodesTried: integer(),
+  Domains: optional(list(domainForecast, 'The worst outcome for each host name.')),
   Nodes: list(Type.Object({ ID: text(), Name: text(), Risks: list(risk) }), 'The nodes whose loss has a risk.'),
 });
 export type Resilience = Type.Static<typeof resilienceSchema>;
@@ -346,6 +355,13 @@ const ingressStatusSchema = named('IngressStatus', {
   DefaultTLS: oneOf('acme', 'internal'),
   ACMEDirectory: text(),
   AccessLog: optional(text('Where the proxies log requests.')),
+  FloatingAddress: optional(
+    Type.Object({
+      Address: text(),
+      Holders: list(text(), 'The names of the nodes that are up and have the address. There should be exactly one.'),
+      Problems: list(text()),
+    }),
+  ),
   Problem: optional(text('Why no node serves the routes.')),
   Network: optional(
     Type.Object({
@@ -362,6 +378,7 @@ const ingressStatusSchema = named('IngressStatus', {
       Addr: text(),
       State: oneOf('running', 'starting', 'failing', 'down'),
       Problem: optional(text('Why the proxy does not run, or runs with an outdated configuration.')),
+      HealthProblem: optional(text('Why the health URL of a running proxy fails or cannot be trusted.')),
     }),
   ),
   Routes: list(

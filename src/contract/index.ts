@@ -19,6 +19,7 @@ export {
   type ClusterStatus,
   type ClusterUsage,
   clusterUsageSchema,
+  type DomainForecast,
   type DrainEffect,
   type Explanation,
   errorSchema,

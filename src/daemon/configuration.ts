@@ -167,6 +167,11 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     accepts: (value) =>
       Array.isArray(value) && value.every((entry) => typeof entry === 'string' && isAddressOrSubnet(entry)),
   },
+  ingressTakeoverCommand: {
+    default: [],
+    expected: 'a list of an absolute path and its arguments, such as ["/usr/local/bin/take-address", "node1"]',
+    accepts: (value) => Array.isArray(value) && isStringList(value) && (value.length === 0 || isPath(value[0])),
+  },
   defaultNetwork: oneOf('bridge', 'bridge', 'none'),
   localAddressPools: {
     default: [],

@@ -16,6 +16,7 @@ export const paths = {
   wildcards: 'wildcards.map',
   prefixes: 'prefixes.map',
   restricted: 'restricted.map',
+  health: 'health.map',
   certificateList: 'certificates.list',
   certificates: 'certificates',
   /** The certificates that are being checked. */
@@ -108,6 +109,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       ...clientLines(settings),
       ...upgradeLines,
       ...challengeLines(settings),
+      ...healthLines,
       ...routingLines,
     ]),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
@@ -185,9 +187,10 @@ function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: H
       `bind :::${settings.HttpPort} v6only name http`,
       `bind :::${settings.HttpsPort} v6only name https ${tls}`,
     );
+  const published = parseRanges(publishAddresses.concat(settings.FloatingAddress ?? []));
   if (publishAddresses.length > 0)
     lines.push(
-      ...rangeAcl('is_published', 'dst', ['127.0.0.0/8', '::1/128', ...parseRanges(publishAddresses)]),
+      ...rangeAcl('is_published', 'dst', ['127.0.0.0/8', '::1/128', ...published]),
       'tcp-request connection reject if { so_name -m str http https } !is_published',
     );
   lines.push(...rangeAcl('from_proxy', 'src', settings.TrustedProxies));
@@ -282,6 +285,16 @@ function challengeLines({ AcmeThumbprint }: ProxySettings): readonly string[] {
   return [`http-request return status 200 content-type text/plain lf-string "${response}" if ${isChallenge}`];
 }
 
+/** `ruche-ingress-monitor` changes the map's only entry, which affects no other request. */
+const HEALTH = `str(state),map_str(${paths.health})`;
+
+const healthLines = [
+  `acl is_health_check path ${HEALTH_PATH}`,
+  `${respond(503, 'This node reaches no other node.')} if is_health_check { ${HEALTH} -m str isolated }`,
+  `${respond(503, 'This node is shutting down.')} if is_health_check { ${HEALTH} -m str stopping }`,
+  `${respond(200, 'OK')} if is_health_check`,
+];
+
 /** In the maps of host names, this character starts a key of the map of prefixes. Other values are names of backends. */
 const HAS_PREFIXES = '@';
 
@@ -292,7 +305,6 @@ const INVALID_PATH = respond(400, 'The path is invalid.');
 
 /** Selects the backend with at most four lookups, regardless of the number of routes. */
 const routingLines = [
-  `${respond(200, 'OK')} if { path ${HEALTH_PATH} }`,
   `http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.) if { req.fhdr(host) -m reg '${HOST_HEADER}' }`,
   `http-request set-var(txn.route) var(txn.host),map_str(${paths.hosts})`,
   `http-request set-var(txn.route) var(txn.host),field(2,.,0),map_str(${paths.wildcards}) unless { var(txn.route) -m found }`,
@@ -335,6 +347,7 @@ function renderMaps({ hosts, backends }: Routing): ReadonlyArray<readonly [strin
     }
   }
   return [
+    [paths.health, 'state ok\n'],
     [paths.hosts, exact.join('')],
     [paths.wildcards, wildcards.join('')],
     [paths.prefixes, prefixes.join('')],

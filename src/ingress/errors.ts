@@ -32,6 +32,19 @@ export const ingressError = defineErrors({
     message: ({ user, directory }: { user: string; directory: string }) =>
       `the user ${user} cannot enter ${directory}: run "chmod o+x" on that directory and those above it, or choose another runDirectory`,
   },
+  'keepalived-missing': {
+    kind: 'unavailable',
+    message: () => 'keepalived is not installed: run "apt-get install keepalived" on the node',
+  },
+  'floating-address-unusable': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => reason,
+  },
+  'ingress-program-exited': {
+    kind: 'unavailable',
+    message: ({ program, log }: { program: string; log: string }) =>
+      `the ${program} process has exited: see ${log} on the node`,
+  },
   'proxy-port-in-use': {
     kind: 'unavailable',
     message: ({ port }: { port: number }) =>

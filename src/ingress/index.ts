@@ -3,9 +3,11 @@
  * - `IngressProxy` is the entry point. It follows the node's endpoint records and certificates.
  * - `plan.ts` and `configuration.ts` do no I/O. They turn the records into HAProxy's configuration.
  * - `haproxy.ts` starts, reloads and stops HAProxy. `servers.ts` and `certificates.ts` change it while it runs.
+ * - `failover/` keeps the health URL up to date, and runs keepalived for the floating address.
  */
 
 export { certificateIssuer } from './acme/issuer.ts';
+export { Failover } from './failover/failover.ts';
 export { proxyDirectory, stopHaproxy } from './haproxy.ts';
 export { IngressProxy } from './proxy.ts';
 export type { ServiceTraffic } from './traffic.ts';

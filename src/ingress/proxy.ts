@@ -21,6 +21,8 @@ import {
   SYSLOG_SOCKET,
 } from './configuration.ts';
 import { ingressError } from './errors.ts';
+import { Failover, type FailoverOptions } from './failover/failover.ts';
+import { planFailover } from './failover/plan.ts';
 import { Haproxy } from './haproxy.ts';
 import { withKeptPorts } from './kept-ports.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
@@ -41,7 +43,7 @@ const LOAD_BACKOFF = { initialMs: 1_000, maxMs: 8_000 };
 /** HAProxy is replaced after it has failed to take commands in this many consecutive passes. */
 const MAX_FAILED_PASSES = 3;
 
-export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'> {
+export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<FailoverOptions, 'takeoverCommand'> {
   /** The result of `proxyDirectory`. */
   readonly directory: string;
   readonly supportsOverlay: boolean;
@@ -65,6 +67,7 @@ export class IngressProxy {
   readonly #options: IngressProxyOptions;
   readonly #host: HostOptions;
   readonly #haproxy: Haproxy;
+  readonly #failover: Failover;
   readonly #certificates: CertificateStore;
   readonly #drains: RequestDrains;
   readonly #loop: ReconcileLoop;
@@ -94,6 +97,7 @@ export class IngressProxy {
     this.#options = options;
     this.#host = { hasIpv6: existsSync('/proc/net/if_inet6'), publishAddresses, sourceAddress };
     this.#haproxy = new Haproxy(directory, clock);
+    this.#failover = new Failover(options);
     this.#certificates = new CertificateStore(this.#haproxy);
     this.#drains = new RequestDrains(this.#haproxy, clock);
     this.#loop = new ReconcileLoop({ clock, reconcile: () => this.#runPass(), onResync: () => undefined });
@@ -121,11 +125,13 @@ export class IngressProxy {
   /**
    * Resolves when HAProxy has the routes of earlier updates, sends no more requests to the tasks that they have removed,
    * and their requests in progress have ended or are in `report`. A proxy that cannot start or reload does not delay it.
+   * A node that was drained also hands the floating address over first.
    */
   async applied(): Promise<void> {
     await this.#loop.applied();
     await this.#pendingReload?.promise;
     await this.#drains.acknowledgeable();
+    await this.#failover.handedOver();
   }
 
   /** Reads the request counters of the routed services. Rejects if a running HAProxy does not respond. */
@@ -175,7 +181,10 @@ export class IngressProxy {
   }
 
   async #stop(): Promise<void> {
-    if (this.#mayBeRunning) await this.#haproxy.stop();
+    if (this.#mayBeRunning) {
+      await this.#failover.stop();
+      await this.#haproxy.stop();
+    }
     this.#certificates.onFilesRemoved();
     this.#endReloadWait();
     this.#drains.clear();
@@ -213,6 +222,8 @@ export class IngressProxy {
       if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
       hasMoreCertificates = await this.#certificates.apply();
     }
+    const input = this.#input;
+    if (input && !this.#isClosed) await this.#failover.reconcile(planFailover(input.records, input.nodeId));
     this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
     const isBusy = hasMoreCertificates || this.#drains.delaysAcknowledgment || this.#pendingReload !== undefined;
@@ -319,12 +330,15 @@ export class IngressProxy {
       .slice(0, MAX_REJECTED_CERTIFICATES)
       .map(([Host, reason]) => ({ Host, Reason: toLine(reason) }));
     const BusyTasks = this.#drains.busyTasks;
+    const { healthProblem, floating } = this.#failover.report;
     this.#setReport({
       Ports: this.#worker?.configuration.ports ?? [],
       ...(this.#settingsDigest !== undefined && { SettingsDigest: this.#settingsDigest }),
       ...(problem !== undefined && { Problem: toLine(problem) }),
       ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
       ...(BusyTasks.length > 0 && { BusyTasks }),
+      ...(healthProblem !== undefined && { HealthProblem: toLine(healthProblem) }),
+      ...(floating && { Floating: { ...floating, ...(floating.Problem && { Problem: toLine(floating.Problem) }) } }),
     });
   }
 

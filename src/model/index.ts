@@ -155,15 +155,18 @@ export {
   INGRESS_CA_ID,
   type ServedCertificate,
 } from './ingress/certificate.ts';
+export { candidateNodes, checkFloatingAddress, MAX_CANDIDATES } from './ingress/floating-address.ts';
 export {
   accessLogType,
   type CertificateSource,
+  floatingAddressType,
   isRouteHost,
   MAX_ROUTE_TIMEOUT_MS,
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
 export {
+  type FloatingReport,
   MAX_BUSY_TASKS,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
@@ -199,6 +202,7 @@ export {
 } from './ingress/serving.ts';
 export {
   ACME_CHALLENGE_PATH,
+  type FloatingCandidate,
   HEALTH_PATH,
   isIngressNode,
   type ProxySettings,
@@ -262,6 +266,7 @@ export {
   parseAddress,
   parsePrefix,
   prefixContains,
+  prefixOf,
   prefixSize,
   rateLimitKey,
   upstreamNameServers,

@@ -17,7 +17,7 @@ export { HostLock } from './kernel/host-lock.ts';
 export { externalLinks, hostRanges, mtuAt, privateAddressFor } from './kernel/host-network.ts';
 export { NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
 export { NetworkNamespaces } from './kernel/namespaces.ts';
-export { MAX_RANGES } from './kernel/ranges.ts';
+export { isHostLink, MAX_RANGES } from './kernel/ranges.ts';
 export { parseJsonList } from './kernel/read-state.ts';
 export { kernelSysctls } from './kernel/sysctls.ts';
 export { KernelWatch } from './kernel/watch.ts';
@@ -44,7 +44,7 @@ export {
   overlappingRange,
 } from './plan/local-networks.ts';
 export { isOwnNamespace, LINK_PREFIX, sandboxName, stripPrefixLength, subnetContains } from './plan/names.ts';
-export { withoutUnreachableBackends } from './plan/peer-probes.ts';
+export { PROBE, withoutUnreachableBackends } from './plan/peer-probes.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';

@@ -46,6 +46,8 @@ export interface NodeConfig {
   readonly labels: readonly string[];
   /** The addresses or subnets at which ports are published, besides loopback. If empty, all addresses are used. */
   readonly publishAddresses: readonly string[];
+  /** The program and the arguments that route the floating address to this node. If empty, ARP does that. */
+  readonly ingressTakeoverCommand: readonly string[];
   /** The network of a standalone container that names none, on the embedded engine. */
   readonly defaultNetwork: 'bridge' | 'none';
   /** The ranges from which the embedded engine's bridge networks get their subnets. If empty, built-in ones are used. */

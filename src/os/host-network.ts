@@ -29,6 +29,8 @@ interface HostRoute {
   readonly device: string;
   /** The destination, such as `10.0.0.0/24`. */
   readonly cidr: string;
+  /** The next hop of an IPv4 route, if it has one. */
+  readonly gateway?: string;
 }
 
 /** Returns the IPv4 routes of the main table, and the IPv6 routes except for default routes. */
@@ -50,10 +52,11 @@ async function readIpv4Routes(): Promise<HostRoute[]> {
   const [, ...lines] = (await readFile('/proc/self/net/route', 'utf8')).trim().split('\n');
   return lines.map((line) => {
     const columns = line.split('\t');
-    const [device = '', destination = '', mask = ''] = [columns[0], columns[1], columns[7]];
+    const [device = '', destination = '', nextHop = '', mask = ''] = [columns[0], columns[1], columns[2], columns[7]];
     // The kernel prints addresses in the host's byte order, which is little-endian on both supported architectures.
-    const address = Buffer.from(destination, 'hex').reverse().join('.');
+    const toAddress = (hex: string) => Buffer.from(hex, 'hex').reverse().join('.');
+    const gateway = toAddress(nextHop);
     const length = Number.parseInt(mask, 16).toString(2).replaceAll('0', '').length;
-    return { device, cidr: `${address}/${length}` };
+    return { device, cidr: `${toAddress(destination)}/${length}`, ...(gateway !== '0.0.0.0' && { gateway }) };
   });
 }

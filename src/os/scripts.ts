@@ -6,6 +6,7 @@ export const SCRIPT_NAMES = [
   'copy-if-empty.sh',
   'detect-wireguard.sh',
   'enter-jail.sh',
+  'ingress-monitor.pl',
   'inspect-machine.sh',
   'prober.pl',
   'stage-shared-sources.sh',

@@ -10,6 +10,7 @@ export { assessCluster, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';
 export { findingsOf } from './findings.ts';
+export { floatingReportOf } from './floating-address.ts';
 export { catalogImages, describeUpload, visibleUses } from './images.ts';
 export { certificateContext, type IngressEnvironment, ingressStatus, urlStatuses } from './ingress.ts';
 export { certificateStatus } from './ingress-certificates.ts';

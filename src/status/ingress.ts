@@ -31,6 +31,7 @@ import {
   serviceModeKind,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { floatingAddressStatus } from './floating-address.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
 
 type NodeStatus = IngressStatus['Nodes'][number];
@@ -54,6 +55,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
   const ca = view.get('ingressCa', INGRESS_CA_ID);
   const certificateOf = certificateLookup(view, environment.now);
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
+  const FloatingAddress = floatingAddressStatus(view);
   const Routes = [...visible.list('service')]
     .flatMap((service) => routeStatuses(view, service, certificateOf))
     .sort((a, b) => a.Host.localeCompare(b.Host) || a.Path.localeCompare(b.Path));
@@ -67,6 +69,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
     DefaultTLS: labelValue(spec, 'ruche.ingress.default-tls'),
     ACMEDirectory: labelValue(spec, 'ruche.ingress.acme-directory'),
     ...(AccessLog !== undefined && { AccessLog }),
+    ...(FloatingAddress && { FloatingAddress }),
     ...(Problem !== undefined && { Problem }),
     ...(network && { Network: networkStatus(view, network) }),
     ...(ca && { CACertificate: ca.Spec.Certificate }),
@@ -77,7 +80,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
 
 /** Returns what is wrong with the ingress, for `ruche status`. Nodes that are down are shown elsewhere. */
 export function ingressProblems(view: View, visible: View, environment: IngressEnvironment): ClusterProblem[] {
-  const { Enabled, Problem, Nodes, Routes } = ingressStatus(view, visible, environment);
+  const { Enabled, Problem, Nodes, Routes, FloatingAddress } = ingressStatus(view, visible, environment);
   if (!Enabled)
     return Array.from(
       Map.groupBy(Routes, ({ Stack }) => Stack),
@@ -94,6 +97,13 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
       Key: 'ingress/proxy',
       Message: `the HTTP proxy is failing on ${formatList(nodes.map(({ Name }) => Name))}: ${problem}`,
     });
+  for (const [problem, nodes] of Map.groupBy(Nodes, (node) => node.HealthProblem))
+    if (problem !== undefined)
+      warnings.push({
+        Key: 'ingress/health',
+        Message: `the HTTP proxy runs on ${formatList(nodes.map(({ Name }) => Name))}, but ${problem}`,
+      });
+  for (const Message of FloatingAddress?.Problems ?? []) warnings.push({ Key: 'ingress/floating-address', Message });
   warnings.push(...deadRouteProblems(Routes));
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
@@ -139,13 +149,18 @@ function nodeStatuses(view: View, settings: ProxySettings, { sha256 }: IngressEn
     .sort((a, b) => a.Name.localeCompare(b.Name));
 }
 
-function proxyState(view: View, node: Node, settingsDigest: string): Pick<NodeStatus, 'State' | 'Problem'> {
+function proxyState(
+  view: View,
+  node: Node,
+  settingsDigest: string,
+): Pick<NodeStatus, 'State' | 'Problem' | 'HealthProblem'> {
   if (node.Status.State !== 'ready') return { State: 'down' };
   const report = node.Description?.Internal?.Proxy;
   const Problem = report?.Problem ?? missingIngressAddress(view, node);
   if (Problem !== undefined) return { State: 'failing', Problem };
   const isCurrent = report?.SettingsDigest === settingsDigest && report.Ports.length > 0;
-  return { State: isCurrent ? 'running' : 'starting' };
+  const HealthProblem = report?.HealthProblem;
+  return { State: isCurrent ? 'running' : 'starting', ...(HealthProblem !== undefined && { HealthProblem }) };
 }
 
 /** @param now The time of day. */
@@ -244,7 +259,8 @@ export function urlStatuses(
   const failing = nodes.find(({ State }) => State === 'failing');
   const proxyProblem =
     clusterProblem(ingressNetwork(view), nodes) ??
-    (failing && `the HTTP proxy is failing on ${failing.Name}: ${failing.Problem}`);
+    (failing && `the HTTP proxy is failing on ${failing.Name}: ${failing.Problem}`) ??
+    floatingAddressStatus(view)?.Problems[0];
   const URLProblems = routes.flatMap((route) => {
     const URL = urlOf(route, settings);
     const { State, Problem: reason } = route.Certificate ?? {};

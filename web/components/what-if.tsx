@@ -2,7 +2,7 @@ import { Link } from 'wouter';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, sentence } from '../data/format.ts';
-import type { Risk } from '../data/types.ts';
+import type { DomainForecast, Risk } from '../data/types.ts';
 import { Badge, Card, Command, Loading, Notice, Table } from './basics.tsx';
 import { NodeLink, ServiceLink } from './objects.tsx';
 
@@ -17,6 +17,7 @@ const riskLabels: Record<Risk['Kind'], string> = {
   data: 'Data unavailable',
   down: 'Service down',
   unplaced: 'Fewer replicas',
+  ingress: 'Domains unreachable',
 };
 
 const RiskBadge = ({ risk }: { risk: Risk }) => (
@@ -35,6 +36,17 @@ const Caveat = ({ names }: { names: readonly string[] }) =>
       Tasks of {count(names.length, 'service')} are missing now. This assumes that those with a node start.
     </p>
   );
+
+function ExternalDomains({ domains = [] }: { domains: readonly DomainForecast[] | undefined }) {
+  const external = domains.filter(({ Outcome }) => Outcome === 'depends');
+  return (
+    external[0] && (
+      <p className="muted">
+        For {count(external.length, 'domain')}, {external[0].Reason}.
+      </p>
+    )
+  );
+}
 
 /** Shows whether the cluster survives the loss of any one node. */
 export function ResilienceCard() {
@@ -78,6 +90,7 @@ function WeakNodes() {
           Map: ({ node }) => <Link href={`/map?lose=${node.ID}`}>Preview</Link>,
         }}
       />
+      <ExternalDomains domains={data.Domains} />
       <Caveat names={data.Unconverged} />
     </>
   );
@@ -116,6 +129,7 @@ export function FailurePreview({ nodeId }: { nodeId: string }) {
             },
           }}
         />
+        <ExternalDomains domains={data.Domains} />
         <Caveat names={data.Unconverged} />
       </Card>
     </>

@@ -61,7 +61,7 @@ export function Ingress() {
 }
 
 function Details({ status }: { status: IngressStatus }) {
-  const { Enabled, Problem, Nodes, Routes, HTTPPort, HTTPSPort, DefaultTLS, ACMEDirectory } = status;
+  const { Enabled, Problem, Nodes, Routes, HTTPPort, HTTPSPort, DefaultTLS, ACMEDirectory, FloatingAddress } = status;
   const { serviceById } = useCluster();
   const matches = useMatcher();
   const rows = Routes.filter(({ Host, Service }) => [Host, Service].some(matches)).map((route) => ({
@@ -80,6 +80,11 @@ function Details({ status }: { status: IngressStatus }) {
         </Notice>
       )}
       {Problem && <Notice tone="bad">{sentence(Problem)}</Notice>}
+      {FloatingAddress?.Problems.map((problem) => (
+        <Notice key={problem} tone="bad">
+          {sentence(problem)}
+        </Notice>
+      ))}
       {problems.slice(0, MAX_NOTICES).map((certificate) => (
         <CertificateNotice key={certificate.Host} certificate={certificate} />
       ))}
@@ -90,6 +95,11 @@ function Details({ status }: { status: IngressStatus }) {
         <Stat label="Proxies running" value={Nodes.filter(({ State }) => State === 'running').length} of={Nodes.length}>
           Ports {HTTPPort} and {HTTPSPort}
         </Stat>
+        {FloatingAddress && (
+          <Stat label="Floating address" value={FloatingAddress.Address}>
+            Held by {FloatingAddress.Holders.join(' and ') || 'no node'}
+          </Stat>
+        )}
         <Stat label="Routes with tasks" value={Routes.filter(({ Tasks }) => Tasks > 0).length} of={Routes.length} />
         <Stat
           label="Valid certificates"
@@ -138,7 +148,7 @@ function Details({ status }: { status: IngressStatus }) {
               Node: ({ Name }) => Name,
               Address: ({ Addr }) => <code>{Addr}</code>,
               State: ({ State }) => <Badge tone={proxyTones[State]} label={sentence(State)} />,
-              Problem: ({ Problem }) => (Problem ? sentence(Problem) : '–'),
+              Problem: ({ Problem, HealthProblem }) => sentence(Problem ?? HealthProblem ?? '–'),
             }}
           />
         </Card>

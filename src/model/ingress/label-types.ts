@@ -1,7 +1,7 @@
 // Operators choose these values, and they end up in HAProxy's configuration. Each parser therefore accepts only
 // characters that have no meaning there.
 import { durationType, type LabelType } from '../labels/value-types.ts';
-import { formatPrefix, parseAddress, parsePrefix } from '../network/address.ts';
+import { formatAddress, formatPrefix, parseAddress, parsePrefix, prefixContains } from '../network/address.ts';
 
 /** These limits keep the routes of one service, which every node receives, below about 200 kB. */
 const MAX_HOSTS = 20;
@@ -50,6 +50,19 @@ export const addressListType: LabelType<readonly string[]> = {
       const prefix = parsePrefix(range.includes('/') ? range : singleAddress);
       return prefix && formatPrefix(prefix);
     }),
+};
+
+/** No client can reach a node at these addresses. */
+const UNROUTABLE_RANGES = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
+
+export const floatingAddressType: LabelType<string> = {
+  name: 'IPv4 address',
+  expected: 'a routable IPv4 address without a prefix length, such as 192.0.2.100',
+  parse: (text) => {
+    const address = parseAddress(text);
+    const isRoutable = !UNROUTABLE_RANGES.some((range) => prefixContains(parsePrefix(range), address));
+    return address?.family === 4 && isRoutable ? formatAddress(address) : undefined;
+  },
 };
 
 export const portType: LabelType<number> = {

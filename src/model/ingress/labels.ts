@@ -1,10 +1,11 @@
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
   accessLogType,
   addressListType,
   certificateBundleType,
   emailType,
+  floatingAddressType,
   hostListType,
   httpsUrlType,
   nodeLabelType,
@@ -98,6 +99,12 @@ export const ingressLabels = {
     type: portType,
     default: '443',
     description: 'Sets the port on which the proxy serves HTTPS.',
+  },
+  'ruche.ingress.floating-address': {
+    ...setting,
+    level: LEVEL_0_4,
+    type: floatingAddressType,
+    description: 'Keeps this address on one working ingress node, with keepalived.',
   },
   'ruche.ingress.trusted-proxies': {
     ...setting,

@@ -11,6 +11,18 @@ export interface ProxyReport {
   readonly RejectedCertificates?: ReadonlyArray<{ readonly Host: string; readonly Reason: string }>;
   /** The tasks that get no new requests, but are still working on a long one. Managers delay their stop. */
   readonly BusyTasks?: readonly TaskId[];
+  /** Why the health URL fails or cannot be trusted. The proxy still serves requests. */
+  readonly HealthProblem?: string;
+  readonly Floating?: FloatingReport;
+}
+
+/** The state of the floating address on a node that may hold it. */
+export interface FloatingReport {
+  readonly Address: string;
+  /** Whether an interface of the node has the address. */
+  readonly IsHeld: boolean;
+  /** Why the node cannot hold the address, or why the traffic may not arrive. */
+  readonly Problem?: string;
 }
 
 /** The maximum number of busy tasks that a node reports. */

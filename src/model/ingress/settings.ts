@@ -1,5 +1,6 @@
 import type { SwarmSpec } from '../cluster/cluster.ts';
 import { modelError } from '../errors.ts';
+import type { NodeId } from '../ids.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { Node } from '../node/node.ts';
 
@@ -25,25 +26,38 @@ export interface ProxySettings {
   readonly AccessLog?: string;
   /** The thumbprint of the ACME account. It is not a label, so only the record of the ingress network has it. */
   readonly AcmeThumbprint?: string;
+  /** The IPv4 address that one ingress node holds at a time. */
+  readonly FloatingAddress?: string;
+  /** The nodes that may hold the floating address. Only the record of the ingress network has them. */
+  readonly Candidates?: readonly FloatingCandidate[];
+}
+
+export interface FloatingCandidate {
+  readonly ID: NodeId;
+  readonly IsDrained: boolean;
 }
 
 /** Returns the settings of the proxy, or `undefined` if the ingress is disabled. */
 export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | undefined {
   if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return undefined;
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
+  const FloatingAddress = labelValue(spec, 'ruche.ingress.floating-address');
   return {
     HttpPort: labelValue(spec, 'ruche.ingress.http-port'),
     HttpsPort: labelValue(spec, 'ruche.ingress.https-port'),
     TrustedProxies: labelValue(spec, 'ruche.ingress.trusted-proxies') ?? [],
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
     ...(AccessLog !== undefined && { AccessLog }),
+    ...(FloatingAddress !== undefined && { FloatingAddress }),
   };
 }
 
 /** Returns a text that changes with each setting that an administrator chooses. */
 export function proxySettingsKey(settings: ProxySettings): string {
-  const { HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog } = settings;
-  return JSON.stringify([HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog]);
+  const { HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog, FloatingAddress } = settings;
+  // Without a floating address, the text must be the same as in version 0.3.
+  const floating = FloatingAddress === undefined ? [] : [FloatingAddress];
+  return JSON.stringify([HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog, ...floating]);
 }
 
 /** Whether a node runs the proxy and receives its private keys. Engine labels never count, because nodes choose them. */

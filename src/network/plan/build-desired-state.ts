@@ -130,10 +130,10 @@ export function buildDesiredState(
   const unreachableNodes = [...(self.unreachableNodes ?? [])];
   const networks = all.flatMap(({ network, ...rest }) =>
     // Every node receives the ingress network, but it is not needed until a service publishes a port. The tasks of a
-    // removed service need it until they have stopped.
+    // removed service need it until they have stopped, and the HTTP proxies probe their peers through it.
     network === undefined ||
     network.Driver !== undefined ||
-    (network.Ingress && rest.services.length + rest.tasks.length === 0)
+    (network.Ingress && network.Proxy === undefined && rest.services.length + rest.tasks.length === 0)
       ? []
       : [
           buildNetwork(

@@ -14,6 +14,8 @@ export const DNS_PORT = 10_053;
 /** The mark on the first packet of an IPv6 connection to a published port, which the host accepts itself. */
 export const PUBLISHED_PORT_MARK = '0x4000000';
 
+const VRRP_PROTOCOL = 112;
+
 /** Restricts forwarding to Ruche's networks on a host that did not forward before. */
 const DROP_BETWEEN_ISOLATED_LINKS = [
   'meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed',
@@ -70,6 +72,8 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
           'type filter hook forward priority filter - 1;',
           'jump drop_unencrypted',
           `udp dport ${dataPath.port} jump ${DATA_PATH_FORWARD_CHAIN}`,
+          // A masqueraded container could otherwise join the election for the floating address in its node's name.
+          ...(members.length > 0 ? [`meta l4proto ${VRRP_PROTOCOL} ip daddr @members4 jump forward_to_nodes`] : []),
           // Most packets belong to established connections and skip the remaining rules.
           'ct state established accept',
           ...DROP_BETWEEN_ISOLATED_LINKS,

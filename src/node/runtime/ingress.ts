@@ -1,6 +1,7 @@
+import { realpath } from 'node:fs/promises';
 import type { AgentNetwork } from '../../agent/index.ts';
 import type { Clock } from '../../base/index.ts';
-import { IngressProxy, proxyDirectory, stopHaproxy } from '../../ingress/index.ts';
+import { Failover, IngressProxy, proxyDirectory, stopHaproxy } from '../../ingress/index.ts';
 import { hostAddressFor } from '../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../context.ts';
 import { ownerName } from './owner-name.ts';
@@ -12,8 +13,16 @@ function directoryOf({ runDirectory, stateDirectory }: Directories): string {
 }
 
 /** Stops the proxy that an earlier daemon has left running, if there is one, and removes its files. */
-export function stopIngressProxy(directories: Directories, clock: Clock): Promise<void> {
-  return stopHaproxy(directoryOf(directories), clock);
+export async function stopIngressProxy(directories: Directories, clock: Clock): Promise<void> {
+  const directory = directoryOf(directories);
+  await new Failover({ directory, clock }).stop();
+  await stopHaproxy(directory, clock);
+}
+
+/** Steers clients away from an ingress node whose host shuts down, which takes some seconds. The daemon must have exited. */
+export async function prepareIngressForShutdown(directories: Directories, clock: Clock): Promise<void> {
+  const stateDirectory = await realpath(directories.stateDirectory);
+  await new Failover({ directory: directoryOf({ ...directories, stateDirectory }), clock }).prepareForShutdown();
 }
 
 /** Creates the node's HTTP proxy. It does nothing until the node's records make it an ingress node. */
@@ -25,6 +34,7 @@ export function createIngressProxy(
   return new IngressProxy({
     directory: directoryOf(configuration),
     publishAddresses: configuration.publishAddresses,
+    takeoverCommand: configuration.ingressTakeoverCommand,
     // The ingress sandbox translates this address, and no other, to the node's address on the ingress network.
     sourceAddress: hostAddressFor(true),
     supportsOverlay: status.supportsOverlay,

@@ -153,6 +153,8 @@ const proxyReport = object(
     Problem: proxyMessage,
     RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
     BusyTasks: list(taskId, MAX_BUSY_TASKS),
+    HealthProblem: proxyMessage,
+    Floating: object({ Address: ipAddress, IsHeld: bool }, { Problem: proxyMessage }),
   },
 );
 
@@ -232,7 +234,12 @@ const publishedPort = object(
 
 const proxySettings = object(
   { HttpPort: port, HttpsPort: port, TrustedProxies: list(text), ProxyProtocol: bool },
-  { AccessLog: text, AcmeThumbprint: text },
+  {
+    AccessLog: text,
+    AcmeThumbprint: text,
+    FloatingAddress: text,
+    Candidates: list(object({ ID: nodeId, IsDrained: bool })),
+  },
 );
 
 /** The proxy skips a route with invalid values. Rejecting its record here would block all other assignments. */

@@ -5,7 +5,14 @@ import {
   serviceRecords,
   taskRecords,
 } from '../../../src/manager/dispatcher/endpoints/records.ts';
-import { type EndpointRecord, INGRESS, type Network, type NodeId, type ServiceId } from '../../../src/model/index.ts';
+import {
+  candidateNodes,
+  type EndpointRecord,
+  INGRESS,
+  type Network,
+  type NodeId,
+  type ServiceId,
+} from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 
 /**
@@ -13,12 +20,13 @@ import type { View } from '../../../src/store/index.ts';
  *
  * On the ingress network, a node that runs tasks needs the records of all nodes, because clients can connect through
  * any of them. Any other node needs only its own record and those of the nodes that run tasks.
+ * The candidates for a floating address count as such nodes.
  */
 export function* recordsForNetwork(view: View, network: Network, nodeId: NodeId): Iterable<EndpointRecord> {
   const networkEntry = networkRecord(view, network);
   if (networkEntry === undefined) return;
   yield networkEntry;
-  const hosts = new Set<NodeId>();
+  const hosts = new Set(candidateNodes(view.cluster()?.Spec, view.list('node')).map(({ ID }) => ID));
   for (const record of workloadRecords(view, network)) {
     if (record.Kind === 'task') hosts.add(record.NodeID);
     yield record;

@@ -3,25 +3,29 @@ import type { Risk, ServiceForecast, WhatIf } from '../../../contract/index.ts';
 import type { Prediction, ReplicaOutcome, Scenario, ServiceOutcome } from '../../../control/index.ts';
 import { describeVolumes, isJob, type NodeId, nameOf, restartPolicy } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import type { DomainAnalysis } from './domains.ts';
 
 /** Returns the response for one scenario. `view` provides the names of the nodes. */
 export function describePrediction(
   view: View,
   { lose = [], drain = [] }: Scenario,
   prediction: Prediction,
+  domains: DomainAnalysis,
 ): Omit<WhatIf, 'Unconverged'> {
   const nodeName = (id: NodeId) => {
     const node = view.get('node', id);
     return node === undefined ? id : nameOf('node', node);
   };
   const { managers, remaining, holds } = prediction.quorum;
-  const Risks = findRisks(prediction);
+  const Risks = [...domains.risks(lose), ...findRisks(prediction)];
+  const Domains = domains.predict(lose, prediction);
   return {
     Survives: !Risks.some(({ Critical }) => Critical),
     Lost: lose.map(nodeName).sort(),
     Drained: drain.map(nodeName).sort(),
     Quorum: { Managers: managers, Remaining: remaining, Holds: holds },
     Services: prediction.services.toSorted(byName).map((outcome) => describeService(outcome, nodeName)),
+    ...(Domains.length > 0 && { Domains }),
     Risks,
   };
 }

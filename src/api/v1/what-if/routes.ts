@@ -1,5 +1,5 @@
 import { Semaphore } from '../../../base/index.ts';
-import type { DrainEffect, Resilience, WhatIf } from '../../../contract/index.ts';
+import type { DomainForecast, DrainEffect, Resilience, WhatIf } from '../../../contract/index.ts';
 import {
   Forecast,
   type Prediction,
@@ -28,6 +28,7 @@ import { consistentView, requireManager } from '../../manager/manager-access.ts'
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
+import { DomainAnalysis, worstPerHost } from './domains.ts';
 import { describePrediction, findRisks } from './report.ts';
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
@@ -63,17 +64,19 @@ export function whatIfHandlers(ports: ApiPorts) {
         const permissions = exchange.identity?.permissions;
         const scenario = parseScenario(visibleView(view, permissions), exchange.query);
         const Unconverged = unconvergedNames(view, permissions);
+        const domains = new DomainAnalysis(view, visibleView(view, permissions));
         return function* (forecast) {
           const prediction = onlyVisible(yield* forecast.predict(scenario), permissions);
-          return { ...describePrediction(forecast.view, scenario, prediction), Unconverged } satisfies WhatIf;
+          return { ...describePrediction(forecast.view, scenario, prediction, domains), Unconverged } satisfies WhatIf;
         };
       }),
     'GET /resilience': (exchange) =>
       analyze(surveys, exchange, (view) => {
         const permissions = exchange.identity?.permissions;
         const Unconverged = unconvergedNames(view, permissions);
+        const domains = new DomainAnalysis(view, visibleView(view, permissions));
         return function* (forecast) {
-          return { ...(yield* tryEachNode(forecast, permissions)), Unconverged } satisfies Resilience;
+          return { ...(yield* tryEachNode(forecast, domains, permissions)), Unconverged } satisfies Resilience;
         };
       }),
     'GET /nodes/{id}/drain-preview': (exchange) =>
@@ -107,17 +110,23 @@ function unconvergedNames(view: View, permissions: Permissions | undefined): str
 
 function* tryEachNode(
   forecast: Forecast,
+  domains: DomainAnalysis,
   permissions: Permissions | undefined,
 ): Generator<undefined, Omit<Resilience, 'Unconverged'>> {
   const nodes = [...forecast.view.list('node')].filter(({ Status }) => Status.State !== 'down');
   const weak: Resilience['Nodes'] = [];
+  let Domains: DomainForecast[] = [];
   for (const node of nodes) {
-    const Risks = findRisks(onlyVisible(yield* forecast.predict({ lose: [node.ID] }), permissions));
+    const lose = [node.ID];
+    const prediction = onlyVisible(yield* forecast.predict({ lose }), permissions);
+    const Risks = [...domains.risks(lose), ...findRisks(prediction)];
+    Domains = worstPerHost([...Domains, ...domains.predict(lose, prediction)]);
     if (Risks.length > 0) weak.push({ ID: node.ID, Name: nameOf('node', node), Risks });
   }
   return {
     Survives: !weak.some(({ Risks }) => Risks.some(({ Critical }) => Critical)),
     NodesTried: nodes.length,
+    ...(Domains.length > 0 && { Domains }),
     Nodes: weak.sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true })),
   };
 }

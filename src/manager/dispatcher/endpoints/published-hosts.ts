@@ -1,4 +1,11 @@
-import type { EndpointRecord, NetworkId, NodeId, NodeInNetwork, TaskInNetwork } from '../../../model/index.ts';
+import {
+  candidateNodes,
+  type EndpointRecord,
+  type NetworkId,
+  type NodeId,
+  type NodeInNetwork,
+  type TaskInNetwork,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { RecordIndex } from './record-index.ts';
 import { findIngressId, taskRecords } from './records.ts';
@@ -7,11 +14,14 @@ import { findIngressId, taskRecords } from './records.ts';
  * Tracks the nodes that run tasks with published ports. Any node may receive a connection and forward it to one of
  * these hosts. The hosts therefore need the records of all nodes, but other nodes need only the records of the hosts.
  * Sending every record to every node would grow quadratically with the cluster size.
+ *
+ * The nodes of `candidateNodes` count as hosts too, so that every HTTP proxy has peers to probe.
  */
 export class PublishedHosts {
   readonly #view: View;
   #ingress: NetworkId | undefined;
   readonly #hosts = new Set<NodeId>();
+  #candidates: ReadonlySet<NodeId> = new Set();
 
   constructor(view: View) {
     this.#view = view;
@@ -21,6 +31,8 @@ export class PublishedHosts {
   start(index: RecordIndex): void {
     this.#ingress = findIngressId(this.#view);
     this.#hosts.clear();
+    this.#candidates = this.#findCandidates();
+    for (const id of this.#candidates) this.#hosts.add(id);
     for (const record of this.#ingress === undefined ? [] : index.of(this.#ingress).values())
       if (record.Kind === 'task') this.#hosts.add(record.NodeID);
   }
@@ -41,14 +53,32 @@ export class PublishedHosts {
   update(records: readonly EndpointRecord[]): readonly TaskInNetwork[] {
     return records
       .filter((record) => record.Kind === 'task')
-      .filter(({ Network, NodeID }) => {
-        if (Network !== this.#ingress) return false;
-        const isHost = this.#isHost(NodeID);
-        if (isHost === this.#hosts.has(NodeID)) return false;
-        if (isHost) this.#hosts.add(NodeID);
-        else this.#hosts.delete(NodeID);
-        return true;
-      });
+      .filter(({ Network, NodeID }) => Network === this.#ingress && this.#refresh(NodeID));
+  }
+
+  /**
+   * Updates the candidates, which scans all nodes while the ingress is enabled. The set changes by one node before each
+   * call of `onHostChanged`, because two new hosts would otherwise miss each other's records.
+   */
+  updateCandidates(onHostChanged: (host: Pick<TaskInNetwork, 'Network' | 'NodeID'>) => void): void {
+    const previous = this.#candidates;
+    this.#candidates = this.#findCandidates();
+    if (this.#ingress === undefined) return;
+    for (const NodeID of [...this.#candidates, ...previous])
+      if (this.#refresh(NodeID)) onHostChanged({ Network: this.#ingress, NodeID });
+  }
+
+  #findCandidates(): ReadonlySet<NodeId> {
+    return new Set(candidateNodes(this.#view.cluster()?.Spec, this.#view.list('node')).map(({ ID }) => ID));
+  }
+
+  /** Returns whether the node has entered or left the set. */
+  #refresh(id: NodeId): boolean {
+    const isHost = this.#candidates.has(id) || this.#isHost(id);
+    if (isHost === this.#hosts.has(id)) return false;
+    if (isHost) this.#hosts.add(id);
+    else this.#hosts.delete(id);
+    return true;
   }
 
   #isHost(id: NodeId): boolean {

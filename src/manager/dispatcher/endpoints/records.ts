@@ -3,6 +3,7 @@ import { awaitsPreStop, checkedPorts, isLoadingDump, taskRouting } from '../../.
 import {
   ACME_ACCOUNT_ID,
   balancingAlgorithmOf,
+  candidateNodes,
   compareStates,
   DEFAULT_DATA_PATH_PORT,
   dataPathAddressOf,
@@ -81,7 +82,11 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
 function proxyOfRecord(view: View): ProxySettings | undefined {
   const settings = proxySettings(view.cluster()?.Spec);
   const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
-  return settings && account && { ...settings, AcmeThumbprint: account.Spec.Thumbprint };
+  if (settings === undefined || account === undefined) return undefined;
+  const proxy = { ...settings, AcmeThumbprint: account.Spec.Thumbprint };
+  if (settings.FloatingAddress === undefined) return proxy;
+  const nodes = candidateNodes(view.cluster()?.Spec, view.list('node'));
+  return { ...proxy, Candidates: nodes.map(({ ID, Spec }) => ({ ID, IsDrained: Spec.Availability === 'drain' })) };
 }
 
 function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }: NetworkSpec): NodeDriver {

@@ -149,6 +149,34 @@ test('sends each node exactly the node records that ingress traffic needs, for a
   );
 });
 
+test('sends all nodes the records of the ingress nodes, however many of those change at once', async () => {
+  const selections = fc.array(fc.uniqueArray(numbers(NODES)), { minLength: 1, maxLength: 5 });
+  await fc.assert(
+    fc.asyncProperty(selections, async (steps) => {
+      const { connect, store } = setupIngress(NODES, TASKS);
+      const agents = Array.from(store.list('node'), ({ ID }) => ({ ID, agent: connect() }));
+      for (const { ID, agent } of agents) agent.open(ID);
+      await settle();
+      const cluster = store.cluster() ?? expect.unreachable();
+      const Labels = { 'ruche.ingress.enabled': 'true', 'ruche.ingress.node-label': 'edge=true' };
+      write(store, [put('cluster', { ...cluster, Spec: { ...cluster.Spec, Labels } })]);
+      for (const selected of steps) {
+        const relabeled = Array.from(store.list('node'), (each, index) =>
+          put('node', { ...each, Spec: { ...each.Spec, Labels: { edge: String(selected.includes(index + 1)) } } }),
+        );
+        write(store, relabeled);
+        await settle();
+        const network = store.get('network', ingress) ?? expect.unreachable();
+        for (const { ID, agent } of agents) {
+          const expected = [...recordsForNetwork(store, network, ID)];
+          expect(agentRecords(agent)).toEqual(new Map(expected.map((record) => [endpointRecordKey(record), record])));
+        }
+      }
+    }),
+    { numRuns: randomCases(30) },
+  );
+});
+
 /** Returns a change that attaches the node to the ingress network if it is detached, and otherwise detaches it. */
 function toggleAttachment(store: Store, id: string): Change {
   const current = node(store, id);

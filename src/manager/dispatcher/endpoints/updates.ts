@@ -70,6 +70,7 @@ export class EndpointUpdates {
     for (const record of after) this.#put(record);
     if (before.length !== after.length)
       for (const host of this.#hosts.update([...before, ...after])) this.#onHostChanged(host);
+    if (changed.table === 'node' && changed.before?.Spec !== changed.after?.Spec) this.#checkCandidates();
   }
 
   /**
@@ -93,9 +94,15 @@ export class EndpointUpdates {
   /** Resends the records that tell each node whether and how it runs the HTTP proxy. This scans all nodes. */
   #checkProxyLabels(before: Cluster | undefined, after: Cluster | undefined): void {
     if (equalCanonical(before?.Spec.Labels, after?.Spec.Labels)) return;
-    this.#putIngressRecord();
+    this.#checkCandidates();
     for (const node of this.#view.list('node')) for (const record of nodeRecords(this.#view, node)) this.#put(record);
     this.#checkIngressUse();
+  }
+
+  /** Resends the ingress network's record, and the records of the nodes that have become candidates for the floating address. */
+  #checkCandidates(): void {
+    this.#putIngressRecord();
+    this.#hosts.updateCandidates((host) => this.#onHostChanged(host));
   }
 
   /** Resends the records of a service's tasks when a label that they depend on changes. */
@@ -145,7 +152,7 @@ export class EndpointUpdates {
    * Handles a node that has started or stopped hosting ingress tasks. That node and the nodes without such tasks now
    * need each other's records, or no longer do.
    */
-  #onHostChanged({ Network, NodeID }: TaskInNetwork): void {
+  #onHostChanged({ Network, NodeID }: Pick<TaskInNetwork, 'Network' | 'NodeID'>): void {
     const isHost = this.#hosts.has(NodeID);
     const key = endpointRecordKey({ Kind: 'node', Network, ID: NodeID });
     const record = isHost ? this.#index.of(Network).get(key) : undefined;

@@ -1,5 +1,5 @@
 import { checkProxyPortsFree } from '../../../../control/index.ts';
-import type { Cluster, SwarmSpec } from '../../../../model/index.ts';
+import { type Cluster, checkFloatingAddress, type SwarmSpec } from '../../../../model/index.ts';
 import { storeError, type Transaction, type View } from '../../../../store/index.ts';
 import { apiError } from '../../../errors.ts';
 import { commit } from '../../../manager/manager-access.ts';
@@ -24,6 +24,7 @@ export async function applySwarmUpdate(swarm: SwarmControl, update: SwarmUpdate,
   const withNewRoot = await swarm.changeRoot(before, caConfig);
   await commit(swarm, signal, 'the swarm', (view) => {
     const cluster = requireCluster(view);
+    checkFloatingAddress(before.Spec, Spec, view.list('node'));
     const isUnchanged = cluster.Internal.Revision === before.Internal.Revision;
     // The leader may have advanced a CA rotation in the meantime, so the new root could be cross-signed by a retired
     // root.

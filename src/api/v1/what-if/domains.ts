@@ -1,0 +1,96 @@
+import { compareText } from '../../../base/index.ts';
+import type { DomainForecast, Risk } from '../../../contract/index.ts';
+import type { Prediction } from '../../../control/index.ts';
+import {
+  candidateNodes,
+  isIngressNode,
+  type Node,
+  type NodeId,
+  nameOf,
+  proxySettings,
+  type Service,
+  servedRoutes,
+} from '../../../model/index.ts';
+import { floatingReportOf, serviceStatus } from '../../../status/index.ts';
+import type { View } from '../../../store/index.ts';
+
+type Verdict = Omit<DomainForecast, 'Host'>;
+
+const severity: Readonly<Record<Verdict['Outcome'], number>> = { reachable: 0, depends: 1, unreachable: 2 };
+
+const INGRESS_FIX = 'Run a working proxy on several nodes. See "ruche ingress status".';
+
+/** Predicts whether clients still reach the host names of the routes. It keeps no reference to the store. */
+export class DomainAnalysis {
+  readonly #routes: ReadonlyArray<{ readonly service: Service; readonly hosts: string[]; readonly running: number }>;
+  readonly #address: string | undefined;
+  /** The nodes through which clients can enter now. With a floating address, those are the ones that can hold it. */
+  readonly #entries: readonly NodeId[];
+
+  /** @param visible The part of `view` that the user may see. Only its host names are covered. */
+  constructor(view: View, visible: View) {
+    const spec = view.cluster()?.Spec;
+    const address = proxySettings(spec)?.FloatingAddress;
+    const nodes =
+      address === undefined
+        ? [...view.list('node')].filter((node) => isIngressNode(spec, node))
+        : candidateNodes(spec, view.list('node')).filter((node) => canHold(node, address));
+    this.#address = address;
+    this.#entries = nodes.filter(runsProxy).map(({ ID }) => ID);
+    this.#routes = [...visible.list('service')].flatMap((service) => {
+      const hosts = servedRoutes(service).flatMap(({ Hosts }) => Hosts);
+      return hosts.length === 0 ? [] : { service, hosts, running: serviceStatus(view, service).RunningTasks };
+    });
+  }
+
+  /** Returns one entry for each host name. A drain has no effect on the way in, because a drained node keeps its proxy. */
+  predict(lost: readonly NodeId[], { services }: Pick<Prediction, 'services'>): DomainForecast[] {
+    const wayIn = this.#wayIn(lost);
+    const replicasAfter = new Map(services.map(({ service, after }) => [service.ID, after]));
+    const forecasts = this.#routes.flatMap(({ service, hosts, running }) => {
+      const isDown = (replicasAfter.get(service.ID) ?? running) === 0;
+      const verdict: Verdict = isDown
+        ? { Outcome: 'unreachable', Reason: `no task of ${nameOf('service', service)} runs` }
+        : wayIn;
+      return hosts.map((Host) => ({ Host, ...verdict }));
+    });
+    return worstPerHost(forecasts);
+  }
+
+  /** Returns a risk if the lost nodes are the only way in. Services that go down have their own risks. */
+  risks(lost: readonly NodeId[]): Risk[] {
+    const { Outcome, Reason } = this.#wayIn(lost);
+    if (Outcome !== 'unreachable' || this.#routes.length === 0 || this.#entries.length === 0) return [];
+    return [{ Kind: 'ingress', Critical: true, Message: `no domain is reachable: ${Reason}`, Fix: INGRESS_FIX }];
+  }
+
+  #wayIn(lost: readonly NodeId[]): Verdict {
+    const remaining = this.#entries.filter((id) => !lost.includes(id)).length;
+    if (this.#address !== undefined)
+      return remaining === 0
+        ? { Outcome: 'unreachable', Reason: `no remaining node can hold the floating address ${this.#address}` }
+        : { Outcome: 'reachable', Reason: `at the floating address ${this.#address}, if DNS points there` };
+    if (remaining === 0) return { Outcome: 'unreachable', Reason: 'no remaining node runs the HTTP proxy' };
+    if (remaining === this.#entries.length) return { Outcome: 'reachable', Reason: 'no ingress node is lost' };
+    return {
+      Outcome: 'depends',
+      Reason: 'a load balancer or DNS records outside the cluster must lead clients to another node',
+    };
+  }
+}
+
+/** Keeps the worst forecast of each host name, and sorts them by name. */
+export function worstPerHost(forecasts: readonly DomainForecast[]): DomainForecast[] {
+  const worstLast = forecasts.toSorted((a, b) => severity[a.Outcome] - severity[b.Outcome]);
+  const byHost = new Map(worstLast.map((forecast) => [forecast.Host, forecast]));
+  return [...byHost.values()].sort((a, b) => compareText(a.Host, b.Host));
+}
+
+function runsProxy({ Status, Description }: Node): boolean {
+  return Status.State === 'ready' && (Description?.Internal?.Proxy?.Ports.length ?? 0) > 0;
+}
+
+function canHold(node: Node, address: string): boolean {
+  const report = floatingReportOf(node, address);
+  return report !== undefined && report.Problem === undefined;
+}

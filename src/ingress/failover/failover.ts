@@ -1,0 +1,150 @@
+import { mkdir } from 'node:fs/promises';
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import { type Clock, messageOf, poll, sleep } from '../../base/index.ts';
+import type { FloatingReport } from '../../model/index.ts';
+import { readRoutes } from '../../os/index.ts';
+import { ingressError } from '../errors.ts';
+import { Keepalived } from './keepalived.ts';
+import { Monitor, type PlacedElection } from './monitor.ts';
+import { type Election, type FailoverPlan, type HostLinks, placeElection } from './plan.ts';
+
+/** The time that load balancers get to notice a shutdown, while the node still serves requests. */
+const SHUTDOWN_NOTICE_MS = 10_000;
+
+/** Another node takes over after three advertisements. This is below the time for which managers wait for a node. */
+const HANDOVER_TIMEOUT_MS = 4_500;
+const HANDOVER_POLL_MS = 100;
+
+const ISOLATED = 'its health URL fails, because no other node responds: run "ruche network doctor" on it';
+
+export interface FailoverOptions {
+  /** The result of `proxyDirectory`. */
+  readonly directory: string;
+  /** The program and the arguments that route the floating address to this node. */
+  readonly takeoverCommand?: readonly string[];
+  readonly clock: Clock;
+}
+
+export interface FailoverReport {
+  /** Why the health URL fails or cannot be trusted. */
+  readonly healthProblem?: string | undefined;
+  readonly floating?: FloatingReport | undefined;
+}
+
+/**
+ * Supervises the programs that steer clients away from a broken node: the monitor and keepalived. Both work without the
+ * daemon. See docs/decisions/87-floating-address.md.
+ */
+export class Failover {
+  readonly #directory: string;
+  readonly #isRouted: boolean;
+  readonly #clock: Clock;
+  readonly #monitor: Monitor;
+  readonly #keepalived: Keepalived;
+  /** The election that keepalived takes part in. */
+  #placed: PlacedElection | undefined;
+  /** Set while this node should yield the address. */
+  #handoverDeadline: number | undefined;
+  #report: FailoverReport = {};
+
+  constructor({ directory, takeoverCommand = [], clock }: FailoverOptions) {
+    this.#directory = join(directory, 'failover');
+    this.#isRouted = takeoverCommand.length > 0;
+    this.#clock = clock;
+    this.#monitor = new Monitor(this.#directory, takeoverCommand, clock);
+    this.#keepalived = new Keepalived(this.#directory, clock);
+  }
+
+  get report(): FailoverReport {
+    return this.#report;
+  }
+
+  /** Brings both programs in line with the plan. Failures go into `report`, so this never rejects. */
+  async reconcile({ peers, election }: FailoverPlan): Promise<void> {
+    if (election?.shouldYield) this.#handoverDeadline ??= this.#clock.now() + HANDOVER_TIMEOUT_MS;
+    else this.#handoverDeadline = undefined;
+    try {
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      if (election === undefined) await this.#leaveElection();
+      const electionProblem = election && (await this.#joinElection(election));
+      await this.#monitor.apply(peers, this.#placed);
+      const { isIsolated, holderProblem } = await this.#monitor.status();
+      const IsHeld = election !== undefined && hasAddress(election.address);
+      const Problem = electionProblem ?? (IsHeld ? holderProblem : undefined);
+      this.#report = {
+        healthProblem: isIsolated ? ISOLATED : undefined,
+        floating: election && { Address: election.address, IsHeld, ...(Problem !== undefined && { Problem }) },
+      };
+    } catch (error) {
+      this.#report = { healthProblem: `its health is not monitored: ${messageOf(error)}` };
+    }
+  }
+
+  /** Resolves when a node that has just been drained has given up the floating address, or no other node has taken it. */
+  async handedOver(): Promise<void> {
+    const address = this.#placed?.election.address;
+    if (address === undefined || this.#handoverDeadline === undefined) return;
+    const timing = { timeoutMs: this.#handoverDeadline - this.#clock.now(), intervalMs: HANDOVER_POLL_MS };
+    if (timing.timeoutMs > 0) await poll(this.#clock, timing, async () => !hasAddress(address));
+  }
+
+  /** Gives up the floating address, fails the health URL, and waits for load balancers. The daemon must have exited. */
+  async prepareForShutdown(): Promise<void> {
+    const isAnnounced = await this.#monitor.announceShutdown();
+    await this.#keepalived.stop();
+    if (isAnnounced) await sleep(this.#clock, SHUTDOWN_NOTICE_MS);
+  }
+
+  /** Stops both programs, and removes the floating address from the host. */
+  async stop(): Promise<void> {
+    await this.#leaveElection();
+    await this.#monitor.stop();
+    this.#report = {};
+  }
+
+  /** Returns the reason if it fails. A running election then continues, so a mistyped address causes no outage. */
+  async #joinElection(election: Election): Promise<string | undefined> {
+    const { address } = election;
+    try {
+      const defaultRoutes = (await readRoutes()).filter(({ cidr }) => cidr === '0.0.0.0/0');
+      const host = { addresses: readAddresses(), defaultRoutes };
+      const placement = placeElection(election, host, this.#isRouted);
+      // keepalived would remove the address when it starts.
+      if ((await this.#keepalived.address()) !== address && hasAddress(address))
+        throw ingressError('floating-address-unusable', {
+          reason: "the node already has it: remove it from the node's network configuration, or choose another",
+        });
+      await this.#keepalived.apply(address, placement);
+      this.#placed = { election, placement, host };
+      return undefined;
+    } catch (error) {
+      // The monitor does not know an earlier daemon's election, so that one must not continue.
+      if (this.#placed === undefined && (await this.#keepalived.address()) !== address) await this.#leaveElection();
+      return messageOf(error);
+    }
+  }
+
+  async #leaveElection(): Promise<void> {
+    await this.#keepalived.stop();
+    this.#placed = undefined;
+  }
+}
+
+function readAddresses(): HostLinks['addresses'] {
+  return Object.entries(networkInterfaces()).flatMap(([label, entries = []]) =>
+    entries
+      .filter(({ family }) => family === 'IPv4')
+      // An address can have a label, such as `eth0:1`.
+      .map(({ address, cidr, mac }) => ({
+        device: label.replace(/:.*/, ''),
+        address,
+        prefixLength: Number(cidr?.split('/')[1] ?? 32),
+        mac,
+      })),
+  );
+}
+
+function hasAddress(address: string): boolean {
+  return readAddresses().some((each) => each.address === address);
+}
