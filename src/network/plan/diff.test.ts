@@ -123,6 +123,7 @@ test('creates everything in stages, with load balancers last', () => {
         "machine nft:     type filter hook forward priority filter - 1;",
         "machine nft:     jump drop_unencrypted",
         "machine nft:     udp dport 4789 jump data_path_forward",
+        "machine nft:     meta l4proto 112 ip daddr @members4 jump forward_to_nodes",
         "machine nft:     ct state established accept",
         "machine nft:     meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed",
         "machine nft:     meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed",

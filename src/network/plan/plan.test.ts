@@ -72,6 +72,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type filter hook forward priority filter - 1;
         jump drop_unencrypted
         udp dport 4789 jump data_path_forward
+        meta l4proto 112 ip daddr @members4 jump forward_to_nodes
         ct state established accept
         meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed
         meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed
