@@ -8,6 +8,9 @@ import { summarize } from '../runner/statistics.ts';
 const SAMPLES = 20;
 const QUICK_SAMPLES = 1;
 
+/** Nodes probe each other at this interval, so a host must fail at a random point of it. */
+const PROBE_INTERVAL_MS = 2_000;
+
 const STALLED = 'leader stalled';
 const STALLS = 60;
 const STALL_MS = 1_000;
@@ -18,7 +21,7 @@ const BUSY_PROCESSES = 4;
 export const bench: Bench = {
   name: 'failover',
   description:
-    "time from a host failure until a write is acknowledged again, or until the host's tasks run on other hosts",
+    "time from a host failure until a write is acknowledged again, the host's tasks run on other hosts, or a connection to it ends",
   async *run({ quick, only = '', progress, signal }) {
     const selected = cases.filter(({ name }) => name.includes(only));
     if (selected.length === 0 && !STALLED.includes(only)) return;
@@ -62,6 +65,15 @@ async function failWorker(cluster: FailoverCluster, failure: FailureMode): Promi
   });
 }
 
+async function failServer(cluster: FailoverCluster, failure: FailureMode): Promise<number> {
+  const worker = await cluster.busyWorker();
+  return cluster.withConnectionTo(worker, async (reset) => {
+    await delay(Math.random() * PROBE_INTERVAL_MS);
+    const [elapsedMs] = await Promise.all([timed(() => reset), cluster.failHost(worker, failure)]);
+    return elapsedMs;
+  });
+}
+
 /**
  * Stalls the leader repeatedly under CPU load and counts the elections and lost nodes that each stall causes. The count
  * should be zero.
@@ -94,4 +106,5 @@ const cases: readonly { readonly name: string; readonly failure: FailureMode; re
   { name: 'leader partitioned', failure: 'partitioned', measure: failLeader },
   // A worker whose connection is closed gets a fixed grace period, which is not worth measuring.
   { name: 'worker partitioned', failure: 'partitioned', measure: failWorker },
+  { name: 'hanging connection', failure: 'partitioned', measure: failServer },
 ];

@@ -1,12 +1,16 @@
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { assert } from '../../src/base/index.ts';
 import {
   ensureLab,
   type Host,
   hostPaths,
   killHosts,
   type Lab,
+  labHostAddress,
   planHosts,
   powerOff,
   removeLab,
@@ -16,6 +20,7 @@ import { findByArgument } from '../../src/os/index.ts';
 import { ensureImage } from '../lifecycle/busybox.ts';
 import { Client } from '../lifecycle/client.ts';
 import { serviceSpec } from '../lifecycle/workload.ts';
+import { connectToSilentServer, silentServerSpec } from './connection.ts';
 
 const MANAGERS = 3;
 const WORKERS = 3;
@@ -92,6 +97,25 @@ export class FailoverCluster {
   async failHost(host: Host, failure: FailureMode): Promise<void> {
     if (failure === 'partitioned') await killHosts(this.#lab, [host]);
     else await powerOff(this.#lab, [host]);
+  }
+
+  /** Calls `use` while an outside client has an idle connection to a task on `host`, through another node. */
+  async withConnectionTo<T>(host: Host, use: (reset: Promise<unknown>) => Promise<T>): Promise<T> {
+    const entrance = await this.leader();
+    const client = this.#clientFor(entrance);
+    await client.call('POST', '/services/create', silentServerSpec('silent', host.name));
+    let socket: Socket | undefined;
+    await this.#waitFor('the server accepts a connection', async () => {
+      socket = await connectToSilentServer(labHostAddress(this.#lab, entrance));
+      return socket !== undefined;
+    });
+    assert(socket !== undefined, 'the client is connected');
+    try {
+      return await use(once(socket, 'error', { signal: AbortSignal.timeout(TIMEOUT_MS) }));
+    } finally {
+      socket.destroy();
+      await client.call('DELETE', '/services/silent');
+    }
   }
 
   /** Suspends all threads of a host's daemon for `forMs` milliseconds. */

@@ -3,7 +3,7 @@
  * - `NodeNetworks` is the entry point. `NetworkReconciler` applies its `NetworkState` whenever `ReconcileLoop` runs a pass.
  * - `plan/` is pure. It turns the desired state into a plan for the kernel, and diffs that against the actual state.
  * - `kernel/`, `firewall/` and `wireguard/` read and change the host with system tools, in batches.
- * - `peers/` detects unreachable nodes without the managers.
+ * - `peers/` detects unreachable nodes without the managers, and `resets/` ends the connections to their tasks.
  * - `netd/` is a process that outlives the daemon. It runs the DNS server (`dns/`) and binds published ports (`ports/`).
  */
 
@@ -51,5 +51,6 @@ export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';
 export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace, VXLAN6_OVERHEAD } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
 export { ReconcileLoop } from './reconcile-loop.ts';
+export { ConnectionResetter } from './resets/resetter.ts';
 export type { RecoveredAllocations } from './task-allocations.ts';
 export { canEncrypt, TunnelKeys } from './wireguard/keys.ts';

@@ -124,6 +124,7 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
     hostRoutes: () => [],
     externalLinks: () => [],
     probe: async () => true,
+    resetter: { resetBalanced: async () => [], resetDirect: async () => [], resetRemoteEnds: noop },
   };
   const options = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, isNftMissing };
   const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });

@@ -24,6 +24,7 @@ import { isEncrypted } from './plan/wireguard.ts';
 import { planWithoutNft, relayWithHostPorts } from './plan/without-nft.ts';
 import { IngressPorts } from './ports/ingress-ports.ts';
 import { ReconcileLoop } from './reconcile-loop.ts';
+import { type LostTaskOptions, LostTaskResets } from './resets/lost-tasks.ts';
 import type { TunnelKeys } from './wireguard/keys.ts';
 
 /** Retry interval for a port that another process on the host is using. */
@@ -42,6 +43,7 @@ export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAlloca
   /** Whether the kernel supports tproxy. Called for each change. */
   readonly hasTproxy: () => Promise<boolean>;
   readonly probe: PeerMonitorOptions['probe'];
+  readonly resetter: LostTaskOptions['resetter'];
   readonly kernel: Pick<
     NetworkKernel,
     'reconcile' | 'runAll' | 'waitForLinksUp' | 'invalidate' | 'hasSandboxes' | 'excluded' | 'exclusionCause'
@@ -81,6 +83,7 @@ export class NetworkReconciler {
   readonly #joins = new PendingJoins();
   readonly #ingressPorts: IngressPorts;
   readonly #peers: PeerMonitor;
+  readonly #resets: LostTaskResets;
   #applied: DesiredNetworks | undefined;
   /** The kernel is left alone until this daemon or an earlier one has had a network. */
   #hasHadNetworks = false;
@@ -107,9 +110,14 @@ export class NetworkReconciler {
         this.#resyncNextBatch();
       },
     });
+    this.#resets = new LostTaskResets(options);
     this.#peers = new PeerMonitor({
       clock,
       probe: options.probe,
+      onResult: (nodeId, failures) => {
+        if (failures === 0) void this.#resets.onResponse(nodeId);
+        else void this.#resets.onFailure(nodeId, failures);
+      },
       onChange: (nodeId, isReachable) => {
         if (isReachable) log.warn({ nodeId }, 'node is reachable again; resuming connections to its tasks');
         else log.warn({ nodeId }, 'node is unreachable on the data path; sending new connections to other nodes');
@@ -336,6 +344,7 @@ export class NetworkReconciler {
     if (this.#needsRules(desired)) watch.expect(watchedPlan(plan, desired));
     else watch.close();
     await kernel.reconcile(plan);
+    await this.#resets.setNetworks(desired.networks);
     await kernel.runAll(flushStaleConnections(this.#applied, desired));
     this.#applied = desired;
     if (!this.#loop.isClosed) this.#peers.setPeers(probePaths(onHost));

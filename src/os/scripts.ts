@@ -9,6 +9,7 @@ export const SCRIPT_NAMES = [
   'ingress-monitor.pl',
   'inspect-machine.sh',
   'prober.pl',
+  'solicit-acks.pl',
   'stage-shared-sources.sh',
   'sum-file-sizes.sh',
 ] as const;

@@ -6,6 +6,7 @@ import { findRunc } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 import { type Run, runOnHost } from '../network/inspect.ts';
 import { checkNftFeatures } from '../network/nft-features.ts';
+import { checkSocketDestroy } from '../network/socket-destroy.ts';
 import { appArmorFinding, cgroupV1Finding, cgroupV2Finding, overlayFinding, wireguardFinding } from './kernel.ts';
 import { checkDockerRunc, checkEmbeddedRunc } from './runc.ts';
 
@@ -63,7 +64,7 @@ export const programs: readonly Program[] = [
     name: 'perl',
     files: binaryPaths('perl'),
     packageName: 'perl-base',
-    purpose: 'required for readiness and liveness probes',
+    purpose: 'required for readiness and liveness probes, and to reset connections to lost tasks',
   },
   {
     name: 'socat',
@@ -182,6 +183,11 @@ const netfilter: Check = async () =>
     ? checkNftFeatures()
     : { name: 'netfilter', state: 'note', detail: 'not checked: requires root' };
 
+const connectionResets: Check = async () =>
+  process.getuid?.() === 0
+    ? checkSocketDestroy()
+    : { name: 'connection resets', state: 'note', detail: 'not checked: requires root' };
+
 const overlay: Check = async () => {
   const modules = await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => '');
   return overlayFinding(await readFile('/proc/filesystems', 'utf8'), modules);
@@ -272,9 +278,10 @@ const dockerEngine: Check = async ({ dockerSocket }) => {
  */
 export function checkHost(configuration: HostSettings, readDockerVersion: () => Promise<unknown>): Promise<Finding[]> {
   const dockerRunc: Check = () => checkDockerRunc(readDockerVersion);
+  const networkPrograms = programs.filter(({ name }) => ['nft', 'conntrack', 'perl'].includes(name));
   const engine =
     configuration.engine === 'docker'
-      ? [dockerEngine, dockerRunc, ...programs.filter(({ name }) => name === 'nft').map(program), wireguard]
+      ? [dockerEngine, dockerRunc, ...networkPrograms.map(program), wireguard]
       : [runc, ...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
     [
@@ -286,6 +293,7 @@ export function checkHost(configuration: HostSettings, readDockerVersion: () => 
       program(restic),
       program(rsync),
       netfilter,
+      connectionResets,
       cgroups,
       disk,
     ].map((check) => runCheck(check, configuration)),

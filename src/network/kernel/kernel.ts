@@ -399,9 +399,14 @@ function withEngineLinks(cached: NodeState, plan: NodePlan, read: NodeState): No
   );
 }
 
+/** Returns the prefix that runs a command in a named network namespace, or on the host without a name. */
+export function inNamespace(namespace: string | undefined): readonly string[] {
+  return namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
+}
+
 /** Returns the command line that reads a batch from stdin. With `isForced`, it continues after a line fails. */
 export function commandLine({ program, namespace }: Omit<Batch, 'text'>, isForced = false): readonly string[] {
-  const inside = namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
+  const inside = inNamespace(namespace);
   switch (program) {
     case 'ip':
     case 'wait':

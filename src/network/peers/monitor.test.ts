@@ -9,7 +9,9 @@ function setUp(peerCount: number, networks = ['a']) {
   const silent = new Set<string>();
   const probed: string[] = [];
   const probe = async (address: string) => probed.push(address) > 0 && !silent.has(address);
-  const monitor = new PeerMonitor({ clock, probe, onChange: () => undefined });
+  const failures: number[] = [];
+  const onResult = (_: NodeId, count: number) => void failures.push(count);
+  const monitor = new PeerMonitor({ clock, probe, onResult, onChange: () => undefined });
   const ids = Array.from({ length: peerCount }, (_, index) => `node${index}` as NodeId);
   monitor.setPeers(new Map(ids.map((id) => [id, networks.map((name) => ({ peer: `${name}/${id}`, self: 'self' }))])));
   /** Runs rounds of probes and returns the unreachable nodes. */
@@ -20,7 +22,7 @@ function setUp(peerCount: number, networks = ['a']) {
     }
     return [...monitor.unreachable];
   };
-  return { monitor, silent, probed, run };
+  return { monitor, silent, probed, failures, run };
 }
 
 test('marks a node unreachable after three consecutive failures, and reachable after two responses', async () => {
@@ -45,6 +47,26 @@ test('keeps a node that responds on another network', async () => {
   const { silent, run } = setUp(1, ['a', 'b']);
   silent.add('a/node0');
   expect(await run(10)).toEqual([]);
+});
+
+test('counts consecutive failures, but not those of a local fault', async () => {
+  const { silent, failures, run } = setUp(1);
+  silent.add('a/node0');
+  await run(4);
+  silent.add('self');
+  await run(2);
+  silent.delete('self');
+  await run(1);
+  silent.clear();
+  await run(1);
+  expect(failures).toEqual([1, 2, 3, 4, 1, 0]);
+});
+
+test('counts no second failure while a node responds on any one of many networks', async () => {
+  const { silent, failures, run } = setUp(1, ['a', 'b', 'c', 'd']);
+  silent.add('a/node0').add('b/node0').add('c/node0');
+  await run(4);
+  expect(failures).toEqual([1, 0, 0, 0]);
 });
 
 test('sends a bounded number of probes in a large cluster, and still finds a dead node', async () => {

@@ -9,7 +9,7 @@ const ROUND_INTERVAL_MS = 2_000;
  */
 export const MAX_PROBES_PER_ROUND = 100;
 /** The number of consecutive results that change a peer's state. */
-const FAILURES_UNTIL_UNREACHABLE = 3;
+export const FAILURES_UNTIL_UNREACHABLE = 3;
 const RESPONSES_UNTIL_REACHABLE = 2;
 
 export interface PeerMonitorOptions {
@@ -18,6 +18,8 @@ export interface PeerMonitorOptions {
   readonly probe: (address: string) => Promise<boolean>;
   /** Called when a node has entered or left `unreachable`. */
   readonly onChange: (nodeId: NodeId, isReachable: boolean) => void;
+  /** Called after each conclusive probe, with the number of consecutive failures. It is 0 if the node has responded. */
+  readonly onResult: (nodeId: NodeId, failures: number) => void;
 }
 
 interface Peer {
@@ -26,6 +28,8 @@ interface Peer {
   pathIndex: number;
   /** The number of consecutive results that contradict the peer's current state. */
   streak: number;
+  /** The number of consecutive probes without a response. */
+  failures: number;
 }
 
 /**
@@ -62,7 +66,7 @@ export class PeerMonitor {
     }
     for (const [id, paths] of peers) {
       const peer = this.#peers.get(id);
-      if (peer === undefined) this.#peers.set(id, { paths, pathIndex: 0, streak: 0 });
+      if (peer === undefined) this.#peers.set(id, { paths, pathIndex: 0, streak: 0, failures: 0 });
       else peer.paths = paths;
     }
     if (peers.size > 0) this.#cancelRound ??= this.#scheduleRound();
@@ -86,18 +90,25 @@ export class PeerMonitor {
   }
 
   async #check(id: NodeId, peer: Peer): Promise<void> {
-    const { onChange, probe } = this.#options;
+    const { onChange, onResult, probe } = this.#options;
     const path = peer.paths[peer.pathIndex % peer.paths.length];
     if (path === undefined) return;
-    const isReachable = await probe(path.peer);
+    // A second failure can reset connections, so it counts only if the peer responds on none of its networks.
+    const paths = peer.failures === 1 ? peer.paths : [path];
+    const responses = await Promise.all(paths.map((each) => probe(each.peer)));
+    const isReachable = responses.includes(true);
     if (!isReachable) peer.pathIndex++;
+    else if (paths.length > 1) peer.pathIndex = responses.indexOf(true);
     // If this node's own address does not respond either, probes are blocked locally and prove nothing.
     if (!isReachable && !(await probe(path.self))) {
       peer.streak = 0;
+      peer.failures = 0;
       if (this.#unreachable.delete(id)) onChange(id, true);
       return;
     }
     if (this.#peers.get(id) !== peer) return;
+    peer.failures = isReachable ? 0 : peer.failures + 1;
+    onResult(id, peer.failures);
     peer.streak = isReachable === this.#unreachable.has(id) ? peer.streak + 1 : 0;
     if (peer.streak < (isReachable ? RESPONSES_UNTIL_REACHABLE : FAILURES_UNTIL_UNREACHABLE)) return;
     peer.streak = 0;

@@ -34,7 +34,7 @@ function staleFlows(previous: DesiredNetwork, network: DesiredNetwork): readonly
   const [before, after] = changedParts(previous, network);
   const removed = taskAddresses(before).difference(taskAddresses(after));
   const udpOnly = [
-    // TCP connections are kept, because they survive if the node returns.
+    // `ConnectionResetter` needs the entries of TCP connections to find their clients.
     ...unreachableAddresses(after).difference(unreachableAddresses(before)),
     ...(network.published === undefined ? servedAddresses(after).difference(servedAddresses(before)) : []),
     ...(servedPorts(network).isSubsetOf(servedPorts(previous)) ? [] : [uplinkAddresses(network).sandbox]),

@@ -2,7 +2,7 @@ import { deriveMac } from '../../model/index.ts';
 import { type BackendPool, type DesiredNetwork, type DesiredService, NO_VXLAN } from './desired-state.ts';
 import { memoize } from './memoize.ts';
 import { familyOf, isIpv4, stripPrefixLength } from './names.ts';
-import { PROBE_MATCH, probeSnatRules } from './peer-probes.ts';
+import { PROBE_MATCH, probeSnatRules, untrackedProbeRules } from './peer-probes.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
 import { uplinkAddresses } from './uplink.ts';
 
@@ -53,13 +53,15 @@ export function loadBalancerRules(network: DesiredNetwork): RuleSet {
     ),
   ]);
   const gateway = gatewayRules(network);
+  const probes = untrackedProbeRules(network);
   const tracked = [...within, ...gateway.tracked, `${PROBE_MATCH} accept`];
   return {
     family: 'inet',
     sets: new Map(sets),
     chains: new Map([
       // Other traffic that leaves the network or comes from the host is neither balanced nor tracked.
-      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...tracked, 'notrack']],
+      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...probes.prerouting, ...tracked, 'notrack']],
+      ...probes.chains,
       ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices, ...gateway.toHost]],
       // A reply can bypass the translation at the instant when the bridge's table is replaced. The client responds
       // with a reset, which would end the backend's connection.

@@ -4,7 +4,7 @@ import type { Item } from './items.ts';
 import { backendExpressions } from './load-balancer.ts';
 import { memoize } from './memoize.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
-import { probeSnatRules } from './peer-probes.ts';
+import { probeSnatRules, untrackedProbeRules } from './peer-probes.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
 import { uplinkAddresses } from './uplink.ts';
 
@@ -74,6 +74,7 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
   const targets = ranges.flatMap((range) =>
     range.length > 1 ? range.map((port) => `${keyOf(port)} : ${port.target}`) : [],
   );
+  const probes = untrackedProbeRules(network);
   const packets: RuleSet = {
     family: 'inet',
     sets: new Map([
@@ -86,12 +87,14 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
         'zone_by_node',
         [
           'type filter hook prerouting priority raw;',
+          ...probes.prerouting,
           // A client may reach a task from the same port through two nodes. Separate zones make these two connections,
           // and one of them gets a different port. Replies are not matched, because the kernel would first search that
           // zone for each of them without success.
           ...network.subnets.filter(isIpv4).map((subnet) => `ip daddr ${subnet} iifname "br0" ${SET_SENDER_ZONE}`),
         ],
       ],
+      ...probes.chains,
       [
         'mark_ingress_node',
         [

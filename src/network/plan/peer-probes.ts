@@ -1,6 +1,6 @@
 import type { EndpointRecord, NodeId, TaskInNetwork } from '../../model/index.ts';
 import { endpointRecordKey } from '../../model/index.ts';
-import type { DesiredNetwork, DesiredNetworks } from './desired-state.ts';
+import { type DesiredNetwork, type DesiredNetworks, NO_VXLAN } from './desired-state.ts';
 import { isIpv4, rangesOverlap, stripPrefixLength } from './names.ts';
 import { NAME_SERVER } from './uplink.ts';
 
@@ -22,6 +22,24 @@ export interface ProbePath {
 /** Returns the sandbox rules that give probes the node's address, so that the responses find their way back. */
 export function probeSnatRules({ nodeAddresses }: DesiredNetwork): readonly string[] {
   return nodeAddresses.filter(isIpv4).map((address) => `${PROBE_MATCH} snat ip to ${stripPrefixLength(address)}`);
+}
+
+/**
+ * Returns the sandbox rules that exempt other nodes' probes and their responses from connection tracking. A node with a
+ * full conntrack table would otherwise seem dead, and its working connections would be reset.
+ */
+export function untrackedProbeRules({ nodeAddresses, vxlanId }: DesiredNetwork): {
+  readonly prerouting: readonly string[];
+  readonly chains: ReadonlyArray<readonly [string, readonly string[]]>;
+} {
+  const cidr = nodeAddresses.find(isIpv4);
+  if (cidr === undefined || vxlanId === NO_VXLAN) return { prerouting: [], chains: [] };
+  const address = stripPrefixLength(cidr);
+  const responses = `ip saddr ${address} tcp sport ${PROBE.port} oifname "br0" notrack`;
+  return {
+    prerouting: [`ip daddr ${address} tcp dport ${PROBE.port} iifname "br0" notrack accept`],
+    chains: [['probe_responses', ['type filter hook output priority raw;', responses]]],
+  };
 }
 
 /** A node probes at least this many peers if it knows them, so that it can tell its own faults from those of a peer. */

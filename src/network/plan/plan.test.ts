@@ -247,8 +247,13 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "table inet ruche_networks {
       set hairpin4 { type ipv4_addr . ipv4_addr; elements = { 10.0.1.3 . 10.0.1.3 }; }
       map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_web_4 }; }
+      chain probe_responses {
+        type filter hook output priority raw;
+        ip saddr 10.0.1.2 tcp sport 9 oifname "br0" notrack
+      }
       chain skip_conntrack {
         type filter hook prerouting priority raw;
+        ip daddr 10.0.1.2 tcp dport 9 iifname "br0" notrack accept
         iifname "br0" ip daddr 10.0.1.0/24 accept
         iifname "gw" ip saddr 169.254.255.53 tcp dport 9 accept
         notrack

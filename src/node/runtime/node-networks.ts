@@ -3,6 +3,7 @@ import type { NetworkStatus } from '../../agent/index.ts';
 import type { Clock } from '../../base/index.ts';
 import { tproxyProbe } from '../../diagnostics/index.ts';
 import {
+  ConnectionResetter,
   canEncrypt,
   externalLinks,
   Firewall,
@@ -110,6 +111,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     hasTproxy,
     isNftMissing,
     probe: probeAddress,
+    resetter: new ConnectionResetter({ owner, run: runWithInput, hasNamespace: (name) => namespaces.has(name), log }),
   };
   const settings = { owner, publishAddresses, hostRoutes, externalLinks, loadAllocations, tunnelKeys };
   const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
