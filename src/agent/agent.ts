@@ -16,6 +16,7 @@ import {
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { EngineWatcher } from './container/engine-watcher.ts';
+import type { ProjectMounts } from './container/project-mounts.ts';
 import { withDeadline } from './deadline.ts';
 import {
   type AddDevices,
@@ -72,6 +73,7 @@ export interface AgentOptions {
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly addDevices?: AddDevices;
   readonly checkVolume?: CheckVolume | undefined;
+  readonly projectMounts?: ProjectMounts | undefined;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
@@ -193,6 +195,7 @@ class NodeAgent implements Agent {
       network: network.tasks,
       describe: async (signal) => this.#description ?? this.#describe(signal),
       addDevices: options.addDevices,
+      projectMounts: options.projectMounts,
       checkVolume: options.checkVolume,
       hostPathExists: options.hostPathExists,
     });

@@ -15,6 +15,7 @@ export { type Agent, type AgentOptions, createAgent } from './agent.ts';
 export { withServiceDiscovery } from './container/dns-config.ts';
 export { bindSources } from './container/host-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';
+export type { MountRequest, ProjectMounts } from './container/project-mounts.ts';
 export { checkStackVolume } from './container/volume-config.ts';
 export type { ContainerWithDevices } from './dependencies.ts';
 export {

@@ -1,6 +1,16 @@
 import type { Duplex } from 'node:stream';
 import type { AnonymousData, RepositoryAccess } from '../control/index.ts';
-import type { BackupSnapshot, NodeId, VolumeBinding, VolumeCheck, VolumeReference } from '../model/index.ts';
+import type {
+  BackupSnapshot,
+  FileComparison,
+  FileComparisonRequest,
+  FileVersions,
+  NodeId,
+  ProjectFileSet,
+  VolumeBinding,
+  VolumeCheck,
+  VolumeReference,
+} from '../model/index.ts';
 import { apiError } from './errors.ts';
 import type { Filters } from './http/filters.ts';
 
@@ -32,6 +42,12 @@ export interface VolumesPort {
     request: Omit<AnonymousData, 'nodeId'> & { readonly isDryRun: boolean },
     signal: AbortSignal,
   ): Promise<boolean>;
+  compareFiles(
+    nodeId: NodeId,
+    request: FileComparisonRequest,
+    versions: FileVersions<ProjectFileSet>,
+    signal: AbortSignal,
+  ): Promise<FileComparison>;
   /** Has a node drop its mark of a volume, and optionally delete the volume. */
   forgetVolume(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void>;
   /** Has a node unpack a tar archive of about `sizeBytes` beside a volume. Returns the receipt for the swap. */

@@ -13,6 +13,7 @@ import {
 } from '../compose/index.ts';
 import type { Plan } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
+import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint } from './output.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
@@ -33,8 +34,16 @@ export function printTranslation(stack: Stack, flags: ProjectFlags): void {
   process.stdout.write(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
 }
 
-/** Loads and translates the project in the working directory. With `keys`, it has only those services and what they need. */
-export async function readStack(flags: ProjectFlags, keys: readonly string[] = []): Promise<Stack> {
+/**
+ * Loads and translates the project in the working directory. With `keys`, it has only those services and what they need.
+ *
+ * @param listVolumes Returns the names of the cluster's volumes. It is called only for a valid project that mounts directories.
+ */
+export async function readStack(
+  flags: ProjectFlags,
+  keys: readonly string[] = [],
+  listVolumes?: () => Promise<ReadonlySet<string>>,
+): Promise<PackedStack & { readonly existingVolumes: ReadonlySet<string> }> {
   const workingDirectory = projectPath(process.cwd());
   const files = flags.file?.includes('-')
     ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
@@ -48,11 +57,15 @@ export async function readStack(flags: ProjectFlags, keys: readonly string[] = [
     profiles: flags.profile,
     name: flags.name,
   });
-  const stack = translateProject(project, files);
+  const fresh = translateProject(project, files);
+  const hasDirectories = fresh.services.some(({ directories }) => directories !== undefined);
+  const existingVolumes = hasDirectories && listVolumes !== undefined ? await listVolumes() : new Set<string>();
+  const stack = existingVolumes.size === 0 ? fresh : translateProject(project, files, existingVolumes);
   const known = stack.services.map(({ key }) => key);
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
-  return keys.length === 0 ? stack : selectServices(stack, keys);
+  const selected = keys.length === 0 ? stack : selectServices(stack, keys);
+  return { ...(await attachDirectories(selected, project.directory)), existingVolumes };
 }
 
 /**

@@ -1,13 +1,15 @@
 import { type Command, Option } from 'commander';
 import type { Plan } from '../contract/index.ts';
-import { type PullPolicy, pullPolicies } from '../model/index.ts';
+import { type ConflictResolution, conflictResolutions, type PullPolicy, pullPolicies } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
+import type { LocalDataFlags } from './directories/transfer.ts';
 import { collect } from './options.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
-interface DeployFlags extends ProjectFlags, SubmitFlags {
+interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
+  readonly fileConflicts?: ConflictResolution;
   readonly offline?: true;
   readonly pull?: PullPolicy;
   readonly build: boolean;
@@ -39,6 +41,17 @@ export function registerDeploy(program: Command): void {
     .option('--builder <context>', 'Docker context that builds the images, or "cluster" (default: your own Docker)')
     .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
+    .option(
+      '--local-data <choice>',
+      'Whether a new volume gets the files that Git ignores in its directory: copy, skip, or PATH=CHOICE (repeatable)',
+      collect,
+    )
+    .addOption(
+      new Option(
+        '--file-conflicts <choice>',
+        'What happens to a file in a mounted directory that the application has changed too',
+      ).choices(conflictResolutions),
+    )
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
   withConnection(withSubmitOptions(command)).action(deploy);
 }
@@ -48,19 +61,35 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const { notesForPlan, printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
   const timeout = timeoutField(flags);
-  const stack = await readStack(flags, services);
-  if (flags.offline) return printTranslation(stack, flags);
+  if (flags.offline) return printTranslation((await readStack(flags, services)).stack, flags);
+  const { chooseLocalData, copyLocalData, listVolumeNames, uploadDirectories } = await import(
+    './directories/transfer.ts'
+  );
+  const project = await readStack(flags, services, async () => listVolumeNames(await resolveDaemon(flags)));
+  const { stack, directories, existingVolumes } = project;
   const daemon = await resolveDaemon(flags);
+  const localData = await chooseLocalData(directories, existingVolumes, flags);
 
   const { buildStack } = await import('./build/build-stack.ts');
   const built = flags.build ? await buildStack(daemon, stack, flags) : stack;
+  await uploadDirectories(daemon, project);
 
-  const request = { ...stackRequestOf(built, flags.pull), ...timeout };
+  const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);
+  const request = {
+    ...stackRequestOf(built, flags.pull),
+    ...timeout,
+    ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
+    ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
+  };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
-  const notesFor = (plan: Plan) => notesForPlan(stack, plan, flags);
+  const notesFor = (plan: Plan) => {
+    const notes = notesForPlan(stack, plan, flags);
+    return { ...notes, warnings: [...(notes.warnings ?? []), ...localData.warnings] };
+  };
+  const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
   await planAndApply(
     daemon,
-    { name: stack.name, action: 'deploy', body, notesFor, isPartial: services.length > 0 },
+    { name: stack.name, action: 'deploy', body, notesFor, beforeApply, isPartial: services.length > 0 },
     flags,
   );
 }

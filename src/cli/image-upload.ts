@@ -1,9 +1,9 @@
 import { pipeline, Readable } from 'node:stream';
 import { constants, createGzip } from 'node:zlib';
-import { RucheError } from '../base/index.ts';
+import { formatBytes, RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, putBytes } from '../client/index.ts';
 import { type CatalogImage, type UploadRequest, v1 } from '../contract/index.ts';
-import type { SavedImage, SavedLayer } from '../images/index.ts';
+import { type SavedImage, type SavedLayer, shortId } from '../images/index.ts';
 import { cliError } from './errors.ts';
 
 /** The first request finds the missing layers. Others are needed only if the manager fails, or loses a layer. */
@@ -89,4 +89,12 @@ export function compressFor(daemon: DaemonAddress, chunks: AsyncIterable<Buffer>
   const gzip = createGzip({ level: constants.Z_BEST_SPEED, chunkSize: GZIP_CHUNK_BYTES });
   // The pipeline destroys `gzip` with any error, so its reader gets that error.
   return pipeline(Readable.from(chunks, { objectMode: false }), gzip, () => undefined);
+}
+
+/** Prints the progress of an upload to the standard error. */
+export function showLayerProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {
+  const isComplete = readBytes === sizeBytes;
+  const line = `Layer ${shortId(diffId)}: ${formatBytes(readBytes)} of ${formatBytes(sizeBytes)}`;
+  if (process.stderr.isTTY) process.stderr.write(`\r${line}\x1b[K${isComplete ? '\n' : ''}`);
+  else if (isComplete) process.stderr.write(`${line}\n`);
 }

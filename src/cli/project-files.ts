@@ -1,4 +1,4 @@
-import { lstatSync, readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
+import { readFileSync, type Stats, statSync } from 'node:fs';
 import { win32 } from 'node:path';
 import type { FileInfo, ProjectFiles } from '../compose/index.ts';
 import { cliError } from './errors.ts';
@@ -31,26 +31,27 @@ export const localFiles: ProjectFiles = {
     reading(path, () => {
       const stats = statIfExists(path);
       if (stats === undefined) return undefined;
-      const isLink = lstatSync(path).isSymbolicLink();
       return {
         kind: kindOf(stats),
         sizeBytes: stats.size,
-        mode: isWindows ? WINDOWS_MODE : stats.mode & 0o777,
-        isLink,
+        mode: modeOf(stats) & 0o777,
       };
     }),
   read: (path) => reading(path, () => readFileSync(path)),
-  list: (path) => reading(path, () => readdirSync(path)),
 };
 
 /** Adds a file with the given content, such as that of the standard input. */
 export function withFile(files: ProjectFiles, name: string, content: Uint8Array): ProjectFiles {
-  const info: FileInfo = { kind: 'file', sizeBytes: content.length, mode: 0o600, isLink: false };
+  const info: FileInfo = { kind: 'file', sizeBytes: content.length, mode: 0o600 };
   return {
     stat: (path) => (path === name ? info : files.stat(path)),
     read: (path) => (path === name ? content : files.read(path)),
-    list: (path) => files.list(path),
   };
+}
+
+/** Returns the permission bits that a file has in a container. */
+export function modeOf({ mode }: Stats): number {
+  return isWindows ? WINDOWS_MODE : mode & 0o7777;
 }
 
 function statIfExists(path: string): Stats | undefined {

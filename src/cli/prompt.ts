@@ -39,6 +39,14 @@ export async function confirm(question: string): Promise<void> {
   if (!/^y(es)?$/i.test(answer.trim())) throw cliError('change-declined');
 }
 
+/** Asks on the terminal until the answer is one of the choices. There is no default. */
+export async function choose(question: string, choices: readonly string[]): Promise<string> {
+  for (;;) {
+    const answer = await prompt(`${question} [${choices.join('/')}] `, 'an option').catch(exitIfInterrupted);
+    if (choices.includes(answer.trim())) return answer.trim();
+  }
+}
+
 /** At a prompt, Ctrl-C and Ctrl-D reject the question instead of sending a signal. */
 function exitIfInterrupted(error: unknown): never {
   if (!(error instanceof Error) || error.name !== 'AbortError') throw error;

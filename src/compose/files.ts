@@ -6,8 +6,6 @@ export interface FileInfo {
   readonly sizeBytes: number;
   /** The permission bits. */
   readonly mode: number;
-  /** Whether the last part of the path is a symbolic link. */
-  readonly isLink: boolean;
 }
 
 /** The only files that a project can see. All paths are absolute and normalized. */
@@ -16,8 +14,6 @@ export interface ProjectFiles {
   stat(path: string): FileInfo | undefined;
   /** Is called only for a path of the kind `file`, after its size was checked. */
   read(path: string): Uint8Array;
-  /** Returns the names in a directory, in any order. */
-  list(path: string): readonly string[];
 }
 
 export interface MemoryFile {
@@ -29,23 +25,19 @@ export interface MemoryFile {
 /** Returns files that are held in memory, such as those of a request. A directory exists if a file is inside it. */
 export function memoryFiles(entries: Iterable<readonly [path: string, file: MemoryFile]>): ProjectFiles {
   const files = new Map<string, { readonly bytes: Uint8Array; readonly mode: number }>();
-  const directories = new Map<string, Set<string>>();
+  const directories = new Set<string>();
   for (const [name, { content, mode = 0o644 }] of entries) {
     let path = cleanPath(name);
     files.set(path, { bytes: typeof content === 'string' ? new TextEncoder().encode(content) : content, mode });
-    for (; path !== '/'; path = parentOf(path)) {
-      const siblings = directories.get(parentOf(path)) ?? new Set();
-      directories.set(parentOf(path), siblings.add(baseName(path)));
-    }
+    for (; path !== '/'; path = parentOf(path)) directories.add(parentOf(path));
   }
   return {
     stat(path) {
       const file = files.get(path);
-      if (file !== undefined) return { kind: 'file', sizeBytes: file.bytes.length, mode: file.mode, isLink: false };
-      return directories.has(path) ? { kind: 'directory', sizeBytes: 0, mode: 0o755, isLink: false } : undefined;
+      if (file !== undefined) return { kind: 'file', sizeBytes: file.bytes.length, mode: file.mode };
+      return directories.has(path) ? { kind: 'directory', sizeBytes: 0, mode: 0o755 } : undefined;
     },
     read: (path) => files.get(path)?.bytes ?? new Uint8Array(),
-    list: (path) => [...(directories.get(path) ?? [])],
   };
 }
 

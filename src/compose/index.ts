@@ -5,11 +5,13 @@
  * - The package is pure and treats its input as untrusted. Files and variables are arguments, and its work is bounded.
  */
 
-export { formatDiagnostic, type Location, type Note, type Problem, problemsOf } from './diagnostics.ts';
+export { fail, formatDiagnostic, type Location, type Note, type Problem, problemsOf } from './diagnostics.ts';
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
 export { identifyProject, loadProject, type ProjectRequest } from './load/project.ts';
 export { serviceNameOf } from './translate/names.ts';
+export { maxPayloadBytes } from './translate/payloads.ts';
+export { mountedFileName } from './translate/relative-mounts.ts';
 export { stackRequestOf } from './translate/request.ts';
 export { selectServices } from './translate/select.ts';
-export type { Stack, StackBuild, StackPayload, StackService, StackVolume } from './translate/stack.ts';
+export type { Stack, StackBuild, StackDirectory, StackPayload, StackService, StackVolume } from './translate/stack.ts';
 export { translateProject } from './translate/translate.ts';

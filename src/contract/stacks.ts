@@ -178,6 +178,9 @@ const planSchema = named('Plan', {
         State: oneOf('fits', 'does-not-fit', 'unknown'),
         Reason: optional(text('Why the state is unknown.')),
         Unplaced: list(named('UnplacedService', { Service: text(), Reason: text() })),
+        Volumes: Type.Optional(
+          list(named('PredictedVolume', { Name: text(), NodeID: text() }), "Where the stack's volumes would be."),
+        ),
       },
       'Whether the tasks find nodes. Only a dry run that has changes predicts it.',
     ),

@@ -117,6 +117,7 @@ async function start(
     ...context,
     node,
     leaderIo: { volumes: volumes.leaderIo, notifications: notifier },
+    projectMounts: volumes.projectMounts,
     checkVolume: volumes.checkVolume,
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),

@@ -8,6 +8,7 @@
 
 export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
+export { resolveUser } from './embedded/spec/user.ts';
 export { engineError } from './errors.ts';
 export {
   type ImageArchives,

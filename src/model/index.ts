@@ -139,7 +139,7 @@ export {
   registryCredentialsOf,
   registryLoginId,
 } from './image-catalog/kinds.ts';
-export { localImageIds } from './image-catalog/local-images.ts';
+export { containerImageIds, localImageIds } from './image-catalog/local-images.ts';
 export {
   parseRegistryHost,
   registryOfImage,
@@ -239,6 +239,7 @@ export {
   parseSize,
 } from './labels/option-types.ts';
 export type { ProbeTarget } from './labels/probe-labels.ts';
+export { PROJECT_DIRECTORIES_LABEL, type ProjectDirectory } from './labels/project-labels.ts';
 export { labelRegistry } from './labels/registry.ts';
 export type { LabelRule } from './labels/rule.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
@@ -398,6 +399,26 @@ export {
   type NotificationEvent,
 } from './notification/destination.ts';
 export { defaultFormat, maskUrl, parseWebhookUrl } from './notification/urls.ts';
+export type { FileComparison, FileComparisonRequest, FileVersions } from './project/comparison.ts';
+export {
+  type ConflictResolution,
+  conflictResolutions,
+  type ProjectFileSet,
+  privateFilePrefix,
+  projectDirectories,
+  projectFileSets,
+  projectFileVersions,
+  projectImageName,
+} from './project/directories.ts';
+export {
+  type FileOwner,
+  isProjectManifest,
+  MAX_MANIFEST_BYTES,
+  MAX_PROJECT_BYTES,
+  MAX_PROJECT_ENTRIES,
+  type ProjectEntry,
+  type ProjectManifest,
+} from './project/manifest.ts';
 export { type CronSchedule, cronType, nextOccurrence, parseCron, previousOccurrence } from './schedule/cron.ts';
 export {
   activeRuns,

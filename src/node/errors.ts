@@ -66,6 +66,11 @@ export const nodeError = defineErrors({
     message: ({ directory, reason }: { directory: string; reason: string }) =>
       `cannot store secrets and configs in ${directory} because it is on a disk: set runDirectory to a tmpfs, or allow the daemon to mount one (${reason})`,
   },
+  'project-files-unavailable': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ reason }: { reason: string }) => `no manager can provide the project's files: ${reason}`,
+  },
   'payloads-write-failed': {
     kind: 'internal',
     message: ({ reason }: { reason: string }) => `failed to write the task's secrets and configs: ${reason}`,

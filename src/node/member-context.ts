@@ -1,4 +1,4 @@
-import type { CheckVolume } from '../agent/index.ts';
+import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
 import type { Stopwatch } from '../base/index.ts';
 import type { LeaderIo } from '../control/index.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
@@ -16,6 +16,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly leaderIo?: Pick<LeaderIo, 'volumes' | 'notifications'>;
   /** Undefined for a simulated engine, which has no volumes. */
   readonly checkVolume?: CheckVolume;
+  readonly projectMounts?: ProjectMounts;
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

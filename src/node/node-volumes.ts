@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { CheckVolume } from '../agent/index.ts';
+import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
@@ -8,16 +8,23 @@ import {
   BackupRunner,
   exportVolume,
   moveRunner,
+  type OpenImage,
+  openFileSet,
+  ProjectVolumes,
   prepareTask,
   Restic,
   type RunOperation,
   restoreRunner,
+  Subpaths,
   serveOperation,
+  TaskMounts,
+  TaskUsers,
   VolumeHost,
   VolumeTransport,
 } from '../volumes/index.ts';
 import { backupPort } from './backup/backup.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
+import { nodeError } from './errors.ts';
 import type { SwarmNode } from './lifecycle/swarm-node.ts';
 import { locateHostPath } from './runtime/host-paths.ts';
 import type { HostEngine } from './runtime/node-engine.ts';
@@ -30,6 +37,7 @@ const MAX_CONCURRENT_LISTINGS = 2;
 export interface NodeVolumes {
   readonly port: VolumesPort;
   readonly checkVolume: CheckVolume;
+  readonly projectMounts: ProjectMounts;
   readonly leaderIo: VolumeIo;
   /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
   attach(swarm: SwarmNode): void;
@@ -43,8 +51,11 @@ export async function openNodeVolumes(
   const { clock, wall, random, log } = context;
   const { stateDirectory, runDirectory } = context.configuration;
   const locatePath = (path: string) => locateHostPath(context.configuration, path);
-  const engines = { engine: node.engine, volumes: node.volumes, locatePath };
-  const host = await VolumeHost.open(engines, stateDirectory, { clock, thresholds: context.configuration }, log);
+  const subpaths = new Subpaths(join(runDirectory, `${ownerName(stateDirectory)}-subpaths`));
+  await subpaths.recover();
+  const engines = { engine: node.engine, volumes: subpaths.extend(node.volumes), locatePath };
+  const limits = { clock, thresholds: context.configuration };
+  const host = await VolumeHost.open(engines, stateDirectory, limits, log);
   const attached = Promise.withResolvers<void>();
   let swarm: SwarmNode | undefined;
   const requireSwarm = () => {
@@ -56,7 +67,21 @@ export async function openNodeVolumes(
     if (found === undefined) throw apiError('manager-not-ready');
     return found;
   };
+  const openImage: OpenImage = async (id, signal) => {
+    // The agent starts its tasks while the swarm node is still opening, and it retries after this error.
+    if (swarm === undefined) throw nodeError('project-files-unavailable', { reason: 'this node is starting' });
+    return await swarm.openImage(id, signal);
+  };
+  const projects = new ProjectVolumes({
+    engines,
+    limits,
+    openImage,
+    log,
+    stateDirectory: join(stateDirectory, 'project-files'),
+  });
+  const users = new TaskUsers(node.engine, node.volumes);
   const runLocally: RunOperation = async function* (request, input, signal) {
+    if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
     if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
     const task = { ...request.task, bindSources: request.task.bindSources.map(locatePath) };
     return await prepareTask(task, (image) => requireSwarm().pullAhead(image, signal));
@@ -79,7 +104,13 @@ export async function openNodeVolumes(
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
     checkVolume: (binding, signal) => host.marks.check(binding, signal),
+    projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
     port: {
+      async compareFiles(nodeId, request, versions, signal) {
+        const current = versions.current && (await openFileSet(versions.current, openImage, signal));
+        const next = versions.next && (await openFileSet(versions.next, openImage, signal));
+        return await transport.compareFiles(nodeId, request, { current, next }, signal);
+      },
       checkVolumes: (...request) => transport.check(...request),
       findPaths: (...request) => transport.findPaths(...request),
       adoptAnonymous: (...request) => transport.adoptAnonymous(...request),

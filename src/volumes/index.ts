@@ -1,6 +1,7 @@
 /**
  * Moves, backs up and restores the data of volumes.
  * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
+ * - `project/` puts the files of Compose projects into volumes.
  * - `move-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
  */
 
@@ -12,6 +13,11 @@ export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { moveRunner } from './move-runner.ts';
+export { type OpenImage, openFileSet } from './project/file-set.ts';
+export { ProjectVolumes } from './project/project-volumes.ts';
+export { Subpaths } from './project/subpaths.ts';
+export { TaskMounts } from './project/task-mounts.ts';
+export { TaskUsers } from './project/task-users.ts';
 export { requireRecordedData } from './recorded-data.ts';
 export { prepareTask } from './task-preview.ts';
 export type { RunOperation } from './transport/operations.ts';

@@ -14,6 +14,9 @@ import {
   payloadFiles,
   pinnedReference,
   pinOf,
+  projectDirectories,
+  projectFileSets,
+  STACK_LABEL,
   TASK_ID_LABEL,
   type TaskId,
   type TaskTemplate,
@@ -23,7 +26,8 @@ import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
 import { bindSources, networkMode, withHostGateway } from '../container/host-config.ts';
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
-import { planContainer, stopGraceMs } from '../container/spec.ts';
+import { type ProjectMounts, withProjectMounts } from '../container/project-mounts.ts';
+import { type ContainerPlan, planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
 import {
   checkExistingVolume,
@@ -77,6 +81,7 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly addDevices?: AddDevices | undefined;
   /** Undefined if the node has no volumes. */
   readonly checkVolume?: CheckVolume | undefined;
+  readonly projectMounts?: ProjectMounts | undefined;
   /** Checks that a bind mount's source exists on the node. If undefined, the check is left to the engine. */
   readonly hostPathExists: ((path: string) => Promise<boolean>) | undefined;
 }
@@ -222,11 +227,38 @@ export class StepRunner {
   }
 
   async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
-    const { describe, queue } = this.#options;
+    const { describe } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
     if (target.task.Volumes !== undefined) await this.#requireData(target.task.Volumes, signal);
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
+    return this.#withProjectMounts('create', target, plan, signal, (provided) =>
+      this.#createPlanned(target, provided, signal),
+    );
+  }
+
+  /** Copying files can take long, so it happens outside of the work queue. */
+  async #withProjectMounts<T>(
+    step: 'create' | 'start',
+    target: StepTarget,
+    plan: ContainerPlan,
+    signal: AbortSignal,
+    use: (plan: ContainerPlan) => Promise<T>,
+  ): Promise<T> {
+    const { projectMounts, payloads, images } = this.#options;
+    const template = requireTemplate(target.task, target.template);
+    const stack = template.ServiceLabels?.[STACK_LABEL];
+    const fileSets = projectFileSets(template.Spec, stack, (file) => Buffer.from(payloads.get(file).Data, 'base64'));
+    if (projectMounts === undefined || fileSets.length === 0) return use(plan);
+    const image = images.engineReference(await this.#exactImage(template, signal));
+    const user = await projectMounts.userOf(image, plan.create.User, signal);
+    const request = { step, taskId: target.task.ID, user, fileSets, mounts: plan.create.HostConfig?.Mounts ?? [] };
+    return projectMounts.provide(request, signal, (mounts) => use(withProjectMounts(plan, request, mounts)));
+  }
+
+  async #createPlanned(target: StepTarget, plan: ContainerPlan, signal: AbortSignal): Promise<ContainerInfo> {
+    const { queue } = this.#options;
+    const template = requireTemplate(target.task, target.template);
     const prepareNetwork = () => this.#prepareNetwork(target, signal);
     // A task waits until it has joined its networks, and it must not occupy one of the engine's slots meanwhile. A task
     // without networks does not wait, because its link is set up while its container is created.
@@ -324,7 +356,23 @@ export class StepRunner {
     return { ...create, HostConfig: withServiceDiscovery(HostConfig, addresses, dns.address, dns.mode) };
   }
 
-  #start({ task, template, container }: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
+  async #start(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
+    const { task, template } = target;
+    if (template === undefined || projectDirectories(template.Spec).length === 0)
+      return this.#startContainer(target, signal);
+    // The project's files must not recreate a volume that was lost.
+    await this.#requireData(task.Volumes?.map(asCreated) ?? [], signal);
+    const plan = planContainer(task, template, await this.#options.describe(signal));
+    return this.#withProjectMounts('start', target, plan, signal, (provided) =>
+      this.#startContainer(target, signal, provided),
+    );
+  }
+
+  #startContainer(
+    { task, template, container }: StepTarget,
+    signal: AbortSignal,
+    plan?: ContainerPlan,
+  ): Promise<ContainerInfo | undefined> {
     const { clock, engine, describe } = this.#options;
     const { id } = requireContainer(task, container);
     const deadline = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
@@ -332,7 +380,12 @@ export class StepRunner {
       if (task.Volumes !== undefined) await this.#requireData(task.Volumes.map(asCreated), signal);
       // Secret and config files do not survive a reboot, so write them again if needed.
       if (template !== undefined && payloadFiles(template.Spec.ContainerSpec ?? {}).length > 0)
-        await prepareTaskFiles(this.#options, task.ID, planContainer(task, template, await describe(signal)), signal);
+        await prepareTaskFiles(
+          this.#options,
+          task.ID,
+          plan ?? planContainer(task, template, await describe(signal)),
+          signal,
+        );
       // A container created before a reboot or agent restart may refer to a namespace that no longer exists. Wait for
       // the link before starting, rather than in parallel, because it may have failed before.
       if (!this.#prepared.has(task.ID)) {
@@ -361,6 +414,7 @@ export class StepRunner {
   async #remove({ task, template, container }: StepTarget, signal: AbortSignal): Promise<undefined> {
     await this.removeContainer(requireContainer(task, container).id, signal, template);
     await this.releaseNetwork(task.ID, signal);
+    if (projectDirectories(template?.Spec).length > 0) await this.#options.projectMounts?.collect(signal);
   }
 
   async #inspectInfo(id: ContainerId, signal: AbortSignal): Promise<ContainerInfo | undefined> {

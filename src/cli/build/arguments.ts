@@ -44,6 +44,7 @@ const rules: Rules = {
   image: { problem: (image) => (image.includes('@') ? 'the name of a built image cannot have a digest' : undefined) },
   // The context is the last argument. The caller builds each platform, and applies the tags.
   context: {},
+  location: {},
   platforms: {},
   tags: {},
   dockerfile: { options: (file, { context }) => [`--file=${isRemote(context) ? file : resolve(context, file)}`] },

@@ -11,10 +11,10 @@ import { formatBytes, formatList, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
+import type { SavedImage, SavedLayer } from '../../images/index.ts';
 import { imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
-import { uploadImage } from '../image-upload.ts';
+import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
@@ -104,7 +104,9 @@ async function hasDeploymentInProgress(cluster: DaemonAddress, name: string): Pr
 function problemsOf({ key, build, platforms }: Target, builder: Builder): string[] {
   const { problems } = translateBuild(build, builder.kind);
   if (!isRemote(build.context) && statSync(build.context, { throwIfNoEntry: false })?.isDirectory() !== true)
-    problems.push(`context: ${build.context} is not a directory`);
+    problems.push(
+      `context: ${build.context} is not a directory; correct the path, or deploy an existing image with --no-build`,
+    );
   if (isRemote(build.context) && builder.client === 'ruche')
     problems.push(
       'context: the cluster cannot fetch a URL; clone the repository, or build with Docker on this machine',
@@ -114,7 +116,7 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
     const advice = 'build with Docker, or set "platform" on the service';
     problems.push(`platforms: the embedded engine cannot build for ${formatList(foreign)}; ${advice}`);
   }
-  return problems.map((problem) => `services.${key}.build.${problem}`);
+  return problems.map((problem) => `${build.location.file}:${build.location.line}: services.${key}.build.${problem}`);
 }
 
 /** Like `buildTarget`, but prints only one line if the services already have the result. */
@@ -213,7 +215,7 @@ async function upload(
 ): Promise<void> {
   const onProgress = (layer: SavedLayer, readBytes: number) => {
     log.flush();
-    showProgress(layer, readBytes);
+    showLayerProgress(layer, readBytes);
   };
   const result = await uploadImage(cluster, { name, stack, images, signal, onProgress });
   const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
@@ -223,13 +225,6 @@ async function upload(
   const failures = result.images.flatMap(({ Failures }) => Failures);
   if (failures.length > 0) log.flush();
   for (const { Node, Reason } of failures) report(`Warning: ${printable(`${Node} has no copy of ${name}: ${Reason}`)}`);
-}
-
-function showProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {
-  const isComplete = readBytes === sizeBytes;
-  const line = `Layer ${shortId(diffId)}: ${formatBytes(readBytes)} of ${formatBytes(sizeBytes)}`;
-  if (process.stderr.isTTY) process.stderr.write(`\r${line}\x1b[K${isComplete ? '\n' : ''}`);
-  else if (isComplete) report(line);
 }
 
 /** For one platform, the tag contains the short ID that `docker images` prints. */

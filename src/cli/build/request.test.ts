@@ -58,7 +58,7 @@ async function setUp(files: Record<string, string>, components = ['Ruche'], Vers
   });
   const choose = (env = {}) => chooseBuilder(socket, {}, { PATH: directory, DOCKER_CONFIG: directory, ...env });
   async function send(keys: Partial<StackBuild> = {}) {
-    const build = { image: 'web', context, secrets: [], ...keys };
+    const build = { image: 'web', context, secrets: [], location: { file: 'compose.yaml', line: 1, key: '' }, ...keys };
     const log = new BuildLog(process.stderr);
     log.flush();
     await requestBuild(await choose(), {

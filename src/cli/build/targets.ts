@@ -41,7 +41,9 @@ const KERNEL_ARCHITECTURES = new Map([
  */
 export function targetsOf(stack: Stack, nodes: readonly ListedNode[]): Target[] {
   const builds = stack.services.flatMap(({ key, build }) => (build === undefined ? [] : [{ key, build }]));
-  const groups = Map.groupBy(builds, ({ build }) => JSON.stringify({ ...build, image: undefined, tags: undefined }));
+  const groups = Map.groupBy(builds, ({ build }) =>
+    JSON.stringify({ ...build, image: undefined, tags: undefined, location: undefined }),
+  );
   const owners = new Map<string, string>();
   const targets: Target[] = [];
   for (const group of groups.values()) {
@@ -52,7 +54,8 @@ export function targetsOf(stack: Stack, nodes: readonly ListedNode[]): Target[] 
     const normalNames = new Set(names.map(normalImageTag));
     for (const name of normalNames) {
       const owner = owners.get(name);
-      if (owner !== undefined) reject(key, `${owner} builds a different image as ${name}; give each its own name`);
+      if (owner !== undefined)
+        reject(key, build, `${owner} builds a different image as ${name}; give each its own name`);
       owners.set(name, key);
     }
     const services = stack.services.filter((service) => {
@@ -87,13 +90,13 @@ function platformsFor({ key, spec }: StackService, build: StackBuild, nodes: rea
   const needed = (ofService.length > 0 ? ofService : ofNodes).map((name) =>
     normalPlatform(`linux/${KERNEL_ARCHITECTURES.get(name) ?? name}`),
   );
-  if (needed.length === 0) reject(key, 'no node has reported its architecture yet; try again');
+  if (needed.length === 0) reject(key, build, 'no node has reported its architecture yet; try again');
   if (build.platforms === undefined || build.platforms.length === 0) return needed;
 
   const listed = build.platforms.map(normalPlatform);
   const architectures = new Set(needed.map(architectureOf));
   if (!listed.some((platform) => architectures.has(architectureOf(platform))))
-    reject(key, `no node can run the listed platforms; add ${needed[0]} to "platforms"`);
+    reject(key, build, `no node can run the listed platforms; add ${needed[0]} to "platforms"`);
   return listed;
 }
 
@@ -101,6 +104,8 @@ function normalPlatform(text: string): string {
   return platformName(parsePlatform(text, { os: 'linux', architecture: hostPlatform().architecture }));
 }
 
-function reject(key: string, reason: string): never {
-  throw deployBuildError('deploy-build-invalid', { problems: [`services.${key}.build: ${reason}`] });
+function reject(key: string, { location }: StackBuild, reason: string): never {
+  throw deployBuildError('deploy-build-invalid', {
+    problems: [`${location.file}:${location.line}: services.${key}.build: ${reason}`],
+  });
 }

@@ -106,6 +106,7 @@ function summarizeService(change: ServiceChange): string[] {
     if (Field === 'image') return shortenDigests(After);
     if (/labels\.ruche\.http\.([^.]+\.)?host$/.test(Field)) return `host ${After}`;
     if (Field.startsWith('volumes.') && /^(volume|bind) /.test(After)) return After;
+    if (Field.startsWith('volumes.') && After.startsWith('.')) return After.replace(/, files \w+/, '');
     const setting = /^(?:(?:deploy\.)?labels\.ruche\.(?:container\.)?)?(ports|cap_add|privileged|devices|pid)$/.exec(
       Field,
     )?.[1];

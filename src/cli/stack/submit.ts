@@ -30,6 +30,8 @@ type Request = StackChange & {
   readonly isPartial?: boolean;
   /** Returns the notes about the Compose files that belong in this plan. */
   readonly notesFor?: (plan: Plan) => LocalNotes;
+  /** Runs once the plan is confirmed. */
+  readonly beforeApply?: (plan: Plan) => Promise<void>;
 };
 
 export function withSubmitOptions(command: Command): Command {
@@ -69,6 +71,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (flags.dryRun || !hasWork) return finish(plan);
 
   if (!flags.yes) await confirmPlan(plan);
+  await request.beforeApply?.(plan);
   await apply(daemon, request, plan);
   if (plan.Unchanged) {
     print(`The labels are updated. Revision ${plan.Revision} is still running.`);

@@ -27,12 +27,14 @@ export async function openImportSource(path: string): Promise<ImportSource> {
   throw usageError(`there is no directory or file ${path}; to read an archive from the standard input, use -`);
 }
 
-function openDirectory(path: string): ImportSource {
+/** @param excluded A name that is left out at any depth. */
+export function openDirectory(path: string, excluded?: string): ImportSource {
   async function* read(signal: AbortSignal) {
     const before = scanDirectory(path);
     // The tar of macOS finds holes without an option, and COPYFILE_DISABLE keeps it from adding `._` files.
     const gnuOptions = process.platform === 'linux' ? ['--sparse', '--xattrs', '--xattrs-include=*'] : [];
-    const args = ['-c', '-f', '-', '--format=posix', '--numeric-owner', ...gnuOptions, '.'];
+    const exclusions = excluded === undefined ? [] : [`--exclude=${excluded}`];
+    const args = ['-c', '-f', '-', '--format=posix', '--numeric-owner', ...gnuOptions, ...exclusions, '.'];
     const env = { ...process.env, COPYFILE_DISABLE: '1', TAR_OPTIONS: '' };
     const status = yield* streamProgram(['tar', args], { cwd: path, env, signal });
     // tar notices only a file that changes while it reads that file. The copy of a running database can be corrupt anyway.

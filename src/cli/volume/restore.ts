@@ -165,7 +165,12 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
 }
 
 /** Follows a restore or an import to its end, and prints the result. Ctrl-C cancels it. */
-export async function awaitRestore(daemon: DaemonAddress, id: string, operation: 'restore' | 'import'): Promise<void> {
+export async function awaitRestore(
+  daemon: DaemonAddress,
+  id: string,
+  operation: 'restore' | 'import',
+  print: (line: string) => void = printPlain,
+): Promise<void> {
   printNote(`Started ${operation} ${id}`);
   const result = await cancelOnInterrupt(
     () => cancel(daemon, id, false),
@@ -173,7 +178,7 @@ export async function awaitRestore(daemon: DaemonAddress, id: string, operation:
   );
   if (result.Phase === 'failed')
     throw volumeCliError('volume-restore-failed', { operation, reason: printable(result.Error ?? '') });
-  printPlain(
+  print(
     `${operation === 'import' ? 'Imported' : 'Restored'} ${describeVolumes(result.Volumes)} on ${result.Hostname}.`,
   );
   if (result.KeptVolumes.length > 0)

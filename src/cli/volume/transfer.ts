@@ -7,7 +7,7 @@ import { cancelOnInterrupt } from '../interrupt.ts';
 import { printNote, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { checkDestination, saveExport } from './export-destination.ts';
-import { type ImportSource, openImportSource } from './import-source.ts';
+import { type ImportSource, openDirectory, openImportSource } from './import-source.ts';
 import { withByteProgress } from './output.ts';
 import { awaitRestore } from './restore.ts';
 
@@ -30,6 +30,22 @@ export async function importVolume(name: string, path: string, flags: TransferFl
   const query = { ...volume, ...confirmationOf(plan), size: source.sizeBytes };
   const { ID } = await upload(daemon, v1('PUT /volume-import', { query }), source);
   await awaitRestore(daemon, ID, 'import');
+}
+
+/** Creates a volume from a directory of a project. The manager refuses if that would replace data. */
+export async function importNewVolume(
+  daemon: DaemonAddress,
+  volume: Readonly<Record<'name' | 'node' | 'stack', string>>,
+  path: string,
+): Promise<void> {
+  printNote(`Reading ${path}`);
+  const source = openDirectory(path, '.git');
+  const { ID } = await upload(
+    daemon,
+    v1('PUT /volume-import', { query: { ...volume, size: source.sizeBytes } }),
+    source,
+  );
+  await awaitRestore(daemon, ID, 'import', printNote);
 }
 
 /** A source that fails cuts the request off, as Ctrl-C does, and the manager then discards what it has received. */

@@ -42,6 +42,8 @@ export interface Project {
   readonly directory: string;
   /** The merged files without defaults. It tells what was written, and where. Its lists line up with the model's. */
   readonly source: Tree;
+  /** The host paths that any service writes to, including those whose profiles are not enabled. */
+  readonly writtenPaths: readonly string[];
   readonly notes: readonly Note[];
 }
 
@@ -60,7 +62,11 @@ export function loadProject(request: ProjectRequest): Project {
   const file = readField(fileField, source);
   const model = resolveModel({ reader, scope, source, file, name, profiles });
   checkConsistency(model, file, source);
-  return { model, directory, source, notes: reader.notes };
+  const mounts = Object.values(file.services ?? {}).flatMap(({ volumes = [] }) => volumes);
+  const writtenPaths = mounts
+    .filter(({ type, read_only }) => type === 'bind' && !read_only)
+    .map((mount) => mount.source ?? '');
+  return { model, directory, source, writtenPaths, notes: reader.notes };
 }
 
 /**

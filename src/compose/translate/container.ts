@@ -143,7 +143,8 @@ function translateSecurityOptions(written: readonly string[], options: Container
     else if (name === 'apparmor' || name === 'systempaths')
       options.add('ruche.container.security-opt', `${name}=${value ?? ''}`, place);
     else if (name === 'label') place.reject('unsupported', 'a label must be disable, or set user, role, type or level');
-    else if (name === 'writable-cgroups') place.reject('unsupported', 'services have no such option; use privileged');
+    else if (name === 'writable-cgroups')
+      place.reject('unsupported', 'services have no such option; write instead: privileged: true');
     else place.reject('invalid', `unknown security option ${quote(option)}`);
     privileges = { ...privileges, ...added };
   }

@@ -14,6 +14,7 @@ const MAX_PROBLEMS = 200;
 export class Translation {
   readonly model: ComposeModel;
   readonly directory: string;
+  readonly writtenPaths: readonly string[];
   readonly files: ProjectFiles;
   readonly root: Place;
   readonly budget = new Budget();
@@ -21,9 +22,10 @@ export class Translation {
   readonly notes: Note[] = [];
   readonly problems: Problem[] = [];
 
-  constructor({ model, directory, source }: Project, files: ProjectFiles) {
+  constructor({ model, directory, source, writtenPaths }: Project, files: ProjectFiles) {
     this.model = model;
     this.directory = directory;
+    this.writtenPaths = writtenPaths;
     this.files = files;
     this.root = new Place(this, source, source.at);
   }

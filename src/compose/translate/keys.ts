@@ -11,7 +11,7 @@ type Handling<T> =
 
 const windowsOnly = { note: 'This key has no effect, because it applies only to Windows.' };
 const isDefault = { note: 'This is how tasks run by default.' };
-const noRealTime = { error: 'services cannot reserve real-time CPU; limit the CPU time with cpus' };
+const noRealTime = { error: 'services cannot reserve real-time CPU; remove the key' };
 
 /** What happens to each key of a service. The type makes a key that is added to the schema an error until it is here. */
 const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNullable<ComposeService[K]>> } = {
@@ -24,8 +24,12 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   cgroup: (mode) =>
     mode === 'private'
       ? { note: 'This is how tasks run by default on nodes with cgroup v2.' }
-      : { error: "tasks cannot use the node's cgroup namespace; mount /sys/fs/cgroup to read the node's cgroups" },
-  cgroup_parent: { error: 'services cannot choose their cgroup; set limits under deploy.resources' },
+      : {
+          error: `tasks cannot use the node's cgroup namespace; to read its cgroups, write instead: volumes: ["/sys/fs/cgroup:/sys/fs/cgroup:ro"]`,
+        },
+  cgroup_parent: {
+    error: 'services cannot choose their cgroup; remove the key, and set limits such as mem_limit: 512m',
+  },
   command: 'translated',
   configs: 'translated',
   container_name: 'translated',
@@ -38,7 +42,7 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   cpu_shares: { warning: 'Services have no CPU weights, so this has no effect. Use deploy.resources.' },
   cpus: 'translated',
   cpuset: 'translated',
-  credential_spec: { error: 'credential specs exist only on Windows; use a secret' },
+  credential_spec: { error: 'credential specs exist only on Windows; remove the key' },
   depends_on: 'translated',
   deploy: 'translated',
   develop: { note: 'This key has no effect, because only "docker compose watch" uses it.' },
@@ -84,7 +88,10 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   platform: 'translated',
   ports: 'translated',
   post_start: 'translated',
-  pre_start: { error: 'services have no init containers; make this a service, and wait for it with depends_on' },
+  pre_start: {
+    error:
+      'services have no init containers; make this a service, and wait for it: depends_on: {init: {condition: service_completed_successfully}}',
+  },
   pre_stop: 'translated',
   privileged: 'translated',
   profiles: 'translated',
@@ -104,18 +111,27 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   stdin_open: 'translated',
   stop_grace_period: 'translated',
   stop_signal: 'translated',
-  storage_opt: { error: 'services have no storage options; write to a volume or a tmpfs with a size' },
+  storage_opt: {
+    error: 'services have no storage options; to limit temporary files, write instead: tmpfs: ["/tmp:size=1g"]',
+  },
   sysctls: 'translated',
   tmpfs: 'translated',
   tty: 'translated',
   ulimits: 'translated',
-  use_api_socket: { error: "this would copy the client's credentials; mount /var/run/docker.sock instead" },
+  use_api_socket: {
+    error: `this would copy the client's credentials; write instead: volumes: ["/var/run/docker.sock:/var/run/docker.sock"]`,
+  },
   user: 'translated',
   userns_mode: (mode) =>
-    mode === 'host' ? isDefault : { error: 'services cannot choose a user namespace; set user instead' },
+    mode === 'host'
+      ? isDefault
+      : { error: 'services cannot choose a user namespace; to run without root, write instead: user: "1000:1000"' },
   uts: { error: "tasks cannot use the node's UTS namespace; write instead: hostname: '{{.Node.Hostname}}'" },
   volumes: 'translated',
-  volumes_from: { error: 'tasks cannot inherit volumes, because they can run on different nodes; list the volumes' },
+  volumes_from: {
+    error:
+      'tasks cannot inherit volumes; mount the same directory or named volume in both services, as in volumes: ["./shared:/shared"]',
+  },
   working_dir: 'translated',
 };
 

@@ -4,8 +4,9 @@ import type { ComposeMount, ComposeService } from '../load/schema.ts';
 import { textOf } from '../load/tree.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
 import type { Place } from './context.ts';
-import type { Payloads, PayloadUse } from './payloads.ts';
-import { translateRelativeMount } from './relative-mounts.ts';
+import type { PayloadUse } from './payloads.ts';
+import { isRelativeMount, type RelativeMounts } from './relative-mounts.ts';
+import type { StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';
 
 type BindOptions = NonNullable<Mount['BindOptions']>;
@@ -17,6 +18,8 @@ export interface PlacedMount {
   readonly place: Place;
   /** Is set if the mount is of a named volume. */
   readonly volumeKind?: 'external' | 'managed';
+  /** Is set if the mount takes the place of a relative bind mount. */
+  readonly directory?: StackDirectory;
 }
 
 /** The usual modes of a directory, as they read if their leading zero was forgotten. */
@@ -28,8 +31,8 @@ const unsupportedTypes = {
   npipe: 'named pipes exist only on Windows; remove the mount',
 };
 
-/** Translates the keys `volumes` and `tmpfs`. Relative bind mounts become files. */
-export function translateMounts(service: ComposeService, payloads: Payloads, servicePlace: Place) {
+/** Translates the keys `volumes` and `tmpfs`. Relative bind mounts become volumes or files. */
+export function translateMounts(service: ComposeService, relativeMounts: RelativeMounts, servicePlace: Place) {
   const { volumes = [], tmpfs = [], secrets = [], configs = [] } = service;
   const mounts: PlacedMount[] = [];
   const files: PayloadUse[] = [];
@@ -52,8 +55,12 @@ export function translateMounts(service: ComposeService, payloads: Payloads, ser
         volume.tmpfs && compact<TmpfsOptions>({ SizeBytes: size ? Number(size) : undefined, Mode: mode });
       mounts.push({ place, mount: compact<Mount>({ ...commonFields(volume, place), Type: type, TmpfsOptions }) });
     } else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
-    else if (relativeTo === 'project') files.push(...translateRelativeMount(volume, targets, payloads, place));
-    else {
+    else if (isRelativeMount(volume, place)) {
+      for (const part of relativeMounts.translate(volume, targets, place)) {
+        if ('file' in part) files.push(part);
+        else mounts.push({ ...part, place, ...(part.directory.kind === 'data' && { volumeKind: 'managed' }) });
+      }
+    } else {
       if (relativeTo === 'home') place.warn(`"~" is your own home directory, so the nodes need ${volume.source}.`);
       mounts.push({ place, mount: translateBind(volume, service, place) });
     }
@@ -72,7 +79,10 @@ export function isLocalVolume(mount: Mount): boolean {
 
 function reportIneffectiveOptions(volume: ComposeMount, place: Place): void {
   if (volume.consistency !== undefined) place.key('consistency').note('This key has no effect on Linux.');
-  if (volume.bind?.selinux !== undefined)
+  // The user has no path on the nodes to label for a relative mount.
+  if (volume.bind?.selinux !== undefined && isRelativeMount(volume, place))
+    place.note(`The option "${volume.bind.selinux}" has no effect.`);
+  else if (volume.bind?.selinux !== undefined)
     place.warn(
       `The option "${volume.bind.selinux}" has no effect. With SELinux, label the files on the nodes yourself.`,
     );
@@ -133,7 +143,10 @@ function translateVolume(volume: ComposeMount, place: Place): PlacedMount {
   const device = translation.root.key('volumes', volume.source ?? '', 'driver_opts', 'device');
   const isBind = /(^|,)r?bind(,|$)/.test(driver_opts?.o ?? '');
   if (isBind && textOf(device.written)?.startsWith('/') === false)
-    device.reject('relative-bind-mount', "the nodes do not have the project's directory; write an absolute path");
+    device.reject(
+      'relative-bind-mount',
+      "the nodes do not have the project's directory; write an absolute path, or mount the relative path in the service instead of this volume",
+    );
   const DriverConfig = compact<NonNullable<VolumeOptions['DriverConfig']>>({
     Name: driver,
     Options: driver_opts && templates(driver_opts),
@@ -159,6 +172,11 @@ function translateTmpfs(entry: string, place: Place): Mount {
     else if (name === 'mode' && /^[0-7]{1,5}$/.test(value)) options = { ...options, Mode: Number.parseInt(value, 8) };
     else if (option === 'exec' || option === 'noexec') options = { ...options, Options: [[option]] };
     else if (option === 'ro' || option === 'rw') isReadOnly = option === 'ro';
+    else if (/^[ug]id$/.test(name) && value !== '0')
+      place.reject(
+        'unsupported',
+        "root owns a service's tmpfs; to let any user write to it, replace uid, gid and mode with mode=1777",
+      );
     // A tmpfs of a service always has these.
     else if (!['', 'nosuid', 'nodev', 'uid=0', 'gid=0'].includes(option))
       place.reject('unsupported', `a service's tmpfs cannot have ${quote(option)}; use size, mode, exec and ro`);

@@ -141,9 +141,14 @@ function translateNetworkMode(mode: string, place: Place): Attachment[] {
     place.note(`Each task uses the ${Target} network of its node, so it cannot reach other services by name.`);
     return [{ Target }];
   }
-  if (mode === 'none') place.reject('unsupported', 'a task always has a network; use one with "internal: true"');
+  if (mode === 'none')
+    place.reject(
+      'unsupported',
+      'a task always has a network; write instead: networks: [isolated], and define that network as isolated: {internal: true}',
+    );
   else if (/^(service|container):/.test(mode)) {
-    const advice = 'put both services on one network, and connect by name';
+    const advice =
+      'remove the key and connect to the other service by its name, or run both programs in one container if one is a VPN';
     place.reject('unsupported', `tasks cannot share a network namespace, because they move on their own; ${advice}`);
   } else place.reject('unsupported', `list ${quote(mode)} under "networks", and define it as an external network`);
   return [];

@@ -62,7 +62,11 @@ function translateAddresses(written: readonly ComposePort[], options: ContainerO
     if (isIpv6(port)) {
       if (onIpv4.has(targetOf(port)))
         place.warn('Tasks cannot publish a port on one IPv6 address, so this is left out.');
-      else place.reject('unsupported', 'tasks cannot publish a port on one IPv6 address; use an IPv4 address');
+      else
+        place.reject(
+          'unsupported',
+          'tasks cannot publish a port on one IPv6 address; use an IPv4 address, such as 127.0.0.1',
+        );
       return [];
     }
     const { first, count } = parsePortRange(port.published ?? '0') ?? { first: 0, count: 1 };

@@ -1,112 +1,186 @@
-import { formatBytes } from '../../base/index.ts';
-import { baseName, type FileInfo, relativePath, resolvePath } from '../files.ts';
+/** The nodes do not have the project's directory. See docs/reference/compose.md#relative-bind-mounts for what they get instead. */
+import { cleanPath, isWithinPath, type Mount } from '../../model/index.ts';
+import { baseName, type FileInfo, parentOf, relativePath } from '../files.ts';
 import type { ComposeMount } from '../load/schema.ts';
-import type { Place } from './context.ts';
+import type { Place, Translation } from './context.ts';
 import { shortHash } from './names.ts';
 import { maxPayloadBytes, type Payloads, type PayloadUse, readContent } from './payloads.ts';
+import type { StackDirectory } from './stack.ts';
+import { templateField } from './templates.ts';
 
-/** The limits of a directory that travels with the stack. Each of its files becomes an object in the Raft store. */
-const MAX_DIRECTORY_ENTRIES = 100;
-const MAX_DIRECTORY_BYTES = 2 * 1024 * 1024;
 /** Leaves room for a hash of the path and for a version in the 64 characters of a name. */
 const MAX_NAME_PREFIX_LENGTH = 40;
-/** Empty files whose only purpose is to keep a directory in Git. */
-const placeholders = ['.gitkeep', '.keep'];
+const MAX_PATH_CHARACTERS_IN_NAME = 60;
+/** Compose creates a directory for any missing source. With such a name, the user has forgotten to create a file. */
+const FILE_NAME =
+  /(\.(cfg|cnf|conf|crt|env|hjson|ini|js|json|key|pem|php|properties|py|sh|sql|sqlite3?|toml|txt|xml|ya?ml)|\/Caddyfile)$/;
 
-interface MountedFile {
-  readonly path: string;
-  readonly target: string;
-  readonly info: FileInfo;
+/** A volume mount in the place of a bind mount. */
+export interface DirectoryMount {
+  readonly mount: Mount;
+  readonly directory: StackDirectory;
 }
 
-/**
- * Translates a bind mount whose source is relative to the project. The nodes do not have that path, so its content
- * becomes configs, or secrets if only the owner may read it.
- *
- * @param otherTargets The paths at which the service mounts something, which hide the directory's own files there.
- */
-export function translateRelativeMount(
-  mount: ComposeMount,
-  otherTargets: ReadonlySet<string>,
-  payloads: Payloads,
-  place: Place,
-): PayloadUse[] {
-  const { translation } = place;
-  const { source = '', target, read_only } = mount;
-  const shown = displayPath(source, place);
-  const info = translation.files.stat(source);
-  const reject = (reason: string, firstAdvice = '') => {
-    const volume = slug(baseName(target)) || 'data';
-    const advice = `"${volume}:${target}" for a named volume, or "/srv/${volume}:${target}" for a path on the nodes`;
-    place.reject(
-      info === undefined ? 'missing-file' : 'relative-bind-mount',
-      `${reason}; ${firstAdvice}write ${advice}`,
-    );
-    return [];
-  };
-  if (info === undefined)
-    return reject(`${shown} does not exist`, read_only ? 'create it, or ' : 'create it if it is a file, or ');
-  if (info.kind === 'directory' && !read_only) {
-    const readOnly = `write "${shown}:${target}:ro" to send its files with the stack, or `;
-    return reject(`the nodes do not have the directory ${shown}`, readOnly);
-  }
-  const files = listFiles({ path: source, target, info }, otherTargets, place);
-  if (typeof files === 'string') return reject(files, 'put the content into the image, or ');
+export function isRelativeMount({ type }: ComposeMount, place: Place): boolean {
+  const { written } = place.key('source');
+  return type === 'bind' && written?.kind === 'scalar' && written.relativeTo === 'project';
+}
 
-  if (info.kind === 'directory')
-    place.note(`The files in ${shown} travel with the stack. The image's other files in ${target} stay visible.`);
-  else if (read_only) place.note(`The file ${shown} travels with the stack as a ${kindOf(info)}.`);
-  else place.warn(`The file ${shown} travels with the stack as a ${kindOf(info)}, so it is read-only. Add ":ro".`);
-  return files.map(({ path, target, info }) => {
+/** Translates the bind mounts whose sources are relative to the project. */
+export class RelativeMounts {
+  readonly #translation: Translation;
+  readonly #payloads: Payloads;
+  /** The directories that are volumes. */
+  readonly #roots: ReadonlySet<string>;
+
+  /** @param existingVolumes A directory stays in the volume that it has, whichever mounts above it come or go. */
+  constructor(translation: Translation, payloads: Payloads, existingVolumes: ReadonlySet<string>) {
+    this.#translation = translation;
+    this.#payloads = payloads;
+    const written = writableDirectories(translation);
+    const roots = Array.from(written, (path) => {
+      const candidates = pathAndParents(path);
+      translation.root.spend('bytes', candidates.length * path.length);
+      const existing = candidates.find((each) => existingVolumes.has(this.#volumeName(each)));
+      return existing ?? candidates.findLast((each) => written.has(each)) ?? path;
+    });
+    // A writer such as certbot often has a profile. The readers must keep its files while it is not enabled.
+    const kept = translation.writtenPaths.filter((path) => existingVolumes.has(this.#volumeName(path)));
+    this.#roots = new Set([...roots, ...kept]);
+  }
+
+  /** @param otherTargets The paths at which the service mounts something. */
+  translate(bind: ComposeMount, otherTargets: ReadonlySet<string>, place: Place): Array<DirectoryMount | PayloadUse> {
+    const { source = '', target, read_only } = bind;
+    place.spend('values', this.#roots.size + otherTargets.size);
+    const displayed = this.#displayPath(source);
+    const info = this.#translation.files.stat(source);
+    const root = pathAndParents(source).find((path) => this.#roots.has(path));
+    const nested = this.#rootsBelow(source).flatMap((path) => {
+      const inner = { ...bind, source: path, target: cleanPath(`${target}/${relativePath(source, path)}`) };
+      const isCovered = [...otherTargets].some(
+        (other) => isWithinPath(inner.target, other) && !isWithinPath(target, other),
+      );
+      return isCovered ? [] : this.#mountData(inner, path, place);
+    });
+    if (bind.bind?.propagation !== undefined && !bind.bind.propagation.endsWith('private')) {
+      place.reject(
+        'relative-bind-mount',
+        'mounts propagate only through a path on the node; remove the option, or write an absolute path',
+      );
+      return [];
+    }
+    if (root !== undefined) {
+      place.note(`${this.#displayPath(root)} is the volume ${this.#volumeName(root)}.`);
+      return [this.#mountData(bind, root, place), ...nested];
+    }
+    if (info === undefined && !becomesDirectory(bind)) {
+      place.reject('missing-file', `${displayed} does not exist; create the file or the directory`);
+      return [];
+    }
+    if (info?.kind === 'other') {
+      place.reject(
+        'relative-bind-mount',
+        `${displayed} is a socket, a pipe or a device; write its absolute path on the nodes`,
+      );
+      return [];
+    }
+    if (info?.kind !== 'file') {
+      if (info !== undefined) place.note(`The files in ${displayed} travel with the stack.`);
+      else if (nested.length === 0) place.warn(`${displayed} does not exist, so ${target} is an empty directory.`);
+      return [this.#mountContent(bind, '', place), ...nested];
+    }
+    const fitsPayload = info.sizeBytes > 0 && info.sizeBytes <= maxPayloadBytes[kindOf(info)];
+    const travels = `The file ${displayed} travels with the stack${fitsPayload ? ` as a ${kindOf(info)}` : ''}`;
+    if (read_only) place.note(`${travels}.`);
+    else place.warn(`${travels}, so it is read-only. Add ":ro", or mount its directory if the service writes to it.`);
+    return [fitsPayload ? this.#mountPayload(bind, info, place) : this.#mountContent(bind, baseName(source), place)];
+  }
+
+  #mountData(bind: ComposeMount, root: string, place: Place): DirectoryMount {
+    const { source = '' } = bind;
+    const directory = this.#directory('data', root, this.#volumeName(root), place);
+    return { directory, mount: volumeMount(bind, directory, source === root ? '' : relativePath(root, source), place) };
+  }
+
+  /** The content depends on the other mounts below the target, so each target has its own name. */
+  #mountContent(bind: ComposeMount, subpath: string, place: Place): DirectoryMount {
+    const { source = '', target } = bind;
+    const directory = this.#directory('content', source, this.#volumeName(source, `:${target}`), place);
+    return { directory, mount: volumeMount({ ...bind, read_only: true }, directory, subpath, place) };
+  }
+
+  #mountPayload({ source = '', target }: ComposeMount, info: FileInfo, place: Place): PayloadUse {
+    const translation = this.#translation;
     const kind = kindOf(info);
-    const name = payloadName(translation.model.name, relativePath(translation.directory, path));
-    payloads.add(kind, name, `path ${path}`, place, () => {
-      const content = readContent(path, maxPayloadBytes[kind], place);
+    const name = mountedFileName(translation.model.name, relativePath(translation.directory, source));
+    this.#payloads.add(kind, name, `path ${source}`, place, () => {
+      const content = readContent(source, maxPayloadBytes[kind], place);
       const spec = { Name: name, Labels: translation.labels({}) };
       return content && { kind: 'managed', name, spec, content, origin: 'mount' };
     });
     const isExecutable = (info.mode & 0o111) !== 0;
     return { kind, name, file: { Name: target, UID: '0', GID: '0', Mode: isExecutable ? 0o555 : 0o444 } };
-  });
+  }
+
+  #directory(kind: StackDirectory['kind'], source: string, volume: string, { location }: Place): StackDirectory {
+    const nestedVolumes = this.#rootsBelow(source).map((path) => relativePath(source, path));
+    return { kind, source, path: this.#displayPath(source), volume, nestedVolumes, location };
+  }
+
+  #rootsBelow(directory: string): string[] {
+    return [...this.#roots].filter((root) => root !== directory && isWithinPath(root, directory)).sort();
+  }
+
+  /** The hash keeps `./data` apart from the named volume `data`. Changing this name would lose every stack's data. */
+  #volumeName(source: string, qualifier = ''): string {
+    const path = relativePath(this.#translation.directory, source);
+    const stem = slug(path).slice(0, MAX_PATH_CHARACTERS_IN_NAME) || 'project';
+    return `${this.#translation.model.name}_${stem}-${shortHash(path + qualifier)}`;
+  }
+
+  #displayPath(path: string): string {
+    const relative = relativePath(this.#translation.directory, path);
+    return /^\.\.?(\/|$)/.test(relative) ? relative : `./${relative}`;
+  }
 }
 
-/** Returns the files at or below a path, or the reason why they cannot travel. */
-function listFiles(root: MountedFile, hidden: ReadonlySet<string>, place: Place): MountedFile[] | string {
-  const { files } = place.translation;
-  const tooLarge = `${displayPath(root.path, place)} has more than ${MAX_DIRECTORY_ENTRIES} entries or ${formatBytes(MAX_DIRECTORY_BYTES)}`;
-  const found: MountedFile[] = [];
-  const entries = [root];
-  let totalBytes = 0;
-  // The loop also visits the entries that it appends.
-  for (const entry of entries) {
-    const { path, target, info } = entry;
-    const shown = displayPath(path, place);
-    place.spend('values', 10);
-    place.spend('bytes', path.length + target.length);
-    // In a bind mount, a link is resolved in the container. Following it here could send any file of the client.
-    if (info.isLink && entry !== root) return `${shown} is a symbolic link`;
-    if (info.kind === 'other') return `${shown} is not a regular file`;
-    if (info.kind === 'directory') {
-      const names = files.list(path);
-      if (entries.length - 1 + names.length > MAX_DIRECTORY_ENTRIES) return tooLarge;
-      if (names.length === 0 && entry !== root) place.warn(`The empty directory ${shown} is left out.`);
-      for (const name of names.toSorted()) {
-        const child = { path: resolvePath(path, name), target: resolvePath(target, name) };
-        const childInfo = files.stat(child.path);
-        if (childInfo === undefined) return `${displayPath(child.path, place)} is a broken link`;
-        if (!hidden.has(child.target)) entries.push({ ...child, info: childInfo });
-      }
-    } else if (info.sizeBytes === 0) {
-      if (!placeholders.includes(baseName(path))) return `${shown} is empty, and a ${kindOf(info)} cannot be`;
-      place.note(`The empty file ${shown} is left out.`);
-    } else {
-      totalBytes += info.sizeBytes;
-      if (info.sizeBytes > maxPayloadBytes[kindOf(info)]) return `${shown} is too large for a ${kindOf(info)}`;
-      if (totalBytes > MAX_DIRECTORY_BYTES) return tooLarge;
-      found.push(entry);
+function writableDirectories({ model, root, files }: Translation): Set<string> {
+  const paths = new Set<string>();
+  for (const [key, { volumes = [] }] of Object.entries(model.services))
+    for (const [index, mount] of volumes.entries()) {
+      if (mount.read_only || !isRelativeMount(mount, root.key('services', key, 'volumes', index))) continue;
+      const { source = '' } = mount;
+      const info = files.stat(source);
+      if (info === undefined ? becomesDirectory(mount) : info.kind === 'directory') paths.add(source);
     }
-  }
-  return found.length > 0 ? found : `${displayPath(root.path, place)} has no files`;
+  return paths;
+}
+
+function becomesDirectory({ source = '', target, bind }: ComposeMount): boolean {
+  return bind?.create_host_path !== false && !(FILE_NAME.test(source) && FILE_NAME.test(target));
+}
+
+function pathAndParents(path: string): string[] {
+  const paths: string[] = [];
+  for (let current = path; current !== '/'; current = parentOf(current)) paths.push(current);
+  return [...paths, '/'];
+}
+
+/** As a bind mount does, it hides the files of the image. */
+function volumeMount(
+  { target, read_only }: ComposeMount,
+  { volume }: StackDirectory,
+  Subpath: string,
+  place: Place,
+): Mount {
+  return {
+    Type: 'volume',
+    Source: volume,
+    Target: templateField(target, place),
+    ...(read_only && { ReadOnly: true }),
+    VolumeOptions: { NoCopy: true, Labels: place.translation.labels({}), ...(Subpath !== '' && { Subpath }) },
+  };
 }
 
 /** Viewers can read configs, so a file that is not readable by everyone becomes a secret. */
@@ -114,13 +188,8 @@ function kindOf({ mode }: FileInfo): 'secret' | 'config' {
   return (mode & 0o004) === 0 ? 'secret' : 'config';
 }
 
-function displayPath(path: string, place: Place): string {
-  const relative = relativePath(place.translation.directory, path);
-  return /^\.\.?(\/|$)/.test(relative) ? relative : `./${relative}`;
-}
-
-/** The name depends only on the path within the project, so it is the same in every checkout. */
-function payloadName(stack: string, path: string): string {
+/** Returns the name of the secret or config for a path within the project, such as `conf/key`. It is the same in every checkout. */
+export function mountedFileName(stack: string, path: string): string {
   const prefix = `${stack}_${slug(baseName(path))}`.slice(0, MAX_NAME_PREFIX_LENGTH);
   return `${prefix}-${shortHash(path)}`;
 }

@@ -27,6 +27,7 @@ import {
   translateRollouts,
 } from './policies.ts';
 import { translatePorts } from './ports.ts';
+import type { RelativeMounts } from './relative-mounts.ts';
 import type { StackBuild, StackDependency, StackService } from './stack.ts';
 import { validateSpec } from './validate.ts';
 
@@ -44,6 +45,7 @@ const conditions = {
 /** What the translation of one service needs to know about the others. */
 export interface Surroundings {
   readonly payloads: Payloads;
+  readonly relativeMounts: RelativeMounts;
   readonly linkAliases: LinkAliases;
   /** The keys of the services that others wait for with `service_completed_successfully`. */
   readonly awaited: ReadonlySet<string>;
@@ -57,7 +59,7 @@ export interface TranslatedService {
 export function translateService(
   key: string,
   service: ComposeService,
-  { payloads, linkAliases, awaited }: Surroundings,
+  { payloads, relativeMounts, linkAliases, awaited }: Surroundings,
   place: Place,
 ): TranslatedService {
   const { translation } = place;
@@ -67,7 +69,7 @@ export function translateService(
   const image = service.image ?? `${stackName}-${key}`.toLowerCase();
   reportUntranslatedKeys(service, place);
 
-  const { mounts, files } = translateMounts(service, payloads, place);
+  const { mounts, files } = translateMounts(service, relativeMounts, place);
   const Mounts = mounts.map(({ mount }) => mount);
   const Networks = translateAttachments(key, service, linkAliases, place);
   const options = new ContainerOptions(service.labels);
@@ -100,10 +102,13 @@ export function translateService(
   if (Name !== `${stackName}_${key}`)
     place.note(`The service is named ${Name}. Other services still reach it as ${key}.`);
   payloads.addRouteSecrets(deploy?.labels);
+  const directories = new Map(mounts.flatMap(({ directory }) => (directory ? [[directory.volume, directory]] : [])));
+  // Every node can get the content of a read-only directory.
+  const stored = Mounts.filter(({ Source = '' }) => directories.get(Source)?.kind !== 'content');
   const spec: ServiceSpec = {
     Name,
     Labels: translation.labels({
-      ...affinityLabel(service, { Mode, TaskTemplate }, place),
+      ...affinityLabel(service, { Mode, TaskTemplate: { ...TaskTemplate, ContainerSpec: { Mounts: stored } } }, place),
       ...deploy?.labels,
       [IMAGE_LABEL]: image,
     }),
@@ -128,6 +133,7 @@ export function translateService(
       spec,
       dependsOn: translateDependencies(service, place.key('depends_on')),
       build: build && translateBuild(build, withDefaultTag(image), place.key('build')),
+      directories: unlessEmpty([...directories.values()]),
       pullPolicy: service.pull_policy,
     }),
   };
@@ -196,5 +202,5 @@ function translateBuild(build: ComposeBuild, image: string, place: Place): Stack
     place.key('secrets', index).reject('unsupported', 'a build secret must come from a file or a variable');
     return [];
   });
-  return { ...build, image, context: build.context ?? directory, secrets };
+  return { ...build, image, context: build.context ?? directory, secrets, location: place.key('context').location };
 }

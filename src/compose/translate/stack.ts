@@ -1,5 +1,5 @@
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/index.ts';
-import type { Note } from '../diagnostics.ts';
+import type { Location, Note } from '../diagnostics.ts';
 import type { ComposeBuild } from '../load/schema.ts';
 
 /**
@@ -33,8 +33,25 @@ export interface StackService {
   readonly spec: ServiceSpec;
   readonly dependsOn: readonly StackDependency[];
   readonly build?: StackBuild;
+  /** The directories of the project that it mounts. The client adds their files to the spec. */
+  readonly directories?: readonly StackDirectory[];
   /** The key `pull_policy`, such as `always`, `missing` or `build`. */
   readonly pullPolicy?: string;
+}
+
+/** The source of relative bind mounts. A single file that does not fit into a config is also sent in this way. */
+export interface StackDirectory {
+  /** A directory is `data` if a service writes to it. */
+  readonly kind: 'data' | 'content';
+  /** The absolute path on the client. It need not exist. */
+  readonly source: string;
+  /** The path in the project, such as `./data`. */
+  readonly path: string;
+  /** The `Source` of its mounts. */
+  readonly volume: string;
+  /** The relative paths in it that are volumes of their own. */
+  readonly nestedVolumes: readonly string[];
+  readonly location: Location;
 }
 
 export interface StackDependency {
@@ -54,6 +71,7 @@ export interface StackBuild extends Omit<ComposeBuild, 'context' | 'secrets'> {
   /** A directory on the client, or a Git URL. */
   readonly context: string;
   readonly secrets: readonly BuildSecret[];
+  readonly location: Location;
 }
 
 /** A secret that stays on the client. `content` is the value of the variable, if it is set. It must not be printed. */

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { problemsIn, requestOf, stackOf } from '../../../test/support/compose-model.ts';
 import { type ComposeCase, serviceCase, serviceKeySamples } from '../../../test/support/compose-projects.ts';
 import { formatDiagnostic } from '../diagnostics.ts';
-import { type MemoryFile, memoryFiles, type ProjectFiles } from '../files.ts';
+import { type MemoryFile, memoryFiles } from '../files.ts';
 import { loadProject } from '../load/project.ts';
 import { serviceKeys } from '../load/schema.ts';
 import type { Stack } from './stack.ts';
@@ -113,7 +113,13 @@ describe('services', () => {
 
   test('names the image of a build, and keeps build secrets out of the cluster', () => {
     const { services, secrets } = stackOf(serviceCase('image: !reset null\nbuild: {secrets: [token]}'));
-    const build = { image: 'shop-app:latest', context: '/shop', secrets: [{ id: 'token', file: '/shop/token' }] };
+    const location = { file: 'compose.yaml', line: 4, key: 'services.app.build' };
+    const build = {
+      image: 'shop-app:latest',
+      location,
+      context: '/shop',
+      secrets: [{ id: 'token', file: '/shop/token' }],
+    };
     expect([services[0]?.build, secrets]).toEqual([{ ...build, dockerfile: 'Dockerfile' }, []]);
   });
 
@@ -211,10 +217,10 @@ volumes: {xs: {}}`);
 });
 
 describe('files', () => {
-  function mounting(mount: string, contents: Record<string, MemoryFile>, wrap = (files: ProjectFiles) => files) {
+  function mounting(mount: string, contents: Record<string, MemoryFile>) {
     const compose = { content: `services: {app: {image: a, volumes: ["${mount}"]}}` };
     const entries = Object.entries({ 'compose.yaml': compose, ...contents });
-    const files = wrap(memoryFiles(entries.map(([name, file]) => [`/shop/${name}`, file])));
+    const files = memoryFiles(entries.map(([name, file]) => [`/shop/${name}`, file]));
     return translateProject(loadProject({ files, variables: new Map(), workingDirectory: '/shop' }), files);
   }
 
@@ -232,44 +238,10 @@ configs: {c: {content: "$KEY!"}}`,
     expect(contents.map(String)).toEqual(['file', 'variable', 'variable!']);
   });
 
-  test('sends a read-only directory as configs, and its private files as secrets', () => {
-    const stack = mounting('./conf:/etc/app:ro', {
-      'conf/bin/run': { content: 'a', mode: 0o755 },
-      'conf/key': { content: 'b', mode: 0o600 },
-    });
-    const { Configs, Secrets, Mounts } = specIn(stack).TaskTemplate?.ContainerSpec ?? {};
-    expect(Configs).toMatchObject([
-      { ConfigName: stack.configs[0]?.name, File: { Name: '/etc/app/bin/run', Mode: 0o555 } },
-    ]);
-    expect(Secrets).toMatchObject([{ SecretName: stack.secrets[0]?.name, File: { Name: '/etc/app/key' } }]);
-    expect(Mounts).toBeUndefined();
-  });
-
   test('warns that a mounted file becomes read-only', () => {
     const warnings = (mount: string) =>
       mounting(mount, { file: { content: 'a' } }).notes.filter(({ level }) => level === 'warning');
     expect([warnings('./file:/a').length, warnings('./file:/a:ro').length]).toEqual([1, 0]);
-  });
-
-  test.each([
-    ['./dir:/data', 'write "./dir:/data:ro" to send its files'],
-    ['./missing:/data:ro', './missing does not exist; create it, or write "data:/data" for a named volume'],
-    ['./empty:/data:ro', './empty is empty'],
-    ['./many:/data:ro', './many has more than 100 entries'],
-  ])('shows what to write in place of %s', (mount, message) => {
-    const many = Object.fromEntries(Array.from({ length: 101 }, (_, index) => [`many/${index}`, { content: 'a' }]));
-    expect(() => mounting(mount, { 'dir/a': { content: 'a' }, empty: { content: '' }, ...many })).toThrow(message);
-  });
-
-  test('does not follow a link in a mounted directory', () => {
-    const withLink = (files: ProjectFiles): ProjectFiles => ({
-      ...files,
-      stat(path) {
-        const info = files.stat(path);
-        return info && { ...info, isLink: path.endsWith('/link') };
-      },
-    });
-    expect(() => mounting('./dir:/a:ro', { 'dir/link': { content: 'a' } }, withLink)).toThrow('is a symbolic link');
   });
 });
 

@@ -9,6 +9,7 @@ import { type Place, Translation } from './context.ts';
 import { isLocalVolume } from './mounts.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';
 import { Payloads } from './payloads.ts';
+import { RelativeMounts } from './relative-mounts.ts';
 import { type TranslatedService, translateService } from './service.ts';
 import { keepSharersTogether } from './shared-volumes.ts';
 import type { Stack, StackService, StackVolume } from './stack.ts';
@@ -18,9 +19,14 @@ import type { Stack, StackService, StackVolume } from './stack.ts';
  * except for the differences that docs/reference/compose.md lists.
  *
  * @param files Provides the content of secrets, configs and relative bind mounts.
+ * @param existingVolumes The names of the volumes that the cluster has. They matter only for relative bind mounts.
  * @throws `compose-rejected` with all problems that were found. Errors of `files` pass through.
  */
-export function translateProject(project: Project, files: ProjectFiles): Stack {
+export function translateProject(
+  project: Project,
+  files: ProjectFiles,
+  existingVolumes: ReadonlySet<string> = new Set(),
+): Stack {
   const { model, source } = project;
   const translation = new Translation(project, files);
   const list = translation.root.key('services');
@@ -29,7 +35,13 @@ export function translateProject(project: Project, files: ProjectFiles): Stack {
     .filter(([, { condition }]) => condition === 'service_completed_successfully')
     .map(([key]) => key);
   const payloads = new Payloads(translation);
-  const surroundings = { payloads, linkAliases: collectLinkAliases(translation), awaited: new Set(awaited) };
+  const relativeMounts = new RelativeMounts(translation, payloads, existingVolumes);
+  const surroundings = {
+    payloads,
+    relativeMounts,
+    linkAliases: collectLinkAliases(translation),
+    awaited: new Set(awaited),
+  };
   const translated = dependencyOrder(model, source).flatMap((key) => {
     const service = own(model.services, key);
     return service === undefined ? [] : translateService(key, service, surroundings, list.key(key));

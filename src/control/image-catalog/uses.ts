@@ -1,6 +1,8 @@
 import {
-  localImageIds,
+  containerImageIds,
   pinOf,
+  projectDirectories,
+  projectImageName,
   type ServiceSpec,
   STACK_LABEL,
   type TaskTemplate,
@@ -34,19 +36,25 @@ export function* imageUses(view: View): Iterable<ImageUse> {
     const { SpecVersion, PreviousSpecVersion } = service.Internal;
     const isCurrentOrRollbackTarget = [SpecVersion, PreviousSpecVersion].includes(template.SpecVersion);
     if (!isCurrentOrRollbackTarget && !hasActiveTask(view, template)) continue;
-    yield useOf(service.Spec, template);
+    yield* usesOf(service.Spec, template);
   }
   // A stack can return to any revision that it keeps.
   for (const { Internal } of view.list('stackRevision'))
     for (const { Spec, Pin } of Internal.Content.Services)
-      yield useOf(Spec, { Spec: Spec.TaskTemplate ?? {}, ...(Pin && { Image: { State: 'pinned', Pin } }) });
+      yield* usesOf(Spec, { Spec: Spec.TaskTemplate ?? {}, ...(Pin && { Image: { State: 'pinned', Pin } }) });
 }
 
-function useOf({ Name = '', Labels }: ServiceSpec, template: Pick<TaskTemplate, 'Spec' | 'Image'>): ImageUse {
+function* usesOf(
+  { Name = '', Labels }: ServiceSpec,
+  template: Pick<TaskTemplate, 'Spec' | 'Image'>,
+): Iterable<ImageUse> {
   const reference = template.Spec.ContainerSpec?.Image ?? '';
   const pin = pinOf(template.Image);
   const digest = pin?.Source === 'registry' ? pin.Digest : undefined;
-  return { reference, ids: localImageIds(template), digest, service: Name, stack: Labels?.[STACK_LABEL] };
+  const user = { service: Name, stack: Labels?.[STACK_LABEL] };
+  yield { reference, ids: containerImageIds(template), digest, ...user };
+  for (const { Path, Image } of projectDirectories(template.Spec))
+    if (Image !== undefined) yield { reference: projectImageName(Path), ids: [Image], digest: undefined, ...user };
 }
 
 /** An older version still has tasks while an update is in progress or paused. */

@@ -5,6 +5,7 @@ import {
   LEVEL_0_3,
   type NodeId,
   newId,
+  PROJECT_DIRECTORIES_LABEL,
   RUN_LEASE_MS,
   type Run,
   type Service,
@@ -119,7 +120,7 @@ function runContainer(origin: ContainerSpec, request: RunRequest): ContainerSpec
     // Only enabled labels are copied, because the creation enables all that it finds.
     Labels: {
       ...pick(origin.Labels, (label) => label === STACK_LABEL),
-      ...pick(enabledLabels(origin), isContainerOption),
+      ...pick(enabledLabels(origin), (label) => isContainerOption(label) || label === PROJECT_DIRECTORIES_LABEL),
     },
     Env: mergeEnvironment(origin.Env ?? [], request.env),
     ...(user && { User: user }),

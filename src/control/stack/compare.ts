@@ -10,6 +10,7 @@ import {
   isScheduled,
   pinDigest,
   pinOf,
+  projectFileVersions,
   type RevisionContent,
   type RevisionService,
   type Service,
@@ -21,6 +22,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { isPaused } from '../update/index.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
+import { versionsByVolume } from './project-files.ts';
 import { assessService } from './readiness.ts';
 
 /** What a deployment would do to one service. */
@@ -31,6 +33,8 @@ export interface ServiceChange {
   readonly startsTasks: boolean;
   /** Why the service is written although it matches the revision. */
   readonly reason?: string;
+  /** Another service has put a different version of the project's files into a volume that they share. */
+  readonly hasOtherFiles?: true;
   /** It is absent if the service is created. */
   readonly live: Service | undefined;
   /** It is absent if the service is removed. */
@@ -60,9 +64,16 @@ export function compareStack(
 ): readonly ServiceChange[] {
   const liveServices = servicesOfStack(view, stack);
   const changes = new Map<string, ServiceChange>();
+  const liveFiles = versionsByVolume(liveServices.values());
   for (const desired of content.Services) {
     const name = nameOfSpec(desired.Spec);
-    const change = compareService(view, liveServices.get(name), desired, options);
+    let change = compareService(view, liveServices.get(name), desired, options);
+    const volumes =
+      change.action === 'none' && !isJob(desired.Spec)
+        ? [...projectFileVersions(desired.Spec.TaskTemplate).keys()]
+        : [];
+    if (volumes.some((volume) => (liveFiles.get(volume)?.size ?? 0) > 1))
+      change = { ...withNewTasks(change, 'the files of a shared directory change', options), hasOtherFiles: true };
     const trigger = desired.DependsOn.find(({ Service, Restart }) => Restart && changes.get(Service)?.startsTasks);
     changes.set(name, trigger ? withNewTasks(change, `${trigger.Service} restarts`, options) : change);
   }

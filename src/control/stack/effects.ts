@@ -15,6 +15,7 @@ import {
   matchesConstraints,
   parseConstraints,
   pinOf,
+  projectDirectories,
   type RevisionService,
   repositoryOfImage,
   type Service,
@@ -217,7 +218,8 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
       const isBackedUp =
         isCovered && Spec.Labels?.['ruche.backup.schedule'] !== undefined && view.count('backupRepository') > 0;
       const line = `${name}: ${mount.Target} is ${sourceOf(mount)}${place}, ${isBackedUp ? 'with' : 'without'} scheduled backups`;
-      if (mount.Type === 'volume' && !implicitMounts(Spec).includes(mount)) return line;
+      const isDirectory = projectDirectories(Spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source);
+      if (mount.Type === 'volume' && !isDirectory && !implicitMounts(Spec).includes(mount)) return line;
       return `${line}; it ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
     });
   });

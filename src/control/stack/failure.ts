@@ -33,7 +33,8 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
   };
   // A service that the deployment has not touched is left alone even if it is broken.
   const changes = compareStack(view, Name, contentOf(view, stack, RollbackTo), { now, runsJobs: false }).filter(
-    ({ name, live, desired }) => wasWritten(name) || desired === undefined || !matches(live, desired),
+    ({ name, live, desired, hasOtherFiles }) =>
+      wasWritten(name) || hasOtherFiles || desired === undefined || !matches(live, desired),
   );
   const unsafe = changes.filter(
     ({ name, live, desired }) =>

@@ -7,6 +7,7 @@ import {
   type ServiceSpec,
   type StackVolumeSite,
   stackId,
+  type VolumeRecord,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Forecast, Prediction, Scenario } from '../forecast/index.ts';
@@ -31,6 +32,8 @@ export interface Fit {
   readonly stopsFirst: readonly string[];
   /** The services that would start on another node without the data of their volumes, as sentences. */
   readonly lostData: readonly string[];
+  /** Where the stack's volumes would be. */
+  readonly sites: ReadonlyArray<Pick<VolumeRecord, 'Name' | 'NodeID'>>;
 }
 
 const NO_WRITE: Transaction = { preconditions: [], changes: [] };
@@ -54,11 +57,14 @@ export function* predictFit(
   const prepared = preparations.map((transaction) => () => transaction);
   const unplaced = new Map<string, string>();
   const stopsFirst: string[] = [];
+  const records = new Map<string, VolumeRecord[]>();
   const updated = new Set(changes.filter(({ startsTasks }) => startsTasks).map(({ name }) => name));
   const predict = (writes: readonly Write[], names: readonly string[]) =>
     forecast.predict({
       writes: [...prepared, ...writes],
       inspect(view) {
+        for (const [name, copies] of Map.groupBy(view.find('volumeRecord', 'stack', stack), ({ Name }) => Name))
+          records.set(name, copies);
         for (const [name, service] of servicesOfStack(view, stack)) {
           if (!names.includes(name)) continue;
           const reason = unplacedReason(view, service);
@@ -85,7 +91,8 @@ export function* predictFit(
     }
   }
   const prediction = yield* predict(serviceWrites, services);
-  return { unplaced, stopsFirst, lostData: describeLostData(prediction, services) };
+  const sites = [...records.values()].flat().map(({ Name, NodeID }) => ({ Name, NodeID }));
+  return { unplaced, stopsFirst, sites, lostData: describeLostData(prediction, services) };
 }
 
 /** The write is that of a rollback, which does not stop at a canary. */

@@ -37,6 +37,7 @@ export {
   nameImplicitVolumes,
 } from './implicit-volumes.ts';
 export { stackLoop } from './loop.ts';
+export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';

@@ -4,6 +4,7 @@ import {
   acceptSecretSpec,
   acceptSpecBeforeImageVolumes,
   type ConfigSpec,
+  conflictResolutions,
   dependencyConditions,
   hostClaims,
   isJob,
@@ -61,6 +62,8 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     );
   // A deployment removes the services that it does not list.
   if (Services.length === 0) throw invalidStack(`the request has no services; use "ruche stack rm ${stack}" instead`);
+  if (request.FileConflicts !== undefined && !conflictResolutions.includes(request.FileConflicts))
+    throw invalidStack(`FileConflicts must be one of ${conflictResolutions.join(', ')}`);
   checkMembers(
     stack,
     'service',

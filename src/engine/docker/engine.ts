@@ -135,6 +135,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
       id: image.Id,
       repoDigests: image.RepoDigests ?? [],
       ...(image.Config?.StopSignal && { stopSignal: image.Config.StopSignal }),
+      ...(image.Config?.User && { user: image.Config.User }),
       ...(image.Config?.Volumes && { volumes: Object.keys(image.Config.Volumes) }),
     };
   }
@@ -441,7 +442,7 @@ interface ImageInspect {
   readonly Id: string;
   readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
-  readonly Config?: { readonly StopSignal?: string; readonly Volumes?: object | null } | null;
+  readonly Config?: { readonly StopSignal?: string; readonly User?: string; readonly Volumes?: object | null } | null;
 }
 
 function hasErrorCode(error: unknown, code: RucheError['code']): boolean {

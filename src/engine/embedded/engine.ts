@@ -113,6 +113,7 @@ function toEngineImage(image: ResolvedImage): EngineImage {
     id,
     repoDigests,
     ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}),
+    ...(config.User ? { user: config.User } : {}),
     ...(config.Volumes && { volumes: Object.keys(config.Volumes) }),
   };
 }

@@ -97,6 +97,8 @@ export interface EngineImage {
   readonly id: string;
   readonly repoDigests: readonly string[];
   readonly stopSignal?: string;
+  /** The value of the image's `USER` instruction. */
+  readonly user?: string;
   /** The paths of the image's `VOLUME` instructions, as it spells them. */
   readonly volumes?: readonly string[];
 }

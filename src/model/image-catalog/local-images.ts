@@ -1,3 +1,4 @@
+import { projectDirectories } from '../project/directories.ts';
 import { pinOf } from '../service/image.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 
@@ -5,9 +6,14 @@ import type { TaskTemplate } from '../task-template/task-template.ts';
  * Returns the IDs of the images without a registry that the tasks of a template may run, one for each platform. While a
  * tag is being resolved again, these are the images of its last pin, because the resolution may fall back to them.
  */
-export function localImageIds({ Spec, Image }: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
+export function containerImageIds({ Spec, Image }: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
   const pin = Image?.State === 'resolving' ? Image.LastPin : pinOf(Image);
   if (pin?.Source === 'cluster') return pin.Images.map(({ ID }) => ID);
   const digits = /^(?:sha256:)?([0-9a-f]{64})$/.exec(Spec.ContainerSpec?.Image ?? '')?.[1];
   return digits === undefined ? [] : [`sha256:${digits}`];
+}
+
+/** Returns the IDs of all images that the tasks of a template get from the managers, including those with the files of their project. */
+export function localImageIds(template: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
+  return [...containerImageIds(template), ...projectDirectories(template.Spec).flatMap(({ Image }) => Image ?? [])];
 }

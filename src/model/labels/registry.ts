@@ -6,6 +6,7 @@ import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
 import { lifecycleLabels } from './lifecycle-labels.ts';
 import { probeLabels } from './probe-labels.ts';
+import { projectLabels } from './project-labels.ts';
 import type { LabelRule } from './rule.ts';
 import {
   balancingAlgorithms,
@@ -272,6 +273,7 @@ export const labelRegistry = {
   ...containerOptionLabels,
   ...probeLabels,
   ...lifecycleLabels,
+  ...projectLabels,
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

@@ -2,6 +2,7 @@ import type { Static } from 'typebox';
 import { configSpecSchema } from '../config/config.ts';
 import { bool, list, string, stringEnum, struct, uint32 } from '../json/schema.ts';
 import { networkCreateSchema } from '../network/network.ts';
+import { conflictResolutions } from '../project/directories.ts';
 import { serviceSpecSchema } from '../service/service-spec.ts';
 import { dependencyConditions } from './revision.ts';
 
@@ -44,6 +45,10 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   Partial: bool(),
   /** With `Partial`, the names of the project's other services. No service may take over the data of one that is in neither list. */
   Unselected: list(string()),
+  /** What happens to a file in a project directory that the application has changed too. By default, the request fails. */
+  FileConflicts: stringEnum('string', ...conflictResolutions),
+  /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
+  UnversionedVolumes: list(string()),
   TimeoutSeconds: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

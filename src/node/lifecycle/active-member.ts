@@ -12,6 +12,7 @@ import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ImageResolver } from '../../control/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { History, HistoryHealth } from '../../history/index.ts';
+import type { ImageSource } from '../../images/index.ts';
 import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
@@ -240,6 +241,7 @@ export class ActiveMember {
             devices: active.#monitors.devices.report,
           });
         },
+        projectMounts: context.projectMounts,
         checkVolume: context.checkVolume,
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
@@ -361,6 +363,10 @@ export class ActiveMember {
       readUsage: () => this.#monitors.readUsage(),
       readTraffic: async () => (await this.#proxy?.readTraffic()) ?? [],
     };
+  }
+
+  openImage(id: string, signal: AbortSignal): Promise<ImageSource> {
+    return this.#images.open(id, signal);
   }
 
   async pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {

@@ -24,6 +24,7 @@ import { findShortage, measureDisk } from '../../os/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
+import { nodeError } from '../errors.ts';
 import type { MemberContext } from '../member-context.ts';
 import { registrySettings } from '../runtime/registry-settings.ts';
 import type { MemberConnections } from './member-connections.ts';
@@ -110,6 +111,28 @@ export class MemberImages implements ImagesPort {
     return { isAvailable: false, failure };
   }
 
+  /**
+   * Returns the source of an image on the first manager that can provide it.
+   *
+   * @throws {RucheError} `project-files-unavailable`, which is retryable.
+   */
+  async open(id: string, signal: AbortSignal): Promise<ImageSource> {
+    const { context, nodeId, connections } = this.#options;
+    let reason = 'no manager is known';
+    for (const manager of [...(connections.manager === undefined ? [] : [nodeId]), ...this.#otherManagers()]) {
+      try {
+        if (manager === nodeId) return await this.#ownSource(id, signal);
+        const source = managerSource({ peers: connections.peers, clock: context.clock }, manager, id);
+        await source.sizes(signal);
+        return source;
+      } catch (error) {
+        signal.throwIfAborted();
+        reason = messageOf(error);
+      }
+    }
+    throw nodeError('project-files-unavailable', { reason });
+  }
+
   /** Asks a manager whether the cluster still needs the image with these references. */
   isNeeded(references: readonly string[]): Promise<boolean> {
     const { peers, authoritativeManager, knownManagers } = this.#options.connections;
@@ -194,7 +217,7 @@ export class MemberImages implements ImagesPort {
     return [...others.filter(isConnected), ...others.filter((manager) => !isConnected(manager))];
   }
 
-  async #ownSource(id: string, signal: AbortSignal, onProgress: OnCopyProgress): Promise<ImageSource> {
+  async #ownSource(id: string, signal: AbortSignal, onProgress?: OnCopyProgress): Promise<ImageSource> {
     await this.#replicas.ensure(id, 'cluster', signal, onProgress);
     return this.#replicas.source(id);
   }

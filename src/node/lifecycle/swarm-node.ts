@@ -23,6 +23,7 @@ import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '..
 import type { ImageResolver } from '../../control/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { History } from '../../history/index.ts';
+import type { ImageSource } from '../../images/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
 import type { Cluster, Node, NodeId, OwnHealth, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
@@ -328,6 +329,13 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     const { member } = this.#supervisor;
     if (member === undefined) throw agentError('agent-stopped');
     await member.pullAhead(image, signal);
+  }
+
+  /** Finds a manager from which this node can read an image. */
+  async openImage(id: string, signal: AbortSignal): Promise<ImageSource> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.openImage(id, signal);
   }
 
   async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {

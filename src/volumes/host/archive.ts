@@ -59,7 +59,8 @@ export async function compare(directory: string, input: AsyncIterable<Uint8Array
     throw failed(`the files differ from the archive: ${difference.toString().split('\n')[0]}`);
 }
 
-function jailOf(directory: string, readOnly: boolean): Jail {
+/** Returns a jail that has the directory at `/volume`. */
+export function jailOf(directory: string, readOnly: boolean): Jail {
   return { mounts: [{ kind: 'bind', source: directory, target: '/volume', readOnly }] };
 }
 

@@ -85,7 +85,7 @@ async function createStaged(
   await findDirectory(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
-  const directory = await create(engines, staged, signal);
+  const directory = await createVolume(engines, staged, signal);
   await requireSpace(limits, directory, staging.sizeBytes);
   return directory;
 }
@@ -118,7 +118,7 @@ export async function* receiveStaged(
   // A volume that the swap would refuse is not worth the transfer.
   await findDirectory(engines, request.volume, signal);
   const staged = stagedVolume(request);
-  const directory = await (pass === 'live' ? create : requireDirectory)(engines, staged, signal);
+  const directory = await (pass === 'live' ? createVolume : requireDirectory)(engines, staged, signal);
   if (sizeBytes !== undefined) await requireSpace(limits, directory, sizeBytes - (await measure(directory, signal)));
   // A verification writes nothing, so the sync of the previous pass can overlap with it.
   const earlySync = isReadOnlyPass(pass) ? Promise.allSettled([syncFileSystem(directory, signal)]) : undefined;
@@ -184,7 +184,7 @@ export async function revert(
     const previous = await requireDirectory(engines, kept, signal);
     if (await hasData(previous)) {
       await requireUnused(engines, volume.Name, signal);
-      const directory = (await findDirectory(engines, volume, signal)) ?? (await create(engines, volume, signal));
+      const directory = (await findDirectory(engines, volume, signal)) ?? (await createVolume(engines, volume, signal));
       // This comes before any write, because the disk may be full.
       await removeTree(directory);
       await renameDurably(previous, directory);
@@ -271,8 +271,8 @@ async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal):
 /** A rename replaces an empty directory atomically, and each new volume has one. */
 async function swapOne(engines: HostEngines, one: Found, signal: AbortSignal): Promise<void> {
   const staged = await requireDirectory(engines, stagedVolume(one), signal);
-  const directory = one.directory ?? (await create(engines, one.volume, signal));
-  if (await hasData(directory)) await renameDurably(directory, await create(engines, keptVolume(one), signal));
+  const directory = one.directory ?? (await createVolume(engines, one.volume, signal));
+  if (await hasData(directory)) await renameDurably(directory, await createVolume(engines, keptVolume(one), signal));
   await renameDurably(staged, directory);
   // An engine expects the directory of a volume that it removes.
   await mkdir(staged);
@@ -302,7 +302,7 @@ export async function adoptAnonymous(
   }
   // An earlier attempt may have moved an empty directory, which the container still has mounted.
   if (isDryRun || (existing !== undefined && !(await hasData(source)))) return true;
-  await renameDurably(source, existing ?? (await create(engines, volume, signal)));
+  await renameDurably(source, existing ?? (await createVolume(engines, volume, signal)));
   await mkdir(source);
   return true;
 }
@@ -312,7 +312,12 @@ async function renameDurably(from: string, to: string): Promise<void> {
   for (const path of [to, from]) await syncDirectory(dirname(path));
 }
 
-async function create(engines: HostEngines, volume: VolumeReference, signal: AbortSignal): Promise<string> {
+/** Creates a volume unless it exists, and returns its directory. */
+export async function createVolume(
+  engines: HostEngines,
+  volume: VolumeReference,
+  signal: AbortSignal,
+): Promise<string> {
   await engines.volumes.create(volume.Name, volume.Labels);
   const directory = await requireDirectory(engines, volume, signal);
   if ((await identityOf(directory)) === undefined)

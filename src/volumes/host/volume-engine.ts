@@ -9,7 +9,12 @@ import { failed } from '../errors.ts';
 /** An item of `GET /containers/json`. */
 export interface ListedContainer {
   readonly Id: ContainerId;
-  readonly Mounts: ReadonlyArray<{ readonly Name?: string; readonly Destination?: string; readonly RW?: boolean }>;
+  readonly Mounts: ReadonlyArray<{
+    readonly Name?: string;
+    readonly Source?: string;
+    readonly Destination?: string;
+    readonly RW?: boolean;
+  }>;
 }
 
 /** What the operations on volumes need from an engine, in addition to `Engine`. */
@@ -23,6 +28,9 @@ export interface VolumeEngine {
   remove(name: string): Promise<void>;
   /** Lists the containers that mount a volume, whether or not they run. */
   containersOf(volume: string): Promise<readonly ListedContainer[]>;
+  listContainers(): Promise<readonly ListedContainer[]>;
+  /** Returns a tar archive of a path in a container. */
+  readPath(id: ContainerId, path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   findContainer(id: string): Promise<ListedContainer | undefined>;
   pause(id: ContainerId): Promise<void>;
   unpause(id: ContainerId): Promise<void>;
@@ -54,6 +62,9 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
     // The Engine API defines this shape.
     containersOf: async (volume) =>
       engine.listContainerSummaries({ all: true, filters: { volume: [volume] } }) as unknown as ListedContainer[],
+    listContainers: async () =>
+      engine.listContainerSummaries({ all: true, filters: {} }) as unknown as ListedContainer[],
+    readPath: async (id, path, signal) => (await engine.readPath(id, path, signal)).archive,
     findContainer: async (id) =>
       (engine.listContainerSummaries({ all: true, filters: { id: [id] } }) as unknown as ListedContainer[])[0],
     pause: (id) => engine.pauseContainer(id),
@@ -116,6 +127,11 @@ export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
     remove: (name) => call('DELETE', volumePath(name), { query: { force: 'true' }, timeoutMs: DOCKER_TREE_TIMEOUT_MS }),
     containersOf: (volume) =>
       call('GET', '/containers/json', { query: { all: 'true', filters: JSON.stringify({ volume: [volume] }) } }),
+    listContainers: () => call('GET', '/containers/json', { query: { all: 'true' } }),
+    async readPath(id, path, signal) {
+      const request = { method: 'GET', path: `/containers/${id}/archive`, query: { path } } as const;
+      return (await connection.open({ ...request, timeoutMs: DOCKER_TIMEOUT_MS, signal })).body;
+    },
     async findContainer(id) {
       const query = { all: 'true', filters: JSON.stringify({ id: [id] }) };
       return (await call<ListedContainer[]>('GET', '/containers/json', { query }))[0];

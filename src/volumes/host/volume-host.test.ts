@@ -40,7 +40,7 @@ async function open() {
       inspectContainer: async () => ({ Id, Name: '/db', State: { ...State } }) as ContainerInspect,
     },
     volumes: {
-      ...{ list: unused, usage: unused, exec: unused, findContainer: unused },
+      ...{ list: unused, usage: unused, exec: unused, findContainer: unused, listContainers: unused, readPath: unused },
       resumeCommand: () => undefined,
       mountPoint: async (name) => pathOf(name),
       create: async (name) => void (await mkdir(pathOf(name), { recursive: true })),
@@ -282,7 +282,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       clock: source.clock,
       selfId: () => end.NodeID,
       runLocally(request, input, signal) {
-        if (request.operation === 'prepare') return expect.unreachable();
+        if (request.operation === 'prepare' || request.operation === 'compare-files') return expect.unreachable();
         if (request.operation === 'send') passes.push(request.pass);
         const { host } = ['measure', 'send', 'digest'].includes(request.operation) ? source : target;
         return host.run(request, input, signal);

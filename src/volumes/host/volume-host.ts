@@ -10,6 +10,7 @@ import {
   type VolumeReference,
 } from '../../model/index.ts';
 import { failed, refused } from '../errors.ts';
+import { CONTENT_VOLUME } from '../project/task-mounts.ts';
 import { withStallTimeout } from '../streams.ts';
 import {
   type NodeVolume,
@@ -192,7 +193,7 @@ export class VolumeHost {
   }
 
   async #list(withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
-    const volumes = await this.#engines.volumes.list(signal);
+    const volumes = (await this.#engines.volumes.list(signal)).filter(({ Name }) => !CONTENT_VOLUME.test(Name));
     const sizes = withSizes && volumes.length > 0 ? await this.#measure() : undefined;
     return await Array.fromAsync(volumes, async ({ Name, Driver, Labels, Options }) => {
       const mark = Driver === 'local' ? await this.marks.markOf(Name, signal) : undefined;

@@ -1,7 +1,12 @@
 /** The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but not the reverse. */
 import * as Type from 'typebox';
 import type { TaskImage } from '../../agent/index.ts';
-import { VOLUME_NAME, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
+import {
+  type FileComparisonRequest,
+  VOLUME_NAME,
+  type VolumeBinding,
+  type VolumeReference,
+} from '../../model/index.ts';
 
 /** A node resumes paused containers if it receives no heartbeat for this long. */
 export const PAUSE_LEASE_MS = 30_000;
@@ -87,8 +92,11 @@ export interface TaskPreview {
   readonly bindSources: readonly string[];
 }
 
-/** `prepareTask` serves the last request, and the `VolumeHost` all others. */
-export type NodeRequest = VolumeRequest | { readonly operation: 'prepare'; readonly task: TaskPreview };
+/** `prepareTask` serves `prepare`, `ProjectVolumes` serves `compare-files`, and the `VolumeHost` all others. */
+export type NodeRequest =
+  | VolumeRequest
+  | { readonly operation: 'prepare'; readonly task: TaskPreview }
+  | ({ readonly operation: 'compare-files' } & FileComparisonRequest);
 
 /** An operation yields bytes, and then returns a JSON value. The bytes are complete only if it returns. */
 export type OperationStream = AsyncGenerator<Uint8Array, unknown>;
@@ -100,6 +108,7 @@ export type RunOperation = (
 ) => OperationStream;
 
 const MAX_LISTED_VOLUMES = 20_000;
+export const MAX_LISTED_CONFLICTS = 20;
 const MAX_SWAPPED_VOLUMES = 32;
 
 /** Plugins have their own rules for names, so this is free text. */
@@ -145,6 +154,12 @@ export type SwapResponse = Type.Static<typeof swapResponseSchema>;
 export const resultSchemas = {
   list: Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES }),
   probe: Type.Union([Type.Literal('missing'), Type.Literal('empty'), Type.Literal('filled')]),
+  'compare-files': Type.Object({
+    written: Type.Integer({ minimum: 0 }),
+    deleted: Type.Integer({ minimum: 0 }),
+    conflictCount: Type.Integer({ minimum: 0 }),
+    conflicts: Type.Array(Type.String({ maxLength: 4_096 }), { maxItems: MAX_LISTED_CONFLICTS }),
+  }),
   adopt: Type.Boolean(),
   import: receiptSchema,
   'stage-empty': receiptSchema,

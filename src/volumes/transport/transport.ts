@@ -12,10 +12,13 @@
  * To add an operation, extend `VolumeRequest` and `resultSchemas`, implement it in `VolumeHost`, and add a method here.
  */
 import { once } from 'node:events';
-import { type Duplex, PassThrough } from 'node:stream';
+import { type Duplex, PassThrough, Readable } from 'node:stream';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
 import { volumeTransfer } from '../../contract/index.ts';
 import {
+  type FileComparison,
+  type FileComparisonRequest,
+  type FileVersions,
   findViolation,
   type Node,
   type NodeId,
@@ -26,6 +29,7 @@ import {
 } from '../../model/index.ts';
 import { connectToNode } from '../../rpc/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
+import type { FileListing } from '../project/file-set.ts';
 import { resultOf } from '../streams.ts';
 import {
   type AdoptionRequest,
@@ -111,6 +115,17 @@ export class VolumeTransport {
   ): Promise<Array<{ Name: string; IsEmpty: boolean }>> {
     const states = await Array.fromAsync(paths, (path) => this.#result(nodeId, { operation: 'probe', path }, signal));
     return paths.flatMap((Name, at) => (states[at] === 'missing' ? [] : { Name, IsEmpty: states[at] === 'empty' }));
+  }
+
+  /** See `ProjectVolumes.compare`. The listings can be larger than a request. */
+  compareFiles(
+    nodeId: NodeId,
+    request: FileComparisonRequest,
+    listings: FileVersions<FileListing>,
+    signal: AbortSignal,
+  ): Promise<FileComparison> {
+    const input = Readable.from([Buffer.from(JSON.stringify(listings))]);
+    return this.#result(nodeId, { operation: 'compare-files', ...request }, signal, input);
   }
 
   /** See `adoptAnonymous` in `host/staging.ts`. */

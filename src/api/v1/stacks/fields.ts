@@ -1,6 +1,6 @@
 /** Compares two versions of a service field by field, under names that resemble the keys of a Compose file. */
 import { formatBytes, formatShellArgument } from '../../../base/index.ts';
-import type { FieldChange } from '../../../contract/index.ts';
+import { type FieldChange, shortenDigests } from '../../../contract/index.ts';
 import {
   type ContainerSpec,
   encodeJson,
@@ -11,7 +11,9 @@ import {
   msToNanos,
   normalService,
   type PortConfig,
+  PROJECT_DIRECTORIES_LABEL,
   pinDigest,
+  projectDirectories,
   type RevisionService,
   STACK_LABEL,
   serviceModeKind,
@@ -130,6 +132,7 @@ function fieldsOf(view: View, { Spec, Pin }: RevisionService): { plain: Fields; 
       ['deploy.mode', serviceModeKind(Spec)],
     ]);
     writeStruct(fields, view, normal as Struct, '', ''); // The normal form of a spec is an object.
+    rewriteProjectMounts(fields, Spec.TaskTemplate);
     // The cluster chooses this count, and a deployment keeps it.
     if (isAutoscaled(Spec)) fields.delete('deploy.replicas');
     return new Map([...fields].toSorted(([a], [b]) => rankOf(a) - rankOf(b)));
@@ -176,6 +179,22 @@ function writeMounts(fields: Fields, mounts: readonly Mount[], view: View): void
     const { Propagation, ...bind } = BindOptions ?? {};
     const details = { ...options, ...bind, ...VolumeOptions, ...(Propagation !== 'rprivate' && { Propagation }) };
     writeStruct(fields, view, details, 'Mount', name);
+  }
+}
+
+/** Shows the directories of a project as its file names them, instead of the volumes and the label that stand for them. */
+function rewriteProjectMounts(fields: Fields, task: TaskSpec | undefined): void {
+  for (const { Path, Volume, Kind, Image } of projectDirectories(task)) {
+    fields.delete(`labels.${PROJECT_DIRECTORIES_LABEL}`);
+    for (const { Source, Target, ReadOnly, VolumeOptions } of task?.ContainerSpec?.Mounts ?? []) {
+      if (Source !== Volume) continue;
+      const name = `volumes.${Target}`;
+      const path = Kind === 'data' && VolumeOptions?.Subpath ? `${Path}/${VolumeOptions.Subpath}` : Path;
+      const details = [Kind === 'data' && 'volume', ReadOnly && 'read-only', Image && `files ${shortenDigests(Image)}`];
+      fields.set(name, `${path} (${details.filter(Boolean).join(', ')})`);
+      fields.delete(`${name}.no_copy`);
+      fields.delete(`${name}.subpath`);
+    }
   }
 }
 

@@ -30,11 +30,15 @@ export function fitChecker({ swarm, clock, random }: ApiPorts): FitChecker {
     if (newTasks > MAX_NEW_TASKS) return unknown(`the deployment starts more than ${MAX_NEW_TASKS} tasks`);
     try {
       const deadline = { what: 'the forecast', timeoutMs: FORECAST_TIMEOUT_MS, signal };
-      const { unplaced, stopsFirst, lostData } = await withTimeout(clock, deadline, (inner) =>
+      const { unplaced, stopsFirst, lostData, sites } = await withTimeout(clock, deadline, (inner) =>
         forecasts.run(() => predict(decision, inner), inner),
       );
       const Unplaced = Array.from(unplaced, ([Service, Reason]) => ({ Service, Reason }));
-      const Fit = { State: Unplaced.length === 0 ? 'fits' : 'does-not-fit', Unplaced } as const;
+      const Fit = {
+        State: Unplaced.length === 0 ? 'fits' : 'does-not-fit',
+        Unplaced,
+        ...(sites.length > 0 && { Volumes: [...sites] }),
+      } as const;
       const fallbacks = stopsFirst.map(
         (name) => `${name}: a new task does not fit beside the old one, so the update stops the old task first`,
       );

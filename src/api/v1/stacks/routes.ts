@@ -96,6 +96,9 @@ async function deploy(
     warnings: [...warnings, ...(data?.warnings ?? [])],
     dataWarnings: data?.questions,
     beforeWrites: data?.adopt,
+    filePolicy: isCheckOnly
+      ? undefined
+      : { resolution: body.FileConflicts, unversioned: body.UnversionedVolumes ?? [] },
     skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
     candidateOf(view, context) {
@@ -112,6 +115,7 @@ async function rollBack(submit: Submit, exchange: Exchange, body: RequestOf<'POS
   const { Revision, TimeoutSeconds } = body;
   return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
+    filePolicy: { resolution: 'keep', unversioned: [] },
     candidateOf(view, context) {
       const stack = findStack(view, exchange);
       const number = rollbackTarget(view, stack, Revision === undefined ? undefined : findRecord(stack, `${Revision}`));

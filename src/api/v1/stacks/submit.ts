@@ -9,6 +9,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { type Decision, describePlan, fingerprintOf } from './plan.ts';
+import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 
 export interface SubmitRequest {
   /** Resolves the request against a view. It is called again in the step that commits. */
@@ -19,6 +20,8 @@ export interface SubmitRequest {
   readonly skipsFit?: boolean;
   readonly warnings?: readonly string[];
   readonly dataWarnings?: readonly string[] | undefined;
+  /** Without it, the files in the volumes of project directories are not checked. */
+  readonly filePolicy?: FilePolicy | undefined;
   /** Runs after the authorization, unless the request is a dry run. */
   readonly beforeWrites?: (() => Promise<void>) | undefined;
 }
@@ -78,13 +81,16 @@ async function submit(
 
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
   const described = describePlan(planned, showsValues);
+  const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
+  if ((exchange.query.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
+  const files =
+    request.filePolicy && (await checkProjectFiles(ports, planned, { ...request.filePolicy, isDryRun }, signal));
   const plan = {
     ...described,
-    Warnings: [...(request.warnings ?? []), ...described.Warnings],
-    DataWarnings: [...(request.dataWarnings ?? []), ...described.DataWarnings],
+    Data: [...(described.Data ?? []), ...(files?.notes ?? [])],
+    Warnings: [...(request.warnings ?? []), ...described.Warnings, ...(files?.warnings ?? [])],
+    DataWarnings: [...(request.dataWarnings ?? []), ...described.DataWarnings, ...(files?.questions ?? [])],
   };
-  const outdated = () => apiError('stack-plan-outdated', { name: plan.Stack });
-  if ((exchange.query.get('plan') ?? plan.Fingerprint) !== plan.Fingerprint) throw outdated();
   if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 
   const { preparations } = planned.candidate;

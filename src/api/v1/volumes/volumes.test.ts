@@ -15,6 +15,7 @@ let viewer: RequestOptions;
 let snapshots: BackupSnapshot[] = [];
 
 const volumes: VolumesPort = {
+  compareFiles: () => expect.unreachable(),
   serveTransfer: () => expect.unreachable(),
   checkVolumes: async () => [{ problem: 'missing' }],
   forgetVolume: async () => undefined,

@@ -1,0 +1,52 @@
+import {
+  cleanPath,
+  type FileOwner,
+  isWithinPath,
+  type Mount,
+  type PayloadFile,
+  type ProjectFileSet,
+  privateFilePrefix,
+  type TaskId,
+} from '../../model/index.ts';
+import type { ContainerPlan } from './spec.ts';
+
+export interface MountRequest {
+  readonly step: 'create' | 'start';
+  readonly taskId: TaskId;
+  readonly user: FileOwner;
+  /** All mounts of the task. */
+  readonly mounts: readonly Mount[];
+  readonly fileSets: readonly ProjectFileSet[];
+}
+
+/** Provides the directories of Compose projects on this node. See docs/decisions/90-project-directories.md. */
+export interface ProjectMounts {
+  /** Returns the user that a container of a local image runs as. */
+  userOf(image: string, user: string | undefined, signal: AbortSignal): Promise<FileOwner>;
+  /** Puts the files in place, and calls `use` with the mounts for the engine. They are valid until it settles. */
+  provide<T>(request: MountRequest, signal: AbortSignal, use: (mounts: readonly Mount[]) => Promise<T>): Promise<T>;
+  /** Deletes the read-only content that no container mounts. It never rejects. */
+  collect(signal: AbortSignal): Promise<void>;
+}
+
+/** Returns a plan with the mounts for the engine, and without the secrets that are copied into a volume. */
+export function withProjectMounts(
+  plan: ContainerPlan,
+  { fileSets, mounts, user }: MountRequest,
+  Mounts: readonly Mount[],
+): ContainerPlan {
+  const volumes = fileSets.map(({ directory }) => directory.Volume);
+  const targets = mounts
+    .filter(({ Source = '' }) => volumes.includes(Source))
+    .map(({ Target = '' }) => cleanPath(Target));
+  const isCopied = ({ path }: PayloadFile) => volumes.some((volume) => path.startsWith(privateFilePrefix(volume)));
+  // A private file has the owner that it has on the client, who need not exist in the container.
+  const isUnreadable = ({ path, mode, gid }: PayloadFile) =>
+    user.uid !== 0 &&
+    (mode & (gid === user.gid ? 0o044 : 0o004)) === 0 &&
+    targets.some((target) => isWithinPath(path, target));
+  const files = plan.files
+    .filter((file) => !isCopied(file))
+    .map((file) => (isUnreadable(file) ? { ...file, ...user } : file));
+  return { ...plan, files, create: { ...plan.create, HostConfig: { ...plan.create.HostConfig, Mounts } } };
+}

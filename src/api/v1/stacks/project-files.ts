@@ -1,0 +1,98 @@
+/** Finds out what a revision does to the files in the volumes of project directories, before it changes anything. */
+import { plural, sanitizeLine, withTimeout } from '../../../base/index.ts';
+import { controlError, hostnameOfData, type ProjectFileUpdate, projectFileUpdates } from '../../../control/index.ts';
+import {
+  type ConflictResolution,
+  type FileComparison,
+  type PayloadFile,
+  payloadOf,
+  projectFileSets,
+  type ServiceSpec,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Decision } from './plan.ts';
+
+const NODE_TIMEOUT_MS = 60_000;
+
+export interface FilePolicy {
+  /** Without it, a conflict is an error. */
+  readonly resolution: ConflictResolution | undefined;
+  /** The volumes whose directories have files that Git does not track. */
+  readonly unversioned: readonly string[];
+}
+
+export interface FileReport {
+  readonly notes: string[];
+  readonly warnings: string[];
+  /** The warnings that the user must confirm. */
+  readonly questions: string[];
+}
+
+/**
+ * Queries the nodes about each volume whose files change. Unless this is a dry run, they note the resolution of the conflicts. The decision must
+ * have been authorized.
+ *
+ * @throws {RucheError} `stack-conflict` if there is a conflict and no resolution.
+ */
+export async function checkProjectFiles(
+  ports: ApiPorts,
+  { candidate, submission }: Decision,
+  { isDryRun, ...policy }: FilePolicy & { readonly isDryRun: boolean },
+  signal: AbortSignal,
+): Promise<FileReport> {
+  const { view, stack } = candidate;
+  const read = ({ kind, id }: PayloadFile) => {
+    const stored = view.get(kind, id);
+    return Buffer.from(stored === undefined ? '' : payloadOf(stored).Data, 'base64');
+  };
+  const compare = ({ volume, current, next }: ProjectFileUpdate, { NodeID }: VolumeRecord, protectsFiles: boolean) => {
+    const filesOf = (spec: ServiceSpec | undefined) =>
+      projectFileSets(spec?.TaskTemplate, stack, read).find(({ directory }) => directory.Volume === volume.Name);
+    const request = { volume, protectsFiles, resolution: isDryRun ? undefined : policy.resolution };
+    const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `comparing the files in volume ${volume.Name}`, signal };
+    return withTimeout(ports.clock, deadline, (inner) =>
+      requireVolumes(ports).compareFiles(NodeID, request, { current: filesOf(current), next: filesOf(next) }, inner),
+    );
+  };
+
+  const report: FileReport = { notes: [], warnings: [], questions: [] };
+  const unresolved: string[] = [];
+  for (const update of projectFileUpdates(view, submission.changes)) {
+    const { Path, Volume, Image } = update.directory;
+    const isUnversioned = policy.unversioned.includes(Volume);
+    // The directory may have been the data of a server, which this client does not have.
+    const hasVanished = isUnversioned && Image === undefined;
+    for (const record of update.copies) {
+      const subject = `${sanitizeLine(Path)} on ${hostnameOfData(view, record)}`;
+      if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
+        report.warnings.push(
+          `${subject}: the node is not ready, so its files are checked only when a task starts there`,
+        );
+        continue;
+      }
+      const found = await compare(update, record, hasVanished);
+      if (found.written + found.deleted === 0) continue;
+      const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
+      if (isUnversioned) report.questions.push(`${summary}, and not all of its files are in Git`);
+      else report.notes.push(summary);
+      if (found.conflictCount === 0) continue;
+      const cause = hasVanished
+        ? 'the project no longer has any file there, which would delete'
+        : 'the application has also created or changed';
+      const conflict = `${subject}: ${cause} ${listConflicts(found)}`;
+      if (policy.resolution === undefined) unresolved.push(conflict);
+      else if (policy.resolution === 'keep') report.warnings.push(`${conflict}; the volume's version stays`);
+      else report.questions.push(`${conflict}; the volume's version is lost`);
+    }
+  }
+  if (unresolved.length === 0) return report;
+  const advice = `to leave these files as they are, add "--file-conflicts keep", or to apply the project's changes, add "--file-conflicts overwrite"`;
+  throw controlError('stack-conflict', { reason: [...unresolved, advice].join('; ') });
+}
+
+function listConflicts({ conflicts, conflictCount }: FileComparison): string {
+  const more = conflictCount > conflicts.length ? ` and ${conflictCount - conflicts.length} more` : '';
+  return sanitizeLine(conflicts.join(', ')) + more;
+}

@@ -1,0 +1,73 @@
+/** Packs the files of a project directory as an image. Equal files give an equal ID, in every checkout. */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { computeDigest, parseDigest, type SavedImage, type SavedLayer } from '../../images/index.ts';
+import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, padding } from '../../images/tar/index.ts';
+import { MAX_MANIFEST_BYTES, type ProjectManifest } from '../../model/index.ts';
+import { directoryError } from './errors.ts';
+import type { Scan } from './scan.ts';
+
+/** A larger directory is spread over 16 layers, so that a change of one file sends and stores only a small part again. */
+const MAX_SINGLE_LAYER_BYTES = 4 * 1024 * 1024;
+
+interface Member {
+  readonly name: string;
+  readonly sizeBytes: number;
+  read(): AsyncIterable<Buffer> | Iterable<Buffer>;
+}
+
+/** Returns `undefined` if there is nothing to send. */
+export async function packDirectory(stack: string, { entries, sources }: Scan): Promise<SavedImage | undefined> {
+  if (entries.length === 0) return undefined;
+  const sizes = new Map(
+    entries.filter(({ kind }) => kind === 'file').map(({ content, sizeBytes }) => [content, sizeBytes]),
+  );
+  const members = Array.from(sources, ([name, file]) => ({
+    name,
+    sizeBytes: sizes.get(name) ?? 0,
+    read: () => readUnchanged(file, name),
+  }));
+  const isLarge = members.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > MAX_SINGLE_LAYER_BYTES;
+  const groups = [...Map.groupBy(members, ({ name }) => (isLarge ? name[0] : '')).values()];
+  const indexes = new Map(groups.flatMap((group, at) => group.map(({ name }) => [name, { layer: at + 1 }] as const)));
+
+  const manifest: ProjectManifest = {
+    stack,
+    entries: entries.map((entry) => ({ ...entry, ...indexes.get(entry.content) })),
+  };
+  const text = Buffer.from(JSON.stringify(manifest));
+  const first = await layerOf([{ name: 'manifest.json', sizeBytes: text.length, read: () => [text] }]);
+  if (first.sizeBytes > MAX_MANIFEST_BYTES)
+    throw directoryError('directory-unsuitable', { reason: 'the list of its files is too long' });
+  const layers = [first, ...(await Array.fromAsync(groups, layerOf))];
+  const rootfs = { type: 'layers', diff_ids: layers.map(({ diffId }) => diffId) };
+  const config = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'unknown', rootfs }));
+  return { id: computeDigest(config), names: [], platform: 'linux/unknown', config, layers };
+}
+
+async function layerOf(members: readonly Member[]): Promise<SavedLayer> {
+  async function* read(): AsyncGenerator<Buffer> {
+    for (const member of members) {
+      yield encodeHeader({ ...BARE_HEADER, name: member.name, sizeBytes: member.sizeBytes });
+      yield* member.read();
+      yield padding(member.sizeBytes);
+    }
+    yield END_OF_ARCHIVE;
+  }
+  const hash = createHash('sha256');
+  let sizeBytes = 0;
+  for await (const chunk of read()) {
+    hash.update(chunk);
+    sizeBytes += chunk.length;
+  }
+  return { diffId: parseDigest(`sha256:${hash.digest('hex')}`, 'the layer'), sizeBytes, isCompressed: false, read };
+}
+
+async function* readUnchanged(file: string, digest: string): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  for await (const chunk of createReadStream(file)) {
+    hash.update(chunk);
+    yield chunk;
+  }
+  if (hash.digest('hex') !== digest) throw directoryError('directory-changed', { file });
+}

@@ -1,0 +1,219 @@
+/** Lists the files of a project directory that travel with a revision. */
+import { createHash } from 'node:crypto';
+import {
+  createReadStream,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  type Stats,
+  statSync,
+} from 'node:fs';
+import { basename, join, posix } from 'node:path';
+import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
+import { maxPayloadBytes, type StackDirectory } from '../../compose/index.ts';
+import { type FileOwner, MAX_PROJECT_BYTES, MAX_PROJECT_ENTRIES, type ProjectEntry } from '../../model/index.ts';
+import { errorCode } from '../../os/index.ts';
+import { modeOf } from '../project-files.ts';
+import { directoryError } from './errors.ts';
+import type { GitFiles, GitStatus } from './git.ts';
+
+/** Each private file becomes a secret in the Raft store. */
+const MAX_PRIVATE_FILES = 100;
+const MAX_PRIVATE_BYTES = 2 * 1024 * 1024;
+
+/** The paths in a directory at which something else is mounted. They travel empty. */
+export type MountPoints = ReadonlyMap<string, 'file' | 'directory'>;
+
+export interface PrivateFile extends FileOwner {
+  readonly path: string;
+  readonly mode: number;
+  readonly content: Uint8Array;
+}
+
+export interface Scan {
+  /** They are sorted by path, and have no layers yet. */
+  readonly entries: readonly ProjectEntry[];
+  /** A file on this machine for each digest. */
+  readonly sources: ReadonlyMap<string, string>;
+  readonly privateFiles: readonly PrivateFile[];
+  /** Whether Git tracks all of these files. */
+  readonly isVersioned: boolean;
+  /** Describes the content of a writable directory that does not travel. */
+  readonly localData: string | undefined;
+}
+
+export interface ScanContext {
+  readonly git: GitFiles;
+  /** The owner of the project's directory. It differs between checkouts, so it does not travel. */
+  readonly projectUid: number;
+}
+
+/** @throws {RucheError} `directory-unsuitable` or `directory-git-failed`. */
+export async function scanDirectory(
+  directory: StackDirectory,
+  mountPoints: MountPoints,
+  context: ScanContext,
+): Promise<Scan> {
+  const scan = (...excluded: GitStatus[]) => new Scanner(directory, mountPoints, context, excluded).run();
+  if (directory.kind === 'content') return await scan();
+  try {
+    return await scan('ignored');
+  } catch (error) {
+    if (!(error instanceof RucheError) || error.code !== 'directory-unsuitable') throw error;
+    // That is typical of the directory of a database.
+    const localData = `files that are not in Git and cannot travel with the stack (${error.message})`;
+    return { ...(await scan('ignored', 'untracked')), isVersioned: false, localData };
+  }
+}
+
+const unsuitable = (reason: string) => directoryError('directory-unsuitable', { reason });
+
+class Scanner {
+  readonly #directory: StackDirectory;
+  readonly #mountPoints: MountPoints;
+  readonly #context: ScanContext;
+  readonly #excluded: readonly GitStatus[];
+  readonly #entries = new Map<string, ProjectEntry>();
+  readonly #sources = new Map<string, string>();
+  readonly #privateFiles: PrivateFile[] = [];
+  readonly #skipped: string[] = [];
+  #isVersioned = false;
+  #totalBytes = 0;
+
+  constructor(
+    directory: StackDirectory,
+    mountPoints: MountPoints,
+    context: ScanContext,
+    excluded: readonly GitStatus[],
+  ) {
+    this.#directory = directory;
+    this.#mountPoints = mountPoints;
+    this.#context = context;
+    this.#excluded = excluded;
+  }
+
+  async run(): Promise<Scan> {
+    try {
+      if (existsSync(this.#directory.source)) await this.#visitRoot(realpathSync(this.#directory.source));
+    } catch (error) {
+      if (error instanceof RucheError || errorCode(error) === undefined) throw error;
+      throw unsuitable(messageOf(error));
+    }
+    for (const [path, kind] of this.#mountPoints) this.#addMountPoint(path, kind);
+    const examples = this.#skipped.slice(0, 3).join(', ');
+    return {
+      entries: [...this.#entries.values()].sort((a, b) => compareText(a.path, b.path)),
+      sources: this.#sources,
+      privateFiles: this.#privateFiles,
+      isVersioned: this.#isVersioned,
+      localData: examples === '' ? undefined : `files that Git ignores, such as ${examples}`,
+    };
+  }
+
+  async #visitRoot(root: string): Promise<void> {
+    const { kind, source, path } = this.#directory;
+    const stats = statSync(root);
+    if (!stats.isDirectory()) {
+      this.#addMountPoint('', 'directory');
+      return await this.#visit(root, basename(source), false);
+    }
+    const status = kind === 'data' ? await this.#context.git.statusInside(root) : 'tracked';
+    this.#isVersioned = status === 'tracked';
+    if (this.#excluded.includes(status) && hasFiles(root)) return void this.#skipped.push(path);
+    await this.#visit(root, '', false);
+    // An empty directory equals a missing one, unless it has been prepared for the user of a container.
+    const isPrepared = (modeOf(stats) & 0o002) !== 0 || this.#entries.get('')?.owner !== undefined;
+    if (this.#entries.size === 1 && !isPrepared) this.#entries.clear();
+  }
+
+  /** @param isHidden Whether a directory above it keeps other users out. */
+  async #visit(file: string, path: string, isHidden: boolean): Promise<void> {
+    if (this.#entries.size + this.#mountPoints.size >= MAX_PROJECT_ENTRIES)
+      throw unsuitable(`${this.#directory.path} has more than ${MAX_PROJECT_ENTRIES} entries`);
+    const stats = lstatSync(file);
+    const { uid, gid } = stats;
+    const hasOwner = uid !== 0 && uid !== this.#context.projectUid;
+    const entry = { path, mode: modeOf(stats), content: '', sizeBytes: 0, ...(hasOwner && { owner: { uid, gid } }) };
+    // In a bind mount, a link is resolved in the container. Following it here could send any file of the client.
+    if (stats.isSymbolicLink())
+      this.#entries.set(path, { ...entry, kind: 'symlink', mode: 0o777, content: readlinkSync(file) });
+    if (stats.isFile()) {
+      const isPrivate = isHidden || (entry.mode & 0o004) === 0;
+      if (stats.size > 0 && isPrivate) this.#addPrivateFile(file, path, stats);
+      const content = stats.size > 0 && !isPrivate && (await this.#addContent(file, stats.size));
+      this.#entries.set(path, { ...entry, kind: 'file', ...content });
+    }
+    if (!stats.isDirectory()) return;
+    this.#entries.set(path, { ...entry, kind: 'directory' });
+    for (const name of readdirSync(file).sort()) {
+      const [childFile, childPath] = [join(file, name), posix.join(path, name)];
+      if (name !== '.git' && !this.#mountPoints.has(childPath) && (await this.#admit(childFile, childPath)))
+        await this.#visit(childFile, childPath, isHidden || (entry.mode & 0o001) === 0);
+    }
+  }
+
+  /** Reports whether an entry travels, and notes its Git status. */
+  async #admit(file: string, path: string): Promise<boolean> {
+    if (this.#directory.kind === 'content') return true;
+    const status = await this.#context.git.statusOf(file);
+    if (status === 'untracked') this.#isVersioned = false;
+    if (!this.#excluded.includes(status)) return true;
+    if (hasFiles(file)) this.#skipped.push(`${this.#directory.path}/${path}`);
+    return false;
+  }
+
+  async #addContent(file: string, sizeBytes: number): Promise<Pick<ProjectEntry, 'content' | 'sizeBytes'>> {
+    this.#totalBytes += sizeBytes;
+    if (this.#totalBytes > MAX_PROJECT_BYTES)
+      throw unsuitable(`${this.#directory.path} is larger than ${formatBytes(MAX_PROJECT_BYTES)}`);
+    const hash = createHash('sha256');
+    for await (const chunk of createReadStream(file)) hash.update(chunk);
+    const content = hash.digest('hex');
+    this.#sources.set(content, file);
+    return { content, sizeBytes };
+  }
+
+  #addPrivateFile(file: string, path: string, stats: Stats): void {
+    const totalBytes = this.#privateFiles.reduce((sum, { content }) => sum + content.length, stats.size);
+    if (
+      stats.size > maxPayloadBytes.secret ||
+      totalBytes > MAX_PRIVATE_BYTES ||
+      this.#privateFiles.length === MAX_PRIVATE_FILES
+    )
+      throw unsuitable(
+        `the files in ${this.#directory.path} that not everyone may read, such as ${path}, are too many or too large for secrets`,
+      );
+    this.#privateFiles.push({
+      path,
+      uid: stats.uid,
+      gid: stats.gid,
+      mode: stats.mode & 0o777,
+      content: readFileSync(file),
+    });
+  }
+
+  /** A runtime cannot create a mount point in a read-only directory. */
+  #addMountPoint(path: string, kind: 'file' | 'directory'): void {
+    if (this.#entries.has(path)) return;
+    if (path !== '') {
+      const parent = path.slice(0, Math.max(0, path.lastIndexOf('/')));
+      this.#addMountPoint(parent, 'directory');
+      if (this.#entries.get(parent)?.kind !== 'directory') return;
+    }
+    this.#entries.set(path, { path, kind, mode: 0o755, content: '', sizeBytes: 0 });
+  }
+}
+
+function hasFiles(path: string): boolean {
+  try {
+    if (!lstatSync(path).isDirectory()) return basename(path) !== '.DS_Store';
+    return readdirSync(path).some((name) => hasFiles(join(path, name)));
+  } catch (error) {
+    // A container has taken the directory for itself, or has written a name that is not UTF-8.
+    if (errorCode(error) === 'EACCES' || errorCode(error) === 'ENOENT') return true;
+    throw error;
+  }
+}

@@ -1,0 +1,210 @@
+import { hash } from 'node:crypto';
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { type Log, Semaphore } from '../../base/index.ts';
+import type {
+  ConflictResolution,
+  FileComparison,
+  FileComparisonRequest,
+  FileOwner,
+  FileVersions,
+  ProjectEntry,
+  ProjectFileSet,
+  VolumeReference,
+} from '../../model/index.ts';
+import { isEmptyHostDirectory, readIfExists, replaceFile } from '../../os/index.ts';
+import { refused } from '../errors.ts';
+import { findDirectory, type HostEngines } from '../host/directories.ts';
+import { requireSpace, type SpaceLimits } from '../host/space.ts';
+import { createVolume, identityOf, syncFileSystem } from '../host/staging.ts';
+import { MAX_LISTED_CONFLICTS } from '../transport/operations.ts';
+import { type FileChange, findChanges } from './changes.ts';
+import { type FileListing, type OpenImage, openFileSet, versionOf } from './file-set.ts';
+import { runHelper } from './helper-client.ts';
+
+/** This is more than the revisions that a stack keeps. */
+const MAX_EARLIER_VERSIONS = 50;
+const NO_FILES: FileListing = { version: '', entries: [] };
+
+/** What a node has noted about the project's files in one volume. */
+interface VolumeState {
+  /** It differs once the volume has been replaced, as by a move or a restore. */
+  readonly identity: string | undefined;
+  /** The version that was applied last, and then those whose update was interrupted. */
+  readonly bases: readonly FileListing[];
+  readonly earlierVersions: readonly string[];
+  /** What the user has chosen for the conflicts of a version that is about to be deployed. */
+  readonly choice?: { readonly version: string; readonly resolution: ConflictResolution };
+}
+
+export interface ProjectVolumesOptions {
+  readonly engines: HostEngines;
+  /** It has one file for each volume. */
+  readonly stateDirectory: string;
+  readonly limits: SpaceLimits;
+  readonly openImage: OpenImage;
+  readonly log: Log;
+}
+
+/** Keeps the project's files in this node's volumes. See docs/decisions/90-project-directories.md. */
+export class ProjectVolumes {
+  readonly #options: ProjectVolumesOptions;
+  readonly #locks = new Map<string, { readonly lock: Semaphore; users: number }>();
+
+  constructor(options: ProjectVolumesOptions) {
+    this.#options = options;
+  }
+
+  /** Creates a volume if necessary, and returns its directory. */
+  async ensure(volume: VolumeReference, signal: AbortSignal): Promise<string> {
+    const { engines } = this.#options;
+    return (await findDirectory(engines, volume, signal)) ?? (await createVolume(engines, volume, signal));
+  }
+
+  /**
+   * Creates a volume if necessary, and brings the project's files in it to a version. Returns its directory and those files.
+   *
+   * @throws {RucheError} `volume-operation-refused` if that would overwrite a file of the application. Nothing has changed then.
+   */
+  update(
+    volume: VolumeReference,
+    files: ProjectFileSet,
+    user: FileOwner,
+    signal: AbortSignal,
+  ): Promise<{ directory: string; entries: readonly ProjectEntry[] }> {
+    const { openImage, limits } = this.#options;
+    return this.#exclusively(volume.Name, signal, async () => {
+      const directory = await this.ensure(volume, signal);
+      const open = () => openFileSet(files, openImage, signal);
+      const state = await this.#load(
+        volume.Name,
+        directory,
+        files.directory.Kind === 'data' ? open : async () => NO_FILES,
+      );
+      const [applied = NO_FILES, interrupted] = state.bases;
+      if (applied.version === versionOf(files) && interrupted === undefined)
+        return { directory, entries: applied.entries };
+
+      const { read, ...next } = await open();
+      const changes = changesSince(state, next);
+      if (changes.length > 0) {
+        const kept = await this.#pathsToKeep(directory, changes, state, files, signal);
+        const written = changes.flatMap(({ after }) => after ?? []);
+        // Each file is staged before it is copied to its place.
+        await requireSpace(limits, directory, 2 * written.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
+        if (!state.bases.some(({ version }) => version === next.version))
+          await this.#save(volume.Name, { ...state, bases: [...state.bases, next] });
+        await runHelper({ operation: 'merge', directory, changes, user, kept }, signal, read(written));
+        await syncFileSystem(directory, signal);
+      }
+      const earlierVersions = [...new Set([next.version, ...state.earlierVersions])].slice(0, MAX_EARLIER_VERSIONS);
+      await this.#save(volume.Name, { identity: state.identity, bases: [next], earlierVersions });
+      return { directory, entries: next.entries };
+    });
+  }
+
+  /** Finds what an update would do, and notes the user's choice for it. The input has the listings of both versions as JSON. */
+  compare(
+    { volume, resolution, protectsFiles }: FileComparisonRequest,
+    input: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<FileComparison> {
+    return this.#exclusively(volume.Name, signal, async () => {
+      // Nodes trust managers.
+      const { current = NO_FILES, next = NO_FILES } = (await json(input)) as FileVersions<FileListing>;
+      const directory = await findDirectory(this.#options.engines, volume, signal);
+      if (directory === undefined) return { written: 0, deleted: 0, conflictCount: 0, conflicts: [] };
+      const state = await this.#load(volume.Name, directory, async () => current);
+      const changes = changesSince(state, next);
+      const isFile = (entry: ProjectEntry | undefined) => entry !== undefined && entry.kind !== 'directory';
+      const deleted = changes
+        .filter(({ before, after }) => before.some(isFile) && !isFile(after))
+        .map(({ path }) => path);
+      const conflicts = protectsFiles ? deleted : await runHelper({ operation: 'compare', directory, changes }, signal);
+      if (resolution !== undefined) {
+        // Without a base, the files count as those of the application.
+        const bases = protectsFiles && resolution === 'keep' ? [NO_FILES] : state.bases;
+        await this.#save(volume.Name, { ...state, bases, choice: { version: next.version, resolution } });
+      }
+      return {
+        written: changes.filter(({ after }) => isFile(after)).length,
+        deleted: deleted.length,
+        conflictCount: conflicts.length,
+        conflicts: conflicts.slice(0, MAX_LISTED_CONFLICTS),
+      };
+    });
+  }
+
+  /** Deletes a volume, unless `isUsed` returns true. No update runs in between. */
+  removeUnless(name: string, isUsed: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    return this.#exclusively(name, signal, async () => {
+      if (await isUsed()) return;
+      await rm(this.#fileOf(name), { force: true });
+      await this.#options.engines.volumes.remove(name);
+    });
+  }
+
+  async #pathsToKeep(
+    directory: string,
+    changes: readonly FileChange[],
+    state: VolumeState,
+    files: ProjectFileSet,
+    signal: AbortSignal,
+  ): Promise<string[]> {
+    const { Kind, Path, Volume } = files.directory;
+    const version = versionOf(files);
+    const resolution = state.choice?.version === version ? state.choice.resolution : undefined;
+    if (Kind === 'content' || resolution === 'overwrite') return [];
+    const conflicts = await runHelper({ operation: 'compare', directory, changes }, signal);
+    if (conflicts.length === 0) return [];
+    const listed = conflicts.slice(0, MAX_LISTED_CONFLICTS).join(', ');
+    // A rollback cannot prompt, and it must bring the service back.
+    if (resolution === undefined && !state.earlierVersions.includes(version))
+      throw refused(
+        `both the project and the application have changed ${listed} in ${Path}; deploy with --file-conflicts keep or --file-conflicts overwrite`,
+      );
+    this.#options.log.warn({ volume: Volume, paths: listed }, "kept the application's version of files of the project");
+    return conflicts;
+  }
+
+  /** @param assumed Returns the version of a volume that has arrived with its files, as after a move. */
+  async #load(name: string, directory: string, assumed: () => Promise<FileListing>): Promise<VolumeState> {
+    const identity = await identityOf(directory);
+    const text = await readIfExists(this.#fileOf(name));
+    const stored = text === undefined ? undefined : (JSON.parse(text) as VolumeState); // Only `#save` writes these files.
+    if (stored !== undefined && stored.identity === identity) return stored;
+    const { version, entries } = (await isEmptyHostDirectory(directory)) ? NO_FILES : await assumed();
+    const state = { identity, bases: [{ version, entries }], earlierVersions: [version] };
+    await this.#save(name, state);
+    return state;
+  }
+
+  async #save(name: string, state: VolumeState): Promise<void> {
+    await mkdir(this.#options.stateDirectory, { recursive: true, mode: 0o700 });
+    await replaceFile(this.#fileOf(name), JSON.stringify(state));
+  }
+
+  #fileOf(name: string): string {
+    return join(this.#options.stateDirectory, `${hash('sha256', name)}.json`);
+  }
+
+  async #exclusively<T>(name: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const entry = this.#locks.get(name) ?? { lock: new Semaphore(1), users: 0 };
+    this.#locks.set(name, entry);
+    entry.users++;
+    try {
+      return await entry.lock.run(work, signal);
+    } finally {
+      entry.users--;
+      if (entry.users === 0) this.#locks.delete(name);
+    }
+  }
+}
+
+function changesSince({ bases }: VolumeState, next: FileListing): FileChange[] {
+  return findChanges(
+    bases.map(({ entries }) => entries),
+    next.entries,
+  );
+}
