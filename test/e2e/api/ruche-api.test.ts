@@ -21,7 +21,7 @@ const create = (name: string, ...args: string[]) =>
   docker('service', 'create', '-qd', '--no-resolve-image', '--stop-grace-period=1s', '--name', name, ...args);
 const read = async <T>(path: string, host = manager) =>
   (await apiCall(swarm.socketOf(host), 'GET', `/ruche/v1/${path}`)).body as T;
-const poll = <T>(value: () => T) => expect.poll(value, { timeout: 60_000, interval: 500 });
+const poll = <T>(value: () => T) => expect.poll(value, { interval: 500 });
 
 /** Collects the JSON lines of a stream until the test ends or the connection is lost. */
 function follow<T>(path: string): Promise<T[]> {

@@ -9,7 +9,7 @@ let fixture: DaemonFixture;
 const tmux = (...args: string[]) =>
   succeed('tmux', ['-f', '/dev/null', '-S', join(fixture.daemon.directory, 'tmux'), ...args]);
 const press = (...keys: string[]) => tmux('send-keys', ...keys);
-const screen = () => expect.poll(() => tmux('capture-pane', '-p'), { timeout: 60_000, interval: 200 });
+const screen = () => expect.poll(() => tmux('capture-pane', '-p'), { interval: 200 });
 const modes = () => tmux('display-message', '-p', '#{alternate_on} #{cursor_flag} #{wrap_flag}');
 
 function startTop(socket = fixture.daemon.socket): Promise<string> {

@@ -44,7 +44,7 @@ function testUnreadOutput(engine: EngineKind): void {
       client === 'run' ? `docker run ${options}` : `docker run -d ${options} >&2; docker attach --no-stdin ${name}`;
     const reader = `{ head -c 1 >&2; touch ${started}; until test -e ${resume}; do sleep 0.1; done; tr -d . | wc -c; }`;
     const env = { DOCKER_HOST: `unix://${daemon.socket}`, DOCKER_CONTEXT: '' };
-    const result = run('bash', ['-c', `set -o pipefail; ${command} | ${reader}`], { env, timeoutMs: 100_000 });
+    const result = run('bash', ['-c', `set -o pipefail; ${command} | ${reader}`], { env });
     await waitFor('the client is attached', async () => existsSync(started));
     await daemon.dockerOk(['kill', '-s', 'USR1', name]);
     expect(await daemon.dockerOk(['wait', name])).toBe('0');

@@ -5,7 +5,7 @@ import { succeed, waitFor } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
-const POLL = { timeout: 60_000, interval: 200 };
+const POLL = { interval: 200 };
 /** Well past the heartbeat timeout, after which a silent host is down. */
 const OUTAGE_MS = 5_000;
 

@@ -5,7 +5,7 @@ import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { HungMount } from '../../support/hung-mount.ts';
 
-const POLL = { timeout: 90_000, interval: 500 };
+const POLL = { interval: 500 };
 /** More than the daemon has I/O threads, and more than the slots for starts on a test machine. */
 const REPLICAS = 8;
 

@@ -350,9 +350,7 @@ describe.each([
     });
 
     if (engine === 'embedded')
-      test('a manager that restarts with a read-only disk, until it rejoins after a remount', {
-        timeout: 400_000,
-      }, async () => {
+      test('a manager that restarts with a read-only disk, until it rejoins after a remount', async () => {
         await lab.waitUntilHealthy();
         const { state } = lab.paths(MANAGER);
         await lab.command('kill', MANAGER);

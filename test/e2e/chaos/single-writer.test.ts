@@ -1,12 +1,14 @@
 // Tasks on different hosts append to one file, as they would on shared storage. The tests build on each other.
+
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TASK_LEASE_MS } from '../../../src/model/index.ts';
 import { run, succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
-const slow = { timeout: 600_000 };
+const slow = { timeout: TEST_TIMEOUT_MS };
 const patiently = { timeout: 240_000, interval: 500 };
 
 let swarm: LabSwarm;
@@ -15,7 +17,7 @@ let directory: string;
 let manager = 'node1';
 
 const address = () => ['-H', `unix://${swarm.socketOf(manager)}`];
-const docker = (...args: string[]) => succeed('docker', [...address(), ...args], { timeoutMs: 180_000 });
+const docker = (...args: string[]) => succeed('docker', [...address(), ...args]);
 const hostOf = (service: string) =>
   docker('service', 'ps', service, '-f', 'desired-state=running', '--format', '{{.Node}}');
 

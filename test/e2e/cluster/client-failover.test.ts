@@ -33,8 +33,8 @@ const script = (line: string) => [
   '-c',
   `cd ${directory}; unset DOCKER_HOST; export DOCKER_CONFIG=$PWD/docker DOCKER_CONTEXT=ruche; ${line}`,
 ];
-const attempt = (line: string) => run('sh', script(line), { timeoutMs: 120_000 });
-const ok = (line: string) => succeed('sh', script(line), { timeoutMs: 120_000 });
+const attempt = (line: string) => run('sh', script(line));
+const ok = (line: string) => succeed('sh', script(line));
 const root = (line: string) =>
   ok(`unset DOCKER_CONTEXT; export DOCKER_HOST=unix://${swarm.socketOf('node3')}; ${line}`);
 const addressOf = (name: string) => `${labHostAddress(swarm.lab, { name })}:2378`;
@@ -161,7 +161,7 @@ test('the docker CLI works through one name for all managers', { timeout: TIMEOU
 test('ruche top and its log leave a manager that is cut off from the others', { timeout: TIMEOUT_MS }, async () => {
   await loginTo('node2');
   const tmux = (...args: string[]) => succeed('tmux', ['-f', '/dev/null', '-S', join(directory, 'tmux'), ...args]);
-  const screen = () => expect.poll(() => tmux('capture-pane', '-p'), { timeout: 90_000, interval: 300 });
+  const screen = () => expect.poll(() => tmux('capture-pane', '-p'), { interval: 300 });
   await tmux('new-session', '-d', '-x', '120', '-y', '20', 'sh', ...script(`${RUCHE} top`));
   onTestFinished(async () => void (await tmux('kill-server')));
   await screen().toMatch(/shop_web +1\/1/);
@@ -169,7 +169,7 @@ test('ruche top and its log leave a manager that is cut off from the others', { 
   await screen().toContain('tick');
   await swarm.isolate('node2');
   onTestFinished(() => swarm.heal());
-  await expect.poll(dockerHost, { timeout: 90_000, interval: 500 }).not.toContain(addressOf('node2'));
+  await expect.poll(dockerHost, { interval: 500 }).not.toContain(addressOf('node2'));
   await ok(`${RUCHE} exec -n shop_web sh -c 'echo resumed > /proc/1/fd/1'`);
   await screen().toContain('resumed');
   const ticks = [...(await tmux('capture-pane', '-p')).matchAll(/tick (\d+)/g)].map(([, count]) => Number(count));

@@ -289,7 +289,7 @@ test("a followed log stream resumes without gaps after the node's daemon restart
   const placementFlags = ['--constraint', 'node.hostname==node3', '--stop-signal', 'KILL'];
   await cluster.docker('service', 'create', '-q', '-d', '--name', 'counter', ...placementFlags, 'busybox', ...command);
   await cluster.waitForTaskNodes('counter', (taskNodes) => taskNodes.join() === 'node3');
-  const follow = cluster.manager.docker(['service', 'logs', '--follow', '--raw', 'counter'], { timeoutMs: 60_000 });
+  const follow = cluster.manager.docker(['service', 'logs', '--follow', '--raw', 'counter']);
   const worker = cluster.node('node3');
   await worker.stop();
   await worker.launch();

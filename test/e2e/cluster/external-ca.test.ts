@@ -12,7 +12,7 @@ import { succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { uniqueListenAddress } from '../../support/node/listen-address.ts';
 
-const POLL = { timeout: 60_000, interval: 200 };
+const POLL = { interval: 200 };
 const [host = '', port = ''] = uniqueListenAddress().address.split(':');
 const url = `https://${host}:${port}/api/v1/cfssl/sign`;
 const server = `protocol=cfssl,url=${url}`;

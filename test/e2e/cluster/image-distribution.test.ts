@@ -17,7 +17,7 @@ async function runEverywhere(name: string, image: string): Promise<string[]> {
   return await Promise.all(
     swarm.hosts.map(async (host) => {
       const container = () => docker(host, `ps -q -f name=${name}`);
-      await expect.poll(container, { interval: 250, timeout: 90_000 }).not.toBe('');
+      await expect.poll(container, { interval: 250 }).not.toBe('');
       return await docker(host, `inspect -f {{.Image}} ${await container()}`);
     }),
   );

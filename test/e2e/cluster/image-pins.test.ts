@@ -14,7 +14,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { sendRegistryError, TestRegistry } from '../../support/images/registry.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
-const patiently = { interval: 500, timeout: 90_000 };
+const patiently = { interval: 500 };
 const QUICK =
   '--stop-signal KILL --update-parallelism 0 --update-monitor 1s --rollback-parallelism 0 --rollback-monitor 1s --restart-delay 1s';
 

@@ -1,5 +1,6 @@
 // Copies of images on the managers, uploads and registry logins, on both engines. The tests of one engine share a lab, and
 // they build on each other.
+
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -18,8 +19,9 @@ import { buildArchive, dockerSaveArchive } from '../../support/images/archive.ts
 import { sendRegistryError, TestRegistry } from '../../support/images/registry.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
-const slow = { timeout: 240_000 };
+const slow = { timeout: TEST_TIMEOUT_MS };
 const POLL = { timeout: 120_000, interval: 250 };
 const CREATE = 'docker service create -dq --no-resolve-image --stop-signal KILL --restart-delay 1s';
 const IN_SHOP = '--label com.docker.stack.namespace=shop';

@@ -5,14 +5,14 @@ import { waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { lab, labMarkers, labOk } from '../../support/lab.ts';
 import { expectNoLabLeftovers } from '../../support/lab-leftovers.ts';
+import { COMMAND_TIMEOUT_MS } from '../../support/timing.ts';
 
 const name = `docker-${process.pid}`;
-const slow = { timeoutMs: 120_000 };
+const slow = { timeoutMs: COMMAND_TIMEOUT_MS };
 const onManager = (command: string) => ['exec', '--lab', name, 'node1', ...command.split(' ')];
 
 test('a lab of Docker Engines runs services, survives a power failure and leaves nothing behind', {
   ...requiresDockerd,
-  timeout: 300_000,
 }, async () => {
   await labOk(['up', '--lab', name, '--engine', 'docker', '--managers', '1', '--workers', '1'], slow);
   const markers = await labMarkers(name);

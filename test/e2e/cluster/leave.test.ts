@@ -78,6 +78,6 @@ test("waits for a task whose shutdown takes longer than the API's request timeou
   const flags = ['-qd', '--stop-grace-period', '2m', '--mount', `type=bind,src=${out},dst=/out`];
   await daemon.dockerOk(['service', 'create', ...flags, 'busybox', 'sh', '-c', script]);
   await waitFor('the task has started', () => exists(join(out, 'started')));
-  await daemon.dockerOk(['swarm', 'leave', '--force'], { timeoutMs: 60_000 });
+  await daemon.dockerOk(['swarm', 'leave', '--force']);
   expect(await exists(join(out, 'finished'))).toBe(true);
 });

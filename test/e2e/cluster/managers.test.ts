@@ -159,9 +159,7 @@ function startWriting(): () => Promise<readonly string[]> {
   };
 }
 
-test('a rolling upgrade keeps tasks and writes, and a downgrade is rejected once all hosts are upgraded', {
-  timeout: 120_000,
-}, async () => {
+test('a rolling upgrade keeps tasks and writes, and a downgrade is rejected once all hosts are upgraded', async () => {
   const runningOn = async (host: string) => {
     const containers = (await apiCallOk(socketOf(host), 'GET', '/containers/json')) as { readonly Id: string }[];
     return containers.map(({ Id }) => Id).join();
@@ -198,9 +196,7 @@ test('a rolling upgrade keeps tasks and writes, and a downgrade is rejected once
   expect(await runningOn('node2')).toBe(before[1]);
 });
 
-test('force-new-cluster recovers the swarm and its services from the last of three managers', {
-  timeout: 120_000,
-}, async () => {
+test('force-new-cluster recovers the swarm and its services from the last of three managers', async () => {
   await waitForManagers('node3', (status) => status('node1') !== 'Unreachable' && status('node2') !== 'Unreachable');
   const running = ['ps', '-q', '--filter', 'label=com.docker.swarm.service.name=web'];
   const container = await docker('node4', ...running);

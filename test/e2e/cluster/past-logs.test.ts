@@ -167,9 +167,7 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     await expect.poll(status, { timeout: WAIT_MS, interval: 2_000 }).toContain('were not kept on node2 (EEXIST');
   });
 
-  test('ends a search whose pattern never finishes, and serves other requests meanwhile', {
-    timeout: 120_000,
-  }, async () => {
+  test('ends a search whose pattern never finishes, and serves other requests meanwhile', async () => {
     await create('slow', `echo ${'a'.repeat(80)}!; sleep 999`, '--constraint', 'node.hostname==node1');
     await waitForLines(1, 'slow');
     let hasEnded = false;

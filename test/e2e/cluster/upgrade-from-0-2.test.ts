@@ -35,9 +35,7 @@ describe('an upgrade from the real version 0.2.0', withRelease('0.2.0'), () => {
   }, 700_000);
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
-  test('loses no request, refuses new features until it is complete, and can be undone', {
-    timeout: 600_000,
-  }, async () => {
+  test('loses no request, refuses new features until it is complete, and can be undone', async () => {
     const { swarm, runLab, ruche, docker, dockerOk, install, featureLevel } = await startOldCluster(
       oldRelease,
       newRelease,
@@ -141,9 +139,7 @@ describe('an upgrade from the real version 0.2.0', withRelease('0.2.0'), () => {
     await expect.poll(featureLevel).toBe(3);
   });
 
-  test('starts a history, which is incomplete only for those who ask for an earlier time', {
-    timeout: 180_000,
-  }, async () => {
+  test('starts a history, which is incomplete only for those who ask for an earlier time', async () => {
     const { swarm, dockerOk, install } = await startOldCluster(oldRelease, newRelease, 1, 0);
     // The new version derives entries from the Raft log, so only what a snapshot contains is missing.
     await dockerOk('node1', 'swarm update --snapshot-interval 2');

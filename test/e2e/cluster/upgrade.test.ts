@@ -100,18 +100,14 @@ describe('an upgrade from the real version 0.3.0', withRelease('0.3.0'), () => {
     await expect(runLab(oldRelease, 'restart', 'node2')).rejects.toThrow(`install Ruche ${NEXT_VERSION} or later`);
   });
 
-  test('keeps the data and the logs of a stack, and moves a volume between versions', {
-    timeout: 400_000,
-  }, async () => {
+  test('keeps the data and the logs of a stack, and moves a volume between versions', async () => {
     const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 2);
     const socket = swarm.socketOf('node1');
     await importBusybox({ socket });
     const deploy = async ({ program }: Release, revision: string) => {
       const file = join(directory, 'compose.yaml');
       await writeFile(file, compose(revision));
-      await succeed(process.execPath, [program, 'deploy', '--yes', '-f', file, '--socket', socket], {
-        timeoutMs: 120_000,
-      });
+      await succeed(process.execPath, [program, 'deploy', '--yes', '-f', file, '--socket', socket]);
     };
     const currentHost = () => dockerOk('node1', 'service ps --filter desired-state=running --format {{.Node}} shop_db');
     const starts = async () => {

@@ -4,13 +4,14 @@ import { run } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { createDaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 /**
  * The time that the script allows for a service to converge, in seconds. It is twice a monitor period plus a restart.
  */
 const CONVERGE_SECONDS = 15;
 /** Stops a script that hangs. The value is generous enough for a busy host. */
-const SCRIPT_TIMEOUT_MS = 600_000;
+const SCRIPT_TIMEOUT_MS = 2 * TEST_TIMEOUT_MS;
 
 /** Fewer checks would mean that the script skipped a group. */
 const MIN_CHECKS = 290;

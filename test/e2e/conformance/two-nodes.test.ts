@@ -6,9 +6,7 @@ import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 
-test('responses for joining, inspecting and removing a second node match the recording', {
-  timeout: 240_000,
-}, async () => {
+test('responses for joining, inspecting and removing a second node match the recording', async () => {
   const network = await NetworkNamespace.create();
   const daemons: Daemon[] = [];
   try {

@@ -155,9 +155,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       expect(errors).toEqual([]);
     }, 180_000);
 
-    test('removes only its build cache, past logs and the unused images that it pulled for tasks', {
-      timeout: 300_000,
-    }, async () => {
+    test('removes only its build cache, past logs and the unused images that it pulled for tasks', async () => {
       const image = (tag: string) => images.get(tag) ?? '';
       await worker.dockerOk(['pull', image('manual')]);
       await create('app', image('manual'), ...onWorker);

@@ -1,4 +1,5 @@
 // Drives the administration pages in Chromium. Each test builds on the state that the previous one left.
+
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
@@ -7,9 +8,9 @@ import { apiCall } from '../../support/api-call.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const WAIT_MS = 90_000;
-const TEST_TIMEOUT_MS = 600_000;
 const PASSWORD = 'correct horse battery staple';
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const IN_SHOP = '--label com.docker.stack.namespace=shop';

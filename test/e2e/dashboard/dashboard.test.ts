@@ -1,4 +1,5 @@
 // Drives the dashboard in Chromium. Each test builds on the state that the previous one left.
+
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer, get } from 'node:http';
@@ -12,9 +13,9 @@ import { expectAccessible } from '../../support/accessibility.ts';
 import { launchBrowser, load, sessionHeaders, startLabDashboard } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const WAIT_MS = 90_000;
-const TEST_TIMEOUT_MS = 600_000;
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const PASSWORD = 'correct horse battery staple';
 const SCRIPT = `test -z "$BROKEN" || exit 3; echo '${HOSTILE}'; while :; do echo tick $((i+=1)); sleep 1; done`;

@@ -39,7 +39,7 @@ async function runReadmeSection(heading: string): Promise<string> {
     PATH: `${tools}:${process.env.PATH}`,
     DOCKER_HOST: `unix://${hostPaths(lab, { name: 'node1' }).socket}`,
   };
-  return succeed('sh', ['-ec', named], { env, timeoutMs: 120_000 });
+  return succeed('sh', ['-ec', named], { env });
 }
 
 interface Tick {

@@ -13,6 +13,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { startNetworkPlugin } from '../../support/network-plugin.ts';
 import { capturePackets } from '../../support/packet-capture.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timing.ts';
 
 /** The worker that runs the standalone containers. */
 const STANDALONE_NODE = 'node7';
@@ -25,7 +26,6 @@ const SERVE = `trap "exit 0" TERM; echo Hostname: $HOSTNAME > /tmp/index.html; h
  * Docker Hub for newer images.
  */
 const [WHOAMI, CURL] = ['localhost/whoami', 'localhost/curl'];
-const WAIT_TIMEOUT_MS = 90_000;
 
 describe('network demos from the talks, on 3 managers and 5 workers', requiresDockerd, () => {
   let swarm: LabSwarm;

@@ -37,11 +37,10 @@ function shell(script: string, host = 'node1'): Promise<string> {
   const DOCKER_HOST = `unix://${swarm.socketOf(host)}`;
   const env = { DOCKER_HOST, DOCKER_CONFIG: directory, DOCKER_CONTEXT: '', no_proxy: '*' };
   const command = [`--chdir=${directory}`, ...swarm.nsenterPrefix(host), 'sh', '-ec', script];
-  return succeed('env', command, { env, timeoutMs: 120_000 });
+  return succeed('env', command, { env });
 }
 
-const eventually = (script: string, host?: string) =>
-  expect.poll(() => shell(script, host), { interval: 500, timeout: 60_000 });
+const eventually = (script: string, host?: string) => expect.poll(() => shell(script, host), { interval: 500 });
 const pack = (args: string) => shell(`"${process.execPath}" "${resolve('dist/ruche.mjs')}" image pack ${args}`);
 
 beforeAll(async () => {

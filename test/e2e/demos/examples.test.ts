@@ -54,8 +54,7 @@ describe('the README of the example', requiresMicromamba, () => {
       const lines = script.replaceAll(/^ruche lab \w+/gm, `$& --lab ${swarm.lab.name}`).split('\n');
       const query = output === undefined ? undefined : lines.pop();
       await shell(lines.join('\n'));
-      if (query !== undefined)
-        await expect.poll(() => shell(query), { interval: 500, timeout: 60_000 }).toContain(output);
+      if (query !== undefined) await expect.poll(() => shell(query), { interval: 500 }).toContain(output);
       if (index === 0) await afterFirstStep?.(shell);
     }
   }
@@ -92,7 +91,6 @@ async function checkQueries(shell: Shell): Promise<void> {
     expect.poll(async () => (await get(`query?${new URLSearchParams({ query })}`)).result, {
       message: query,
       interval: 500,
-      timeout: 60_000,
     });
   const dashboard: { panels: Array<{ targets: Array<{ expr: string }> }> } = JSON.parse(
     await shell('cat grafana.json'),

@@ -2,9 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { launchBrowser } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 
-test('the documentation site builds without broken links, and its search finds a guide', {
-  timeout: 600_000,
-}, async () => {
+test('the documentation site builds without broken links, and its search finds a guide', async () => {
   await succeed('npm', ['run', 'docs'], { timeoutMs: 500_000, env: { NODE_ENV: 'production' } });
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());

@@ -35,7 +35,7 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     DOCKER_CONFIG: path('client'),
     DOCKER_CONTEXT: '',
   });
-  const docker = (line: string) => succeed('docker', line.split(' '), { env: env(), timeoutMs: 150_000 });
+  const docker = (line: string) => succeed('docker', line.split(' '), { env: env() });
   const login = () => docker(`login -u alice -p secret ${REGISTRY}`);
 
   async function context(Dockerfile: string, files: Record<string, string | Buffer> = {}): Promise<string> {

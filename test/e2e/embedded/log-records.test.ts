@@ -1,4 +1,5 @@
 // Runs the same container on the embedded engine and on dockerd, and compares what their log drivers send.
+
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
@@ -12,12 +13,13 @@ import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../.
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { killAndWait, startCollector } from '../../support/log-collector.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timing.ts';
 
 type Options = Record<string, string>;
 type Decode = (blocks: Buffer[]) => unknown[];
 
 const SCRIPT = String.raw`echo 'café "x"'; echo; seq 5000 | tr '\n' ,; echo; printf 'o%ss\n' op >&2; printf 'the %s\n' end`;
-const POLL = { timeout: 30_000 };
+const POLL = { timeout: WAIT_TIMEOUT_MS };
 
 addExtension({
   type: 0,

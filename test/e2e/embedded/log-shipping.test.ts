@@ -8,7 +8,7 @@ import { killAndWait } from '../../support/log-collector.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { suspendProcess } from '../../support/suspend.ts';
 
-const POLL = { timeout: 60_000, interval: 250 };
+const POLL = { interval: 250 };
 const logOptions = { 'syslog-address': 'tcp://127.0.0.1:5514', 'syslog-format': 'rfc5424micro', tag: '{{.Name}}' };
 
 let network: NetworkNamespace;

@@ -1,4 +1,5 @@
 // Certificates from Pebble and from secrets. The tests share one cluster and build on each other.
+
 import { once } from 'node:events';
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,6 +14,7 @@ import { run, succeed } from '../../support/command.ts';
 import { startLoad, statusOf, type Target } from '../../support/ingress/client.ts';
 import { type Pebble, startPebble } from '../../support/ingress/pebble.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const APP = resolve('test/support/ingress/app.ts');
 const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, dirname(APP)];
@@ -20,7 +22,6 @@ const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, dirname(APP)];
 /** The leader renews a certificate after 100 seconds, and it then has 50 seconds to do so. */
 const VALIDITY_SECONDS = 150;
 const WAIT = { timeout: 180_000, interval: 1_000 };
-const TEST_TIMEOUT_MS = 400_000;
 
 let swarm: LabSwarm;
 let pebble: Pebble;

@@ -502,7 +502,7 @@ test.each(['SIGKILL', 'SIGSTOP'] as const)('replaces HAProxy after its worker ge
       (listed) => listed.worker ?? worker,
       () => worker,
     );
-  await expect.poll(currentWorker, { timeout: 60_000 }).not.toBe(worker);
+  await expect.poll(currentWorker).not.toBe(worker);
   await waitForStatus(secure('a.test'));
 });
 

@@ -1,4 +1,5 @@
 // Releases of routed services under traffic. The tests share one cluster and build on each other.
+
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,9 +24,10 @@ import {
 import { routeLabels } from '../../support/ingress/records.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const BUNDLE = 'dist/ruche.mjs';
-const LONG = { timeout: 300_000 };
+const LONG = { timeout: TEST_TIMEOUT_MS };
 
 let swarm: LabSwarm;
 let directory: string;
@@ -165,7 +167,7 @@ describe('a release', LONG, () => {
     const report = visit('/cgi-bin/report', { method: 'POST', signal: AbortSignal.timeout(LONG.timeout) });
     await expect.poll(() => visit('/started')).toBe('200');
     const release = deploy({ web: web('v6') });
-    await expect.poll(() => visit(), { timeout: 60_000 }).toBe('v6');
+    await expect.poll(() => visit()).toBe('v6');
     // This outlasts the timeouts of an ordinary drain.
     await delay(45_000);
     await exec('touch /done');
@@ -253,7 +255,7 @@ describe('an upgrade from 0.3.0', {
 }, () => {
   const name = `routes-old-${process.pid}`;
   const lab = (program: string, line: string) =>
-    succeed(process.execPath, [program, 'lab', ...line.split(' '), '--lab', name], { timeoutMs: 180_000 });
+    succeed(process.execPath, [program, 'lab', ...line.split(' '), '--lab', name]);
   let previous: string;
 
   beforeAll(async () => {
@@ -276,9 +278,7 @@ describe('an upgrade from 0.3.0', {
     const upgrade = async () => {
       for (const host of swarm.hosts) await lab(BUNDLE, `restart ${host}`);
       const status = async () => (await ruche('status')).stdout;
-      await expect
-        .poll(status, { timeout: 90_000 })
-        .toContain('serves dead.test/, shop.test/: the proxy cannot connect');
+      await expect.poll(status).toContain('serves dead.test/, shop.test/: the proxy cannot connect');
       return { tasks: await taskIds() };
     };
     expect(await underTraffic(upgrade)).toMatchObject({ tasks, seen: ['v1'] });

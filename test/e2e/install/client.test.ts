@@ -28,7 +28,7 @@ let home: string;
 function asUser(command: readonly string[], input: string | Uint8Array = '') {
   const user = [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'];
   const environment = ['env', '-i', '-C', home, `HOME=${home}`, `TMPDIR=${home}`, `PATH=${directory}/bin`];
-  return run('setpriv', [...user, ...environment, ...command], { input, timeoutMs: 120_000 });
+  return run('setpriv', [...user, ...environment, ...command], { input });
 }
 
 const ruche = (line: string, input?: string | Uint8Array) =>

@@ -9,7 +9,7 @@ import { run, succeed } from '../../support/command.ts';
 
 let directory: string;
 const path = (...parts: string[]) => join(directory, ...parts);
-const options = () => ({ env: { GNUPGHOME: path('gnupg') }, timeoutMs: 120_000 });
+const options = () => ({ env: { GNUPGHOME: path('gnupg') } });
 const gpg = (...args: string[]) => succeed('gpg', ['--batch', ...args], options());
 
 async function release(version: string, description = 'orchestrator') {

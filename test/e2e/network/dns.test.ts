@@ -379,7 +379,7 @@ describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platfor
           const texts = records.map((record) => labels.get(record) ?? record);
           return `${rows[index]?.[0]}: ${texts.sort().join(', ')}`;
         });
-      await expect.poll(queryAll, { interval: 500, timeout: 30_000 }).toEqual(expected);
+      await expect.poll(queryAll, { interval: 500 }).toEqual(expected);
     }
 
     const rows = [...NAMES, ...(hasStandalone ? STANDALONE_NAMES : [])];

@@ -308,9 +308,7 @@ describe(
       );
     });
 
-    test("schedules a task on the node that has the network's plugin, and passes the options to the plugin", {
-      timeout: 120_000,
-    }, async () => {
+    test("schedules a task on the node that has the network's plugin, and passes the options to the plugin", async () => {
       const node = cluster.node('node2');
       const plugin = await startNetworkPlugin(cluster.nsenterPrefix('node2'));
       onTestFinished(plugin.stop);

@@ -29,7 +29,7 @@ test('no request fails while a service is scaled, updated with and without a can
   for (const decision of ['abort', 'promote']) {
     await docker('service update -q -d --no-resolve-image --image traffic:1 --label-add ruche.update.canary=1 served');
     await expect
-      .poll(() => ruche('rollout status served'), { interval: 1_000, timeout: 60_000 })
+      .poll(() => ruche('rollout status served'), { interval: 1_000 })
       .toMatch(/the canary is waiting.*canary +traffic:1 +1\/1.*stable +traffic:2 +3\/3/s);
     expect(await ruche(`rollout ${decision} served`)).toMatch(/(rollback|update) completed/);
   }

@@ -78,9 +78,9 @@ test('Traefik discovers services from a worker, as an unprivileged user', requir
   await docker(`${CREATE} --name site --network web --hostname first ${labels} busybox httpd -f -h /etc`);
   const url = `http://${labHostAddress(swarm.lab, { name: 'node4' })}:8000/hostname`;
   const page = async () => (await fetch(url, { signal: AbortSignal.timeout(3_000) })).text();
-  await expect.poll(page, { timeout: 60_000, interval: 500 }).toBe('first\n');
+  await expect.poll(page, { interval: 500 }).toBe('first\n');
   await docker('service update -qd --hostname second site');
-  await expect.poll(page, { timeout: 60_000, interval: 500 }).toBe('second\n');
+  await expect.poll(page, { interval: 500 }).toBe('second\n');
   expect((await audit('--node node4 --result denied --json')).stdout).toBe('');
   await docker('service rm traefik site');
 });
@@ -91,8 +91,7 @@ test("a worker's socket survives the loss of each daemon", async () => {
   const types = await dockerAt(socket, 'events --since 1h --until 0s --format {{.Type}}');
   expect(types).toContain('service');
   expect(types).not.toMatch(/container|volume|image/);
-  const expectServed = () =>
-    expect.poll(() => dockerAt(socket, 'service ls'), { timeout: 60_000, interval: 500 }).toContain('reader');
+  const expectServed = () => expect.poll(() => dockerAt(socket, 'service ls'), { interval: 500 }).toContain('reader');
   for (const host of swarm.hosts) {
     await swarm.kill(host);
     if (host !== 'node4') await expectServed();

@@ -26,12 +26,9 @@ let dashboard: Awaited<ReturnType<typeof startLabDashboard>>;
 
 const words = (line: string) => line.split(' ');
 const host = () => ['-H', `unix://${swarm.socketOf('node1')}`];
-const tryDocker = (line: string, ...rest: string[]) =>
-  run('docker', [...host(), ...words(line), ...rest], { timeoutMs: 180_000 });
-const docker = (line: string, ...rest: string[]) =>
-  succeed('docker', [...host(), ...words(line), ...rest], { timeoutMs: 180_000 });
-const ruche = (line: string) =>
-  run(process.execPath, ['dist/ruche.mjs', ...words(line), ...host()], { timeoutMs: 120_000 });
+const tryDocker = (line: string, ...rest: string[]) => run('docker', [...host(), ...words(line), ...rest]);
+const docker = (line: string, ...rest: string[]) => succeed('docker', [...host(), ...words(line), ...rest]);
+const ruche = (line: string) => run(process.execPath, ['dist/ruche.mjs', ...words(line), ...host()]);
 const runsOf = async (job: string) =>
   (JSON.parse((await ruche(`cron ls ${job} --json`)).stdout) as ScheduledJobInfo).Runs;
 const eventsOf = (service: string) =>

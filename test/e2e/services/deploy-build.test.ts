@@ -1,4 +1,5 @@
 // The key `build` in `ruche deploy`, with the client's own Docker and on the cluster.
+
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -7,8 +8,9 @@ import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, waitFor } from '../../support/command.ts';
 import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
-const slow = { timeout: 300_000 };
+const slow = { timeout: TEST_TIMEOUT_MS };
 /** A shell would run the commands in this value. */
 const GREETING = '`id`; "a" --push';
 
@@ -35,7 +37,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
   function as(user: 'operator' | 'root', program: 'ruche' | 'docker', ...args: string[]) {
     const DOCKER_HOST = user === 'root' ? `unix://${swarm.socketOf('node1')}` : '';
     const env = { DOCKER_CONFIG: join(directory, user), DOCKER_HOST, DOCKER_CONTEXT: user === 'root' ? '' : 'ruche' };
-    const options = { env, timeoutMs: 120_000 };
+    const options = { env };
     if (program === 'docker') return run('docker', args, options);
     return run(process.execPath, [resolve('dist/ruche.mjs'), ...args], options);
   }
@@ -168,7 +170,6 @@ RUN --mount=type=secret,id=file --mount=type=secret,id=variable,env=V echo $(ls 
     };
     const result = await run(process.execPath, [resolve('dist/ruche.mjs'), ...deployment('wiki')], {
       env,
-      timeoutMs: 120_000,
     });
     expect(result, result.stderr).toMatchObject({ status: 0, stderr: expect.stringContaining('no docker CLI') });
     expect(await served('wiki')).toContain('.dockerignore version 3 5\n');

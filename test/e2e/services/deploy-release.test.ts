@@ -79,7 +79,7 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
 
   const write = (file: string, text: string) => writeFile(join(directory, file), text, { mode: 0o755 });
   const asRoot = (...args: string[]) =>
-    succeed(process.execPath, [BUNDLE, ...args, '--socket', swarm.socketOf('node1')], { timeoutMs: 120_000 });
+    succeed(process.execPath, [BUNDLE, ...args, '--socket', swarm.socketOf('node1')]);
   const operatorEnv = () => ({ DOCKER_CONFIG: join(directory, 'operator'), DOCKER_HOST: '', DOCKER_CONTEXT: 'ruche' });
   const asOperator = (...args: string[]) =>
     run(process.execPath, [BUNDLE, ...args], { env: operatorEnv(), timeoutMs: 500_000 });

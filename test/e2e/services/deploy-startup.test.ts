@@ -1,12 +1,14 @@
 // Services start and stop as under Compose. The tests of one engine share a stack, and build on each other.
+
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
-const LONG = { timeout: 400_000 };
+const LONG = { timeout: TEST_TIMEOUT_MS };
 const POLL = { timeout: 120_000, interval: 1_000 };
 const SERVE = 'echo $$VERSION > /tmp/index.html; httpd -p 5000 -h /tmp; sleep 9999 & wait';
 const LONG_NAME = 'nightly.consumer-of-the-queue-for-invoices-and-reminders';

@@ -61,7 +61,7 @@ afterAll(async () => {
 
 const address = () => ['-H', `unix://${swarm.socketOf(host)}`];
 const docker = (...args: string[]) => succeed('docker', [...address(), ...args]);
-const ruche = (...args: string[]) => run(process.execPath, [BUNDLE, ...args, ...address()], { timeoutMs: 150_000 });
+const ruche = (...args: string[]) => run(process.execPath, [BUNDLE, ...args, ...address()]);
 const tasksOf = (service: string) => docker('service', 'ps', '-q', '-f', 'desired-state=running', `shop_${service}`);
 
 async function inside(service: string, script: string): Promise<string> {
@@ -136,9 +136,7 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
   expect(JSON.parse((await ruche('stack', 'ls', '--json')).stdout)).toEqual([]);
 });
 
-test('deploys a tag that has moved, and keeps the log of a new service that is rolled back', {
-  timeout: 300_000,
-}, async () => {
+test('deploys a tag that has moved, and keeps the log of a new service that is rolled back', async () => {
   const file = join(directory, 'blog.yaml');
   const web = `web: {image: blog:1, command: [sh, -c, ${SERVE}], deploy: {update_config: {monitor: 1s}}}`;
   const build = (version: number) =>

@@ -30,7 +30,6 @@ describe('restores of dumps', {
   ...requiresDockerd,
   ...requiresPostgres,
   ...requiresMariadb,
-  timeout: 400_000,
 }, () => {
   let swarm: LabSwarm;
   let directory: string;

@@ -31,7 +31,7 @@ let directory: string;
 
 function tryRuche(line: string, from = directory) {
   const env = { DOCKER_HOST: `unix://${swarm.socketOf('node1')}` };
-  return run('env', ['-C', from, process.execPath, BUNDLE, ...line.split(' ')], { env, timeoutMs: 120_000 });
+  return run('env', ['-C', from, process.execPath, BUNDLE, ...line.split(' ')], { env });
 }
 
 async function ruche(line: string, from = directory): Promise<string> {

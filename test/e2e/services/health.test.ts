@@ -23,8 +23,9 @@ function testHealth(engine: EngineKind): void {
       'slip:v2.0.0': [CMD, CHECK],
       'slip:v3.0.0': [CMD, 'HEALTHCHECK --interval=200ms --timeout=10s --retries=2 CMD echo no answer; false'],
       'slip:unchecked': [CMD, 'HEALTHCHECK NONE'],
+      // With a start period, the first check comes after 5 s, so this image must not pass it.
       'slip:spelled': [
-        CMD,
+        CMD.replace('touch /tmp/ok; ', ''),
         'HEALTHCHECK --interval=30s --timeout=30s --retries=3 --start-period=1s CMD test -f /tmp/ok',
       ],
       'slip:defaults': [CMD, 'HEALTHCHECK CMD ["test", "-f", "/tmp/ok"]'],

@@ -37,7 +37,7 @@ const requirements = {
   ...skipUnless(hasRestic && hasMicromamba, 'requires restic and micromamba'),
 };
 
-describe('PostgreSQL with backups on S3', { ...requirements, timeout: 600_000 }, () => {
+describe('PostgreSQL with backups on S3', { ...requirements }, () => {
   let swarm: LabSwarm;
   let directory: string;
   let stopS3: (() => Promise<void>) | undefined;

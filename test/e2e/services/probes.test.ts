@@ -11,7 +11,7 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 const APP = resolve('test/support/probed-app.ts');
 /** The mounts bring Node.js and its libraries, but no shell. */
 const MOUNTS = ['/usr/lib', '/lib', '/lib64', process.execPath, APP];
-const POLL = { interval: 500, timeout: 90_000 };
+const POLL = { interval: 500 };
 const PROBES = {
   readiness: 'http://:3000/ready',
   'readiness.interval': '200ms',

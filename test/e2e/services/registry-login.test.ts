@@ -127,9 +127,7 @@ test('ruche deploy follows a private tag with the login that it has sent once', 
     daemon.socket,
   ];
   const deploy = (...flags: string[]) =>
-    run('env', [`DOCKER_CONFIG=${join(daemon.directory, 'docker-config')}`, ...command, ...flags], {
-      timeoutMs: 90_000,
-    });
+    run('env', [`DOCKER_CONFIG=${join(daemon.directory, 'docker-config')}`, ...command, ...flags]);
   expect(await deploy('--with-registry-auth')).toMatchObject({ status: 0 });
   await publish('second');
   expect(await deploy()).toMatchObject({ status: 0, stdout: expect.stringContaining(`${image} has moved`) });

@@ -25,7 +25,7 @@ async function* content(error?: Error) {
   if (error !== undefined) throw error;
 }
 
-describe('restic', { ...requiresRestic, timeout: 120_000 }, () => {
+describe('restic', { ...requiresRestic }, () => {
   let directory: string;
   let restic: Restic;
 

@@ -43,9 +43,8 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
   const asRoot = () => ({ DOCKER_HOST: `unix://${swarm.socketOf('node1')}` });
   const asOperator = () => ({ DOCKER_CONFIG: join(directory, 'operator'), DOCKER_HOST: '', DOCKER_CONTEXT: 'ruche' });
   const shell = (line: string) => ['-c', `cd ${directory}; ${line}`];
-  const sh = (line: string) => run('sh', shell(line), { env: asOperator(), timeoutMs: 120_000 });
-  const ok = (line: string, env: Record<string, string> = asOperator()) =>
-    succeed('sh', shell(line), { env, timeoutMs: 120_000 });
+  const sh = (line: string) => run('sh', shell(line), { env: asOperator() });
+  const ok = (line: string, env: Record<string, string> = asOperator()) => succeed('sh', shell(line), { env });
   const runs = async () =>
     (await ok('docker service ls --format {{.Name}}')).split('\n').filter((name) => name.includes('-run-'));
 

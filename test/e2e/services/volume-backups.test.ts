@@ -11,7 +11,7 @@ import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
-describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400_000 }, () => {
+describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   let swarm: LabSwarm;
   let directory: string;
   /** A manager that the tests do not kill. */

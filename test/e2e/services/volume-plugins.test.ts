@@ -9,7 +9,7 @@ import { waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { MountNamespace } from '../../support/mount-namespace.ts';
 
-const POLL = { timeout: 60_000, interval: 200 };
+const POLL = { interval: 200 };
 const PLUGINS = '/run/docker/plugins';
 
 /** A node with its own plugin directory and its own rclone. The nodes share only rclone's storage. */

@@ -69,7 +69,7 @@ for (const [engine, node, options] of [
   ['embedded', 'node2', {}],
   ['docker', 'node3', requiresDockerd],
 ] as const)
-  describe(`on the ${engine} engine`, { timeout: 400_000, ...options }, () => {
+  describe(`on the ${engine} engine`, { ...options }, () => {
     const volume = `${engine}_data`;
     beforeAll(async () => {
       if (engine !== 'docker') return;
@@ -188,7 +188,7 @@ async function apiPrune(node: string): Promise<unknown> {
   return (await apiCall(swarm.socketOf(node), 'POST', '/v1.41/volumes/prune')).body;
 }
 
-describe('in a cluster', { timeout: 400_000 }, () => {
+describe('in a cluster', () => {
   test('a rename by docker stack deploy --prune never has two writers, even without labels', async () => {
     const kinds = {
       named: { volumes: ['named:/data'], ...pinnedTo('node2') },

@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeCgroups } from '../../../src/lab/processes.ts';
 import { type CommandOptions, run, succeed, succeedOnline, waitFor } from '../command.ts';
+import { TEST_TIMEOUT_MS } from '../timing.ts';
 
 export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
-export const INSTALL_TIMEOUT_MS = 300_000;
+export const INSTALL_TIMEOUT_MS = TEST_TIMEOUT_MS;
 
 /** Builds packages for this machine's architecture into `output`. */
 export async function buildPackages(output: string, ...flags: string[]): Promise<void> {
