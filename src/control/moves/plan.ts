@@ -8,6 +8,7 @@ import {
   type Mount,
   type Node,
   nameOf,
+  projectDirectories,
   type Service,
   STACK_LABEL,
   specVersionOfSlot,
@@ -60,7 +61,11 @@ const isGlobalReplica = ({ slot }: Replica) => slot === undefined;
 /** Like `dataMountsOn`, but it includes the volumes that the replica only reads. */
 function localMountsOn({ service, slot }: Replica, node: Node): readonly Mount[] {
   const { TaskTemplate } = service.Spec;
-  const Mounts = TaskTemplate?.ContainerSpec?.Mounts?.map((mount) => ({ ...mount, ReadOnly: false })) ?? [];
+  // Each node fetches the read-only directories of a project for itself.
+  const fetched = projectDirectories(TaskTemplate).flatMap(({ Kind, Volume }) => (Kind === 'content' ? Volume : []));
+  const Mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => !fetched.includes(sourceOf(mount)))
+    .map((mount) => ({ ...mount, ReadOnly: false }));
   const Spec = { ...service.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { Mounts } } };
   return dataMountsOn({ service: { ...service, Spec }, slot }, node);
 }
