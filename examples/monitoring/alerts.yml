@@ -98,12 +98,6 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'More than 5% of the HTTP requests for {{ $labels.service }} fail.'
-      - alert: BackupOverdue
-        expr: ruche_backup_age_seconds > 1.5 * ruche_backup_interval_seconds
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: 'The backups of {{ $labels.instance }} are failing. Its log has the reason.'
       - alert: VolumeBackupFailing
         expr: max by (service) (ruche_volume_backup_failing + ruche_volume_backup_overdue) > 0
         for: 10m

@@ -82,9 +82,7 @@ describe('configuration', () => {
 });
 
 test.each([
-  [{ backupInterval: '1h' }, '"backupDirectory" must be set when "backupInterval" is set'],
-  [{ backupDirectory: '/backups' }, '"backupPassphraseFile" must be set'],
-  [{ backupInterval: 'daily' }, 'must be a duration'],
+  [{ backupDirectory: '/backups' }, 'ruche backup repository set'],
   [{ backupRetention: 0 }, 'at least 1'],
 ])('rejects the backup settings %j', (settings, message) => {
   expect(() => parseConfiguration(JSON.stringify(settings), 'ruche.json')).toThrow(message);

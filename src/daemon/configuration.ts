@@ -28,13 +28,6 @@ export interface Configuration extends NodeConfig {
   readonly insecureLoopback: boolean;
   /** The `host:port` or loopback port for `/metrics`, `/health` and `/ready`. If empty, they are disabled. */
   readonly metricsAddress: string;
-  /** The directory for scheduled backups. If empty, they are disabled. */
-  readonly backupDirectory: string;
-  readonly backupPassphraseFile: string;
-  /** A Go duration, such as `6h`. */
-  readonly backupInterval: string;
-  /** The number of backups to keep. */
-  readonly backupRetention: number;
 }
 
 /** The maximum number of characters of an invalid value to include in an error message. */
@@ -126,18 +119,6 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     default: '',
     expected: 'an address such as "127.0.0.1:9323", or a loopback port such as "9323"',
     accepts: (value) => value === '' || isAddressOrPort(value),
-  },
-  backupDirectory: optionalPath(),
-  backupPassphraseFile: optionalPath(),
-  backupInterval: {
-    default: '6h',
-    expected: 'a duration of at least one second, such as "30m" or "24h"',
-    accepts: (value) => typeof value === 'string' && (parseDuration(value) ?? 0) >= 1e9,
-  },
-  backupRetention: {
-    default: 28,
-    expected: 'the number of backups to keep, which is at least 1',
-    accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 1,
   },
   insecureRegistries: stringList('registries such as "registry.example:5000"'),
   registryMirrors: stringList('URLs such as "https://mirror.example"'),
@@ -251,7 +232,7 @@ export function parseConfiguration(text: string, file: string, flags: FlagValues
     values.set(key, entry.value);
   }
   problems.push(...validateTlsPaths(file, values), ...validateListeners(values));
-  problems.push(...validateBackupPaths(file, values), ...validateLogDefaults(file, values));
+  problems.push(...validateLogDefaults(file, values));
   const [first] = problems;
   if (problems.length === 1 && first !== undefined) throw first;
   if (first !== undefined)
@@ -276,7 +257,11 @@ function readObject(text: string, file: string): object {
   return raw;
 }
 
+/** Ignoring these keys of version 0.3 would end a manager's backups without notice. */
+const FORMER_BACKUP_KEYS = ['backupDirectory', 'backupPassphraseFile', 'backupInterval', 'backupRetention'];
+
 function validateKey(file: string, key: string, value: unknown): RucheError[] {
+  if (FORMER_BACKUP_KEYS.includes(key)) return [daemonError('configuration-backup-key', { file, key })];
   const field = Object.hasOwn(fields, key) ? fields[key as keyof Configuration] : undefined;
   if (field === undefined)
     return [daemonError('configuration-key-unknown', { file, key, nearest: nearestName(key, Object.keys(fields)) })];
@@ -298,17 +283,6 @@ function validateTlsPaths(file: string, values: ReadonlyMap<string, unknown>): R
   return ['tlsCa', 'tlsCert', 'tlsKey']
     .filter((key) => (values.get(key) ?? '') === '')
     .map((key) => daemonError('configuration-value-invalid', { file, key, expected }));
-}
-
-/** Checks that both backup paths are set if any backup key is, so that no setting is silently without effect. */
-function validateBackupPaths(file: string, values: ReadonlyMap<string, unknown>): RucheError[] {
-  const paths = ['backupDirectory', 'backupPassphraseFile'];
-  const isSet = (key: string) => (values.get(key) ?? '') !== '';
-  const other = [...paths, 'backupInterval', 'backupRetention'].find(isSet);
-  if (other === undefined) return [];
-  return paths
-    .filter((key) => !isSet(key))
-    .map((key) => daemonError('configuration-value-invalid', { file, key, expected: `set when "${other}" is set` }));
 }
 
 /** Checks the log options against the log driver and the engine, unless a value has already been reported as invalid. */

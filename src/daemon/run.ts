@@ -12,9 +12,7 @@ import {
 } from '../api/index.ts';
 import { runCredentialHelper } from '../distribution/index.ts';
 import { AuditLog } from '../history/index.ts';
-import { nanosToMs, parseDuration } from '../model/index.ts';
 import {
-  BackupSchedule,
   backupPort,
   ContainerApiSocket,
   createNotifier,
@@ -156,13 +154,11 @@ async function start(
   for (const caller of ['mounted', 'viewer'] as const) await api.listen(listenerFor(caller));
   for (const listener of listeners) log.info({ address: await api.listen(listener) }, 'listening');
 
-  const backups = scheduleBackups(swarm, context, shutdown);
   if (metricsServer !== undefined)
     shutdown.add(
       'readiness',
       metricsServer.attach({
         swarm,
-        backups,
         engine: node.info,
         logCounters: node.logCounters,
         taskLogs: node.taskLogs,
@@ -171,30 +167,6 @@ async function start(
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   notifyReady(log);
   onReady?.({ socket: configuration.socket, membership: swarm.membership() });
-}
-
-/** Starts the scheduled backups, if they are configured. */
-function scheduleBackups(
-  swarm: SwarmNode,
-  context: ReturnType<typeof systemEnvironment> & { readonly configuration: Configuration; readonly log: Log },
-  shutdown: Shutdown,
-): BackupSchedule | undefined {
-  const { configuration, wall, random } = context;
-  if (configuration.backupDirectory === '') return undefined;
-  const schedule = new BackupSchedule({
-    ...context,
-    directory: configuration.backupDirectory,
-    passphraseFile: configuration.backupPassphraseFile,
-    intervalMs: nanosToMs(parseDuration(configuration.backupInterval) ?? 0),
-    retention: configuration.backupRetention,
-    manager: () => swarm.manager() && swarm.report(),
-    backup: backupPort(swarm, wall, random),
-  });
-  const stopping = new AbortController();
-  void schedule.run(stopping.signal);
-  // The shutdown does not wait for a backup, because its directory may be on a network file system that hangs.
-  shutdown.add('scheduled backups', async () => stopping.abort());
-  return schedule;
 }
 
 /**

@@ -15,7 +15,6 @@ export const HELPER_ENTRIES = {
   'file-worker': 'src/engine/embedded/host/file-worker-main.ts',
   archive: 'src/engine/embedded/archive/helper/main.ts',
   'tmpfs-modes': 'src/engine/embedded/containers/tmpfs-modes-main.ts',
-  'backup-directory': 'src/node/backup/directory-main.ts',
   'project-files': 'src/volumes/project/helper-main.ts',
   'log-relay': 'src/engine/embedded/logs/shipping/relay-main.ts',
   'log-search': 'src/engine/task-logs/scan-main.ts',

@@ -62,8 +62,6 @@ afterEach(async ({ task }) => {
 });
 
 test('installs the package', async () => {
-  const backups = JSON.stringify({ backupDirectory: '/var/backups/ruche', backupPassphraseFile: '/root/passphrase' });
-  await on(MANAGER, `umask 077; mcookie >passphrase; mkdir -p /etc/ruche; echo '${backups}' >/etc/ruche/ruche.json`);
   await on(WORKER, "echo '/srv *(rw,no_root_squash,no_subtree_check)' >/etc/exports; systemctl start nfs-server");
   await onBoth(`mount -r /dev/vdb /mnt; dpkg -i /mnt/${version}.deb; systemctl is-active ruche`);
   await Promise.all(GUESTS.map(forwardSocket));
@@ -102,10 +100,6 @@ test('encrypts traffic with kernel WireGuard', async () => {
   const before = await received();
   await inStore('ping -c 3 -W 60 -s 1000 tasks.web');
   expect((await received()) - before).toBeGreaterThan(3_000);
-});
-
-test('writes a scheduled backup under the systemd unit', async () => {
-  await expect.poll(() => on(MANAGER, 'ls /var/backups/ruche')).toMatch(/^swarm-.*\.backup$/);
 });
 
 test('upgrades without restarting a task', async () => {

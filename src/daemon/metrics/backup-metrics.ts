@@ -1,21 +1,10 @@
 import type { Instant } from '../../base/index.ts';
 import type { BackupStatus } from '../../contract/index.ts';
 import { findRepository } from '../../control/index.ts';
-import type { BackupReport } from '../../node/index.ts';
 import { backupStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
-import { counter, gauge } from './metric.ts';
+import { gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
-
-/** Returns the metrics of scheduled backups. A node that takes none has no report. */
-export function backupMetrics(report: BackupReport | undefined): Metric[] {
-  if (report === undefined) return [];
-  return [
-    gauge('ruche_backup_age_seconds', 'Age of the last verified backup of this manager', report.ageMs / 1000),
-    gauge('ruche_backup_interval_seconds', 'Configured time between backups', report.intervalMs / 1000),
-    counter('ruche_backup_failures_total', 'Number of scheduled backups that failed', report.failures),
-  ];
-}
 
 /** Returns the metrics of the backups in the restic repository. The backups of the cluster state have no service. */
 export function volumeBackupMetrics(view: View, now: Instant): Metric[] {

@@ -3,10 +3,9 @@ import type { AddressInfo } from 'node:net';
 import type { EngineInfo, SwarmMembership } from '../../api/index.ts';
 import type { Cancel } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { BackupSchedule, MemberReport, NodeEngine } from '../../node/index.ts';
+import type { MemberReport, NodeEngine } from '../../node/index.ts';
 import type { Commit } from '../../store/index.ts';
 import type { Log } from '../log.ts';
-import { backupMetrics } from './backup-metrics.ts';
 import { clusterMetrics } from './cluster-metrics.ts';
 import { dockerMetrics } from './docker-metrics.ts';
 import type { Histogram } from './histogram.ts';
@@ -24,7 +23,6 @@ const ENGINE_TIMEOUT_MS = 3_000;
 
 /** The daemon components that the metrics server reads from. */
 export interface MonitoredComponents {
-  readonly backups?: Pick<BackupSchedule, 'report'> | undefined;
   readonly swarm: {
     membership(): SwarmMembership;
     report(): MemberReport | undefined;
@@ -152,7 +150,6 @@ export class MetricsServer {
       ...trafficMetrics(traffic ?? []),
       ...logMetrics(components?.logCounters),
       ...retainedLogMetrics(components?.taskLogs),
-      ...backupMetrics(components?.backups?.report()),
     ]);
   }
 }

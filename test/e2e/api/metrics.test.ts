@@ -1,8 +1,4 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { readBackup } from '../../../src/node/index.ts';
 import { waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
@@ -79,19 +75,6 @@ test.each(engineKinds)('reports the usage and the restarts of tasks on the %s en
   await daemon.dockerOk(['kill', id]);
   await expect.poll(() => value('ruche_task_restarts_total', 'slot="1"')).toBe(1);
   expect(await ofTask('container_last_seen')).toBeNaN();
-});
-
-test('reports failed scheduled backups, and the age of the last good one', async () => {
-  const backupDirectory = await mkdtemp(join(tmpdir(), 'ruche-backups-'));
-  onTestFinished(() => rm(backupDirectory, { recursive: true }));
-  const backupPassphraseFile = join(backupDirectory, 'passphrase');
-  const { value } = await startSwarm('embedded', { backupDirectory, backupPassphraseFile, backupInterval: '3s' });
-  await expect.poll(() => value('ruche_backup_failures_total')).toBeGreaterThan(0);
-  expect(await value('ruche_backup_age_seconds')).toBe(Number.POSITIVE_INFINITY);
-  await writeFile(backupPassphraseFile, 'sesame\n');
-  await expect.poll(() => value('ruche_backup_age_seconds')).toBeLessThan(60);
-  const [file = ''] = (await readdir(backupDirectory)).filter((name) => name.endsWith('.backup'));
-  expect(await readBackup(join(backupDirectory, file), 'sesame')).toMatchObject({ nodes: 1 });
 });
 
 /** Starts a swarm for one test. `value` scrapes the first sample that has the labels, and returns NaN if there is none. */

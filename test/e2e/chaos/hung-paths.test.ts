@@ -32,12 +32,7 @@ async function blockedThreads(): Promise<string[]> {
 
 beforeAll(async () => {
   share = await HungMount.create();
-  const configuration = {
-    backupDirectory: join(share.path, 'backups'),
-    backupPassphraseFile: join(share.path, 'passphrase'),
-    backupInterval: '5s',
-  };
-  daemon = await Daemon.start({ engine: 'embedded', configuration });
+  daemon = await Daemon.start({ engine: 'embedded' });
   await importBusybox(daemon);
   await daemon.initSwarm();
 });
@@ -78,7 +73,7 @@ test('a path that hangs blocks only its users, which name it and continue after 
   await expect.poll(() => countTasks('bind', `${share.path} ${reason}`), POLL).toBe(REPLICAS);
   await expect.poll(() => countTasks('volume', `${share.path} ${reason}`), POLL).toBe(REPLICAS);
   for (const rejection of await rejections) expect(rejection).toContain(reason);
-  for (const file of ['backups', 'log', 'ca.pem'])
+  for (const file of ['log', 'ca.pem'])
     await expect.poll(() => daemon.output, POLL).toContain(`${share.path}/${file} ${reason}`);
   expect(await blockedThreads()).toEqual([]);
   await docker('service rm removed');
@@ -87,5 +82,4 @@ test('a path that hangs blocks only its users, which name it and continue after 
   await writeFile(join(share.path, 'passphrase'), 'sesame');
   for (const service of ['bind', 'volume'])
     await expect.poll(() => countTasks(service, 'Running'), POLL).toBe(REPLICAS);
-  await expect.poll(() => daemon.output, POLL).toContain('wrote a scheduled backup');
 });
