@@ -5,7 +5,7 @@ import { shouldRestart } from '../restart/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps, runToCompletion } from '../runtime/steps.ts';
-import { type Decision, settled, Worklist } from '../runtime/worklist.ts';
+import { type Decision, earliest, settled, Worklist } from '../runtime/worklist.ts';
 import {
   createTask,
   isAssigned,
@@ -26,12 +26,11 @@ import {
 } from '../tasks/index.ts';
 import { findHold, isWaiting, slotsOfHold } from './hold.ts';
 
-/** The key that stands for a change of the holds themselves. */
-const HOLDS = 'holds';
-
 /** Creates the loop that replaces the tasks of held slots with tasks that wait. */
 export function holdLoop(): Loop {
-  const keys = new Worklist<SlotKey | typeof HOLDS>('holds');
+  const keys = new Worklist<SlotKey>('holds');
+  /** Its one key stands for a change of the holds. It goes first, because a slot must not be decided twice in one pass. */
+  const holds = new Worklist<'changed'>('holds');
   /** The services that may be held. The changes of all other tasks are ignored. */
   const tracked = new Set<string>();
   const stacks = new Set<string>();
@@ -52,25 +51,33 @@ export function holdLoop(): Loop {
     return eachInSteps(view.list('volumeHold'), (hold) => track(view, hold));
   };
 
-  return keyedLoop({
+  const loop = keyedLoop({
     name: 'holds',
     keys,
     start: trackAll,
     mark(changed) {
-      if (changed.table === 'volumeHold') keys.mark(HOLDS);
-      if (changed.table === 'service' && stacks.has(changed.after?.Spec.Labels?.[STACK_LABEL] ?? '')) keys.mark(HOLDS);
+      if (changed.table === 'volumeHold') holds.mark('changed');
+      if (changed.table === 'service' && stacks.has(changed.after?.Spec.Labels?.[STACK_LABEL] ?? ''))
+        holds.mark('changed');
       const task = tracked.size > 0 && changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
       if (task !== undefined && tracked.has(task.ServiceID)) keys.mark(slotKeyOf(task));
     },
     decide(view, key, context) {
-      if (key === HOLDS) {
-        runToCompletion(trackAll(view));
-        return settled;
-      }
       const hold = findHold(view, key);
       return hold === undefined ? settled : decideSlot(view, key, hold, context);
     },
   });
+  return {
+    ...loop,
+    reconcile(view, context) {
+      holds.decide(context, [], () => {
+        runToCompletion(trackAll(view));
+        return settled;
+      });
+      return loop.reconcile(view, context);
+    },
+    nextDeadline: () => earliest(holds.nextDeadline(), keys.nextDeadline()),
+  };
 }
 
 function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopContext): Decision {
