@@ -26,6 +26,7 @@ export type {
   ApiEvent,
   ApiPorts,
   BackupPort,
+  ClusterRestorePort,
   ContainersPort,
   EngineInfo,
   EngineInfoPort,

@@ -23,7 +23,7 @@ import type {
   UsageReport,
 } from '../model/index.ts';
 import type { StatusSource } from '../status/index.ts';
-import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
+import type { Commit, Outcome, Store, Transaction, View } from '../store/index.ts';
 import type { EngineBackend } from './engine-routes.ts';
 import type { TunnelCaller } from './http/exchange.ts';
 import type { Middleware, TimeRequest } from './http/pipeline.ts';
@@ -189,10 +189,24 @@ export interface ImagesPort {
   addImages(stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress>;
   /** Copies an image to the other managers. Resolves when there is a second copy, or after a bounded wait. */
   replicate(id: string, signal: AbortSignal): Promise<void>;
+  /** Streams an image without a registry as an archive for `docker load`. It gets a copy first if this manager has none. */
+  exportImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Verifies and stores the result of `exportImage`. */
+  importImage(id: string, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Returns those of some directories in which an image that was built or loaded in the cluster has files. */
   pathsWithFiles(id: string, paths: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
   /** Returns the paths of the `VOLUME` instructions of an image, which is given by its ID or with a digest. They are untrusted text. */
   volumePaths(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<readonly string[]>;
+}
+
+/** What the restore of a whole cluster needs from a host that is in no swarm. */
+export interface ClusterRestorePort {
+  /** Decrypts and validates a backup of the state. The store is private to the caller. */
+  readState(backup: AsyncIterable<Uint8Array>, passphrase: string): Promise<Store>;
+  /** Returns the addresses of the managers among these nodes that accept connections. */
+  reachableManagers(nodes: readonly Node[]): Promise<readonly string[]>;
+  /** Applies `changes` to a state one by one, and starts this node as its only manager, with the availability `pause`. */
+  startManager(state: Store, changes: Iterable<Transaction>, advertiseAddr: string, signal: AbortSignal): Promise<void>;
 }
 
 /** What a registry login needs from this host. Both methods reject with a user-facing error. */
@@ -296,6 +310,7 @@ export interface ApiPorts {
   readonly imageCopies?: () => ImagesPort | undefined;
   readonly registries?: RegistriesPort;
   readonly volumes?: VolumesPort;
+  readonly clusterRestore?: ClusterRestorePort;
   readonly sendNotification?: SendDelivery;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;

@@ -67,8 +67,16 @@ export interface VolumesPort {
   /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */
   openRepository(access: RepositoryAccess, signal: AbortSignal): Promise<boolean>;
   /** Returns the snapshots of all clusters that use the repository, oldest first. */
-  listSnapshots(access: RepositoryAccess, signal: AbortSignal): Promise<readonly BackupSnapshot[]>;
-  readSnapshot(access: RepositoryAccess, snapshot: BackupSnapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  listSnapshots(
+    access: RepositoryAccess,
+    signal: AbortSignal,
+    onUnreadable?: (snapshot: BackupSnapshot) => void,
+  ): Promise<readonly BackupSnapshot[]>;
+  readSnapshot(
+    access: RepositoryAccess,
+    snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>,
+    signal: AbortSignal,
+  ): AsyncIterable<Uint8Array>;
 }
 
 export function requireVolumes({ volumes }: { readonly volumes?: VolumesPort }): VolumesPort {

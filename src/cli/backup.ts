@@ -12,7 +12,7 @@ import { cliError } from './errors.ts';
 import { quietOption } from './options.ts';
 import { formatUtcTime } from './output.ts';
 import { version } from './version.ts';
-import { listBackups } from './volume/backup.ts';
+import { backUpEverything, listBackups } from './volume/backup.ts';
 import { usageError } from './volume/errors.ts';
 import { registerRepository } from './volume/repository.ts';
 import { type VerifyFlags, verifyRepository } from './volume/verify.ts';
@@ -29,10 +29,15 @@ export function registerBackup(program: Command): void {
     .command('backup')
     .description('List and verify backups, set their repository, and back up the swarm state');
   withConnection(backup.command('ls'))
-    .description('List the last result and the next time of the backups of each service')
+    .description('List the backups with their age, and the data that has none')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption())
     .action(listBackups);
+  withConnection(backup.command('now'))
+    .description(
+      'Back up all volumes, the cluster state and its images. A task without a backup command is paused for its copy',
+    )
+    .action(backUpEverything);
   withConnection(backup.command('create <file>'))
     .description('Write an encrypted backup of the swarm state while the managers keep running')
     .option(

@@ -1,7 +1,15 @@
 import { type Command, Option } from 'commander';
 import { messageOf } from '../base/index.ts';
 import type { DataReplica } from '../contract/index.ts';
-import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
+import {
+  addNodes,
+  createCluster,
+  Packages,
+  prepareMachines,
+  removeNode,
+  SshSession,
+  upgradeCluster,
+} from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
@@ -9,9 +17,14 @@ import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
-import { collect, quietOption } from './options.ts';
+import { collect, parseTime, quietOption } from './options.ts';
 import { printable } from './output.ts';
+import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
+import { recoverNode } from './recovery/node.ts';
+import { openLab, overSsh } from './recovery/targets.ts';
+import { usageError } from './volume/errors.ts';
 import { moveReplica } from './volume/move.ts';
+import { withCredentials } from './volume/repository.ts';
 
 interface InstallFlags extends ConnectionOptions {
   readonly packages?: string;
@@ -37,6 +50,10 @@ const advertiseOption = [
   '--advertise <interface>',
   'Interface for cluster traffic, or "public" for the address that you connect to (default: where SSH arrives)',
 ] as const;
+const managersOption = [
+  '--managers <count>',
+  'Number of managers (default: 1, or 3 from three machines, or 5 from twenty)',
+] as const;
 
 /** Registers `ruche cluster` and `ruche node`. */
 export function registerCluster(program: Command): void {
@@ -47,13 +64,34 @@ export function registerCluster(program: Command): void {
     .option(...packagesOption)
     .option(...keyOption)
     .option(...advertiseOption)
-    .option('--managers <count>', 'Number of managers (default: 1, or 3 from three machines, or 5 from twenty)')
+    .option(...managersOption)
     .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
     .option('--ingress', 'Serve HTTP routes on ports 80 and 443 of all machines')
     .option('-u, --username <name>', 'Name of the first administrator', 'admin')
     .option('--password-file <file>', 'File with the password, or - for stdin (default: generate one)')
     .option('--name <name>', 'Name of the docker context', DEFAULT_CONTEXT)
     .action(create);
+  withCredentials(cluster.command('restore <repository> [user@host...]'))
+    .description('Bring a lost cluster back from its backup repository, on new machines or in a lab')
+    .option('--rehearsal', 'Make a copy that cannot affect the original (default in a lab)')
+    .option('--no-rehearsal', 'Replace the original, even in a lab')
+    .option('--cluster <id>', 'Cluster to restore, if several use the repository')
+    .option('--before <time>', 'Use only backups from before this time, or older than a duration such as 2h', parseTime)
+    .option('--force', 'Restore even if the addresses of the former managers respond')
+    .option('--dry-run', 'Install Ruche, which reads the repository, and only show the plan')
+    .option('-y, --yes', 'Do not prompt after the plan')
+    .addOption(
+      new Option('--lab <name>', 'Use the hosts of a lab from "ruche lab up --no-swarm" instead of machines').conflicts(
+        ['packages', 'packagesKey', 'advertise', 'managers', 'username', 'name'],
+      ),
+    )
+    .option(...packagesOption)
+    .option(...keyOption)
+    .option(...advertiseOption)
+    .option(...managersOption)
+    .option('-u, --username <name>', 'Administrator to log in as, who is created if necessary', 'admin')
+    .option('--name <name>', `Name of the docker context (default: ${DEFAULT_CONTEXT}, or rehearsal)`)
+    .action(restore);
   withConnection(cluster.command('upgrade [nodes...]'))
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
     .option(...packagesOption)
@@ -85,18 +123,26 @@ export function registerCluster(program: Command): void {
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
     .option('--move-to <node>', 'First move the services that have local volumes to this node, with their data')
-    .option('-y, --yes', 'Do not prompt before a move')
+    .addOption(
+      new Option(
+        '--restore',
+        'Give up a node that is down, and restore its volumes on others from their backups',
+      ).conflicts(['force', 'moveTo']),
+    )
+    .option('-y, --yes', 'Do not prompt before a move or a restore')
     .action(remove);
 }
 
 interface RemoveFlags extends ConnectionOptions {
   readonly force?: true;
   readonly moveTo?: string;
+  readonly restore?: true;
   readonly yes?: true;
 }
 
 async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
+  if (flags.restore) return await recoverNode(daemon, name, { yes });
   const moveData =
     moveTo === undefined
       ? undefined
@@ -105,8 +151,7 @@ async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlag
 }
 
 async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {
-  if (managers !== undefined && !(Number(managers) % 2 === 1 && Number(managers) <= targets.length))
-    throw cliError('manager-count-invalid', { machines: targets.length });
+  checkManagerCount(managers, targets);
   const { checkContext, logIn } = await prepareFirstLogin(flags);
   const options = {
     ...flags,
@@ -119,6 +164,37 @@ async function create(targets: string[], { managers, ingress, ...flags }: Create
     await logIn(machines);
     if (ingress) await enableIngress(machines[0].daemon);
     else process.stdout.write('To serve your services on domains, run: ruche ingress enable\n');
+  });
+}
+
+function checkManagerCount(managers: string | undefined, targets: readonly string[]): void {
+  if (managers !== undefined && !(Number(managers) % 2 === 1 && Number(managers) <= targets.length))
+    throw cliError('manager-count-invalid', { machines: targets.length });
+}
+
+interface RestoreFlags extends InstallFlags, ClusterRestoreFlags {
+  readonly managers?: string;
+  readonly username: string;
+  readonly name?: string;
+}
+
+async function restore(location: string, targets: string[], { managers, ...flags }: RestoreFlags): Promise<void> {
+  const { lab, username } = flags;
+  if ((lab === undefined) === (targets.length === 0))
+    throw usageError('name either the new machines, or a lab with --lab');
+  checkManagerCount(managers, targets);
+  const request = await readRestoreRequest(location, flags);
+  if (lab !== undefined)
+    return await withSession(async ({ report }) => restoreCluster(await openLab(lab, report), request, flags, report));
+
+  // The login of a rehearsal must not replace that of the original.
+  const { name = request.IsRehearsal ? 'rehearsal' : DEFAULT_CONTEXT } = flags;
+  const login = await prepareFirstLogin({ username, name });
+  const packages = await Packages.open(flags.packages, flags.packagesKey);
+  const options = { ...flags, packages, ...(managers && { managers: Number(managers) }) };
+  await withSession(async (session) => {
+    const machines = await prepareMachines(session, targets, options);
+    await restoreCluster(overSsh(machines, login), request, flags, session.report);
   });
 }
 

@@ -16,6 +16,10 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche cluster create root@192.0.2.1 root@192.0.2.2 root@192.0.2.3',
     'ruche cluster create --advertise eth1 --name staging admin@server1:2222',
   ],
+  'ruche cluster restore': [
+    'ruche cluster restore s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret root@192.0.2.1',
+    'ruche cluster restore /mnt/backups --password-file password --lab rehearsal',
+  ],
   'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
   'ruche cluster update': ['ruche cluster update --label-add ruche.eviction.pause=2m'],
   'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],

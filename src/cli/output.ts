@@ -91,3 +91,9 @@ export function formatZonedTime(time: string, timeZone: string): string {
   const offset = /[+-](?!00:00)\d\d:\d\d$/.exec(withZoneName)?.[0] ?? 'Z';
   return localTime + offset;
 }
+
+/** Formats an age in its largest unit, such as `3h`. */
+export function formatAge(seconds: number): string {
+  const [unit, size] = Object.entries({ d: 86_400, h: 3_600, m: 60 }).find(([, each]) => seconds >= each) ?? ['s', 1];
+  return `${Math.floor(seconds / size)}${unit}`;
+}

@@ -99,6 +99,7 @@ export {
   type ResponseOf,
   type V1Endpoint,
 } from './operations.ts';
+export type { ClusterRestoreInfo, ClusterRestoreRequest, RecoveryPlan, RecoveryProgress } from './recovery.ts';
 export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';

@@ -7,6 +7,7 @@ import { historyOperations } from './history.ts';
 import { imageOperations } from './images.ts';
 import { logOperations } from './logs.ts';
 import { notificationOperations } from './notifications.ts';
+import { recoveryOperations } from './recovery.ts';
 import { rotationOperations } from './rotation.ts';
 import { runOperations } from './runs.ts';
 import { stackOperations } from './stacks.ts';
@@ -26,6 +27,7 @@ export const operations = {
   ...runOperations,
   ...stackOperations,
   ...volumeOperations,
+  ...recoveryOperations,
 };
 
 export type V1Endpoint = keyof typeof operations;

@@ -11,7 +11,7 @@ const MAX_RESTORED_VOLUMES = 32;
 
 const choice = <const T extends string>(values: readonly T[], description: string) =>
   Type.Unsafe<T>({ type: 'string', enum: [...values], description });
-const strict = (title: string, fields: string) => ({
+export const strict = (title: string, fields: string) => ({
   title,
   additionalProperties: false,
   description: `an object with only ${fields}`,
@@ -42,7 +42,7 @@ const snapshotKind = choice(
   "A volume's archive, a command's output, or the cluster state.",
 );
 
-const repositoryRequestSchema = Type.Object(
+export const repositoryRequestSchema = Type.Object(
   {
     Location: Type.String({ maxLength: 1_024, description: 'the location of a restic repository' }),
     Password: Type.Optional(secret),
@@ -152,7 +152,14 @@ const snapshotsSchema = Type.Array(
     {
       ID: Type.String(),
       Time: time('When its backup started. The snapshots of one backup have the same time.'),
-      Kind: snapshotKind,
+      Kind: choice(
+        ['files', 'dump', 'cluster', 'image'],
+        "A volume's archive, a command's output, the cluster state or an image.",
+      ),
+      Image: Type.Optional(text('The ID of the image.')),
+      NeededImages: Type.Optional(
+        Type.Array(text('The first digits of the ID of an image that the cluster state needs.')),
+      ),
       ClusterID: Type.String(),
       NodeID: Type.String(),
       Hostname: Type.String(),
@@ -394,6 +401,13 @@ export const volumeOperations = {
     summary: 'List the services that have backups, with the result of the last one',
     permission: ['backupRecord', 'list'],
     response: list(backupStatusSchema),
+  },
+  'POST /backups/state': {
+    id: 'startStateBackup',
+    summary:
+      'Ask the leader to back up the cluster state and the images without a registry. GET /backups has the result.',
+    permission: ['backupRepository', 'update'],
+    response: backupStatusSchema,
   },
   'GET /services/{id}/backup': {
     id: 'getBackup',

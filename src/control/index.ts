@@ -46,6 +46,7 @@ export {
   backupRequest,
   backupStateOf,
   backupSubjects,
+  clusterScheduleOf,
   findRepository,
   loadStart,
   type MaintenanceIo,
@@ -56,6 +57,7 @@ export {
   type RestoreIo,
   type RestorePlan,
   repositoryUpdate,
+  requireNoRehearsal,
   requireRepository,
   restoreCancellation,
   restoreCreation,
@@ -63,6 +65,7 @@ export {
   type SwapResult,
   stagingCompletion,
   stagingFailure,
+  stateBackupRequest,
   storedError,
   UPLOAD_LEASE_MS,
   uploadRenewal,
@@ -84,6 +87,7 @@ export {
   availableManagers,
   type CopyReport,
   clusterCredentials,
+  currentImages,
   findUpload,
   type ImageUse,
   imagesOfStack,
@@ -147,6 +151,20 @@ export {
   type SendDelivery,
 } from './notifications/index.ts';
 export { findObstacle, rebalanceCancellation, rebalanceStart } from './rebalance/index.ts';
+export {
+  type ClusterRestorePlan,
+  chooseState,
+  clusterRestoreStart,
+  type DataPlan,
+  type MissingVolume,
+  missingVolumes,
+  planClusterRestore,
+  planRecoveries,
+  recoveryCancellation,
+  recoveryCreation,
+  restoredStateChanges,
+  unreadyServices,
+} from './recovery/index.ts';
 export { payloadsOf } from './rotated/index.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './run/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';

@@ -11,6 +11,7 @@ import { globalJobLoop, replicatedJobLoop } from './jobs/index.ts';
 import { orphanLoop } from './orphan/index.ts';
 import { reapLoop } from './reaper/index.ts';
 import { rebalanceLoop } from './rebalance/index.ts';
+import { recoveryLoop } from './recovery/index.ts';
 import { replicateLoop } from './replicated/index.ts';
 import { restartLoop } from './restart/index.ts';
 import { rootRotationLoop } from './root-rotation/index.ts';
@@ -27,7 +28,7 @@ import { volumeLocationLoop, volumeRecordLoop } from './volumes/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation, the feature level, the
- * deployments of stacks, the transfers of routes and the expiry of one-off tasks have separate loops.
+ * deployments of stacks, the transfers of routes, recoveries and the expiry of one-off tasks have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [
@@ -37,6 +38,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     stackLoop(),
     routeTransferLoop(),
     runExpiryLoop(),
+    recoveryLoop(),
   ];
 }
 

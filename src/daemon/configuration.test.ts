@@ -83,7 +83,7 @@ describe('configuration', () => {
 
 test.each([
   [{ backupDirectory: '/backups' }, 'ruche backup repository set'],
-  [{ backupRetention: 0 }, 'at least 1'],
+  [{ backupRetention: 28 }, 'remove "backupRetention"'],
 ])('rejects the backup settings %j', (settings, message) => {
   expect(() => parseConfiguration(JSON.stringify(settings), 'ruche.json')).toThrow(message);
 });

@@ -1,5 +1,5 @@
-import { type AddressRequest, apiError, resolveAddresses } from '../api/index.ts';
-import { type BackupSummary, hostInterfaces, restoreBackup } from '../node/index.ts';
+import type { AddressRequest } from '../api/index.ts';
+import { type BackupSummary, restoreBackup, restoredAddresses } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
 import { systemRandom, wallClock } from './system.ts';
 
@@ -17,13 +17,5 @@ export interface RestoreRequest {
 
 /** Runs `restoreBackup` with this host's addresses, clock and randomness. */
 export function restoreOnHost({ addresses, ...request }: RestoreRequest): Promise<BackupSummary> {
-  const { listen, advertise } = resolveAddresses(addresses, hostInterfaces(), true);
-  if (advertise === undefined) throw apiError('advertise-address-none');
-  const resolved = {
-    advertiseHost: advertise.host,
-    advertisePort: advertise.port,
-    listenHost: listen.host,
-    listenPort: listen.port,
-  };
-  return restoreBackup({ ...request, addresses: resolved, wall: wallClock, random: systemRandom });
+  return restoreBackup({ ...request, addresses: restoredAddresses(addresses), wall: wallClock, random: systemRandom });
 }

@@ -15,6 +15,7 @@ import { AuditLog } from '../history/index.ts';
 import {
   backupPort,
   ContainerApiSocket,
+  clusterRestorePort,
   createNotifier,
   ensureDirectory,
   localContainers,
@@ -137,6 +138,7 @@ async function start(
     logs: swarm,
     ...(node.taskLogs && { taskLogs: node.taskLogs }),
     backup: backupPort(swarm, wall, random),
+    clusterRestore: clusterRestorePort(swarm, context),
     usage: swarm,
     images: swarm.imageResolver,
     imageCopies: () => swarm.imageCopies(),

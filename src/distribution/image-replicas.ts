@@ -168,6 +168,13 @@ export class ImageReplicas {
     yield* loadableImage(source, contents, signal).archive(new Set());
   }
 
+  /** Stores a copy from the result of `archive`. */
+  async addArchive(id: string, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const store = await this.store();
+    await store.addArchive(parseDigest(id, 'the image ID'), () => toBuffers(archive), signal);
+    this.#options.onChange(id);
+  }
+
   /** Aborts the searches among workers. The other transfers end with the signals of their callers. */
   close(): Promise<void> {
     return this.#search.close();

@@ -48,10 +48,18 @@ export {
   type Retention,
   type SavedSnapshot,
   type SnapshotKind,
+  shortImageId,
   type VerificationRequest,
   type VolumeRestore,
 } from './backup/kinds.ts';
 export { type BackupLocation, parseBackupLocation } from './backup/location.ts';
+export {
+  CLUSTER_RESTORE_ID,
+  type ClusterRestore,
+  isRehearsal,
+  type LostVolume,
+  type Recovery,
+} from './backup/recovery.ts';
 export {
   backupRequestSchema,
   type Cluster,

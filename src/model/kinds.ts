@@ -1,6 +1,7 @@
 import { assert } from '../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
 import { backupRecordKind, backupRepositoryKind, volumeRestoreKind } from './backup/kinds.ts';
+import { clusterRestoreKind, recoveryKind } from './backup/recovery.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
 import { imageUploadKind, registryLoginKind, replicatedImageKind } from './image-catalog/kinds.ts';
@@ -58,6 +59,8 @@ const registry = {
   destination: destinationKind,
   volumeMove: volumeMoveKind,
   volumeRecord: volumeRecordKind,
+  clusterRestore: clusterRestoreKind,
+  recovery: recoveryKind,
 };
 
 type Registry = typeof registry;

@@ -6,7 +6,14 @@
 export type { ServiceTraffic } from '../ingress/index.ts';
 export { isAddressPool } from '../network/index.ts';
 export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressOrPort } from './address.ts';
-export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
+export {
+  type BackupSummary,
+  backupPort,
+  clusterRestorePort,
+  readBackup,
+  restoreBackup,
+  restoredAddresses,
+} from './backup/backup.ts';
 export { engineCheck, startsCheck } from './conditions/checks.ts';
 export { ConditionMonitor } from './conditions/monitor.ts';
 export type { NodeConfig, NodeEnvironment } from './context.ts';

@@ -98,7 +98,19 @@ export async function openNodeVolumes(
     nodeName: () => findNode(selfId() ?? '')?.Description?.Hostname ?? 'this manager',
   });
   await restic.cleanUp();
-  const options = { clock, manager, transport, restic, exportCluster: backupPort({ manager }, wall, random) };
+  const exportImage = (id: string, signal: AbortSignal) => {
+    const copies = requireSwarm().imageCopies();
+    if (copies === undefined) throw apiError('manager-not-ready');
+    return copies.exportImage(id, signal);
+  };
+  const options = {
+    clock,
+    manager,
+    transport,
+    restic,
+    exportImage,
+    exportCluster: backupPort({ manager }, wall, random),
+  };
   const [backups, restores] = [new BackupRunner(options), restoreRunner(options)];
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
@@ -123,7 +135,8 @@ export async function openNodeVolumes(
       serveTransfer: (connection) => serveOperation(connection, runLocally),
       listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),
       openRepository: (access, signal) => restic.openOrCreate(access, signal),
-      listSnapshots: (access, signal) => listings.run(() => restic.list(access, signal), signal),
+      listSnapshots: (access, signal, onUnreadable) =>
+        listings.run(() => restic.list(access, signal, onUnreadable), signal),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
     leaderIo: { ready: attached.promise, backups, restores, moves: moveRunner(options), checks: transport },

@@ -52,6 +52,30 @@ export async function createCluster(
   targets: readonly string[],
   options: CreateOptions,
 ): Promise<[Machine, ...Machine[]]> {
+  const { first, address, hasCluster, join } = await prepareMachines(session, targets, options);
+  if (!hasCluster) {
+    first.report(`creating the cluster at ${address}`);
+    await first.call('/swarm/init', { ...nodeFields({ address }), DefaultAddrPool: options.defaultAddrPool });
+  }
+  return await join('active');
+}
+
+/** Machines that run Ruche, and that may not be a cluster yet. */
+export interface PreparedMachines {
+  /** The machine that is or becomes the first manager, with the address that it advertises. */
+  readonly first: Machine;
+  readonly address: string;
+  readonly hasCluster: boolean;
+  /** Joins the others to the cluster of `first`, gives the new nodes an availability, and returns the managers. */
+  join(availability: 'active' | 'pause'): Promise<[Machine, ...Machine[]]>;
+}
+
+/** Checks the targets, and installs Ruche on those that are in no cluster. */
+export async function prepareMachines(
+  session: SshSession,
+  targets: readonly string[],
+  options: CreateOptions,
+): Promise<PreparedMachines> {
   const isActiveManager = ({ membership }: Candidate) => membership?.ControlAvailable === true;
   const candidates = await checkCandidates(session, targets, options);
   candidates.sort((a, b) => trueFirst(isActiveManager(a), isActiveManager(b)));
@@ -62,13 +86,16 @@ export async function createCluster(
   if (exists) await requireSameCluster(machine, candidates, options);
   await options.beforeChanges?.(exists ? machine : undefined);
   await installAll(candidates, exists ? machine.daemon : undefined, options.packages);
-  if (!exists) {
-    machine.report(`creating the cluster at ${first.address}`);
-    await machine.call('/swarm/init', { ...nodeFields(first), DefaultAddrPool: options.defaultAddrPool });
-  }
   const managers = candidates.slice(0, options.managers ?? defaultManagerCount(candidates.length));
-  await joinAll(machine.daemon, candidates, managers, []);
-  return [machine, ...managers.slice(1).map((manager) => manager.machine)];
+  return {
+    first: machine,
+    address: first.address,
+    hasCluster: exists,
+    async join(availability) {
+      await joinAll(machine.daemon, candidates, managers, [], availability);
+      return [machine, ...managers.slice(1).map((manager) => manager.machine)];
+    },
+  };
 }
 
 /** Installs Ruche on the targets and joins them to a cluster, or completes an earlier attempt. */
@@ -93,7 +120,7 @@ export async function addNodes(
     );
   }
   await installAll(candidates, cluster, options.packages);
-  await joinAll(cluster, candidates, options.role === 'manager' ? candidates : [], peers);
+  await joinAll(cluster, candidates, options.role === 'manager' ? candidates : [], peers, 'active');
 }
 
 const isListed = (node: Node, candidates: readonly Candidate[]) =>
@@ -102,7 +129,7 @@ const isListed = (node: Node, candidates: readonly Candidate[]) =>
 /** A node joins as a paused worker, and it gets its label and its tasks only after its data path has been verified. */
 const isUnverified = ({ Spec }: Node) => Spec.Availability === 'pause' && Spec.Labels?.[SSH_LABEL] === undefined;
 
-const nodeFields = ({ address }: Candidate) => ({
+const nodeFields = ({ address }: Pick<Candidate, 'address'>) => ({
   ListenAddr: DEFAULT_LISTEN_ADDR,
   AdvertiseAddr: address,
   Availability: 'pause',
@@ -205,6 +232,7 @@ async function joinAll(
   candidates: readonly Candidate[],
   managers: readonly Candidate[],
   existing: readonly Peer[],
+  Availability: 'active' | 'pause',
 ): Promise<void> {
   const { Worker: JoinToken } = await readJoinTokens(cluster);
   const { DataPathPort } = await fetchApi<SwarmDetails>(cluster, '/swarm');
@@ -236,7 +264,7 @@ async function joinAll(
     await updateNode(cluster, id, (node) => ({
       Role,
       Labels: { ...node.Spec.Labels, [SSH_LABEL]: machine.target },
-      ...(isUnverified(node) && { Availability: 'active' }),
+      ...(isUnverified(node) && { Availability }),
     }));
     await waitUntilHealthy(machine, id);
     machine.report(`ready as a ${Role}`);

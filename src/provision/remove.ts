@@ -53,21 +53,31 @@ export async function removeNode(
     if ((await getNode(cluster, node.ID)).Status.State === 'down') return undefined;
     return (await liveTasks(cluster, node)).length > 0 ? 'it still has tasks' : undefined;
   });
-  if (isManager(node)) {
-    session.report(name, 'demoting');
-    await updateNode(cluster, node.ID, () => ({ Role: 'worker' }));
-  }
-  await waitUntilClear({ failure: `${name} was not demoted`, advice }, async () =>
-    (await getNode(cluster, node.ID)).ManagerStatus ? 'it is still a manager' : undefined,
-  );
+  if (isManager(node)) session.report(name, 'demoting');
+  await demoteNode(cluster, node.ID);
   await machine?.call('/swarm/leave?force=true', {});
   await fetchApi(cluster, `/nodes/${node.ID}?force=true`, { method: 'DELETE' });
   session.report(name, 'removed');
 }
 
+/** Makes a node a worker, and waits until it has left the Raft group. */
+export async function demoteNode(cluster: DaemonAddress, reference: string): Promise<void> {
+  const node = await getNode(cluster, reference);
+  if (isManager(node)) await updateNode(cluster, node.ID, () => ({ Role: 'worker' }));
+  const wait = { failure: `${nameOf(node)} was not demoted`, advice: 'check the cluster with: ruche status' };
+  await waitUntilClear(wait, async () =>
+    (await getNode(cluster, node.ID)).ManagerStatus ? 'it is still a manager' : undefined,
+  );
+}
+
 async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> {
   const name = nameOf(node);
   const replicas = await dataReplicas(cluster, node);
+  if (replicas.length > 0 && node.Status.State === 'down')
+    throw machineError(
+      name,
+      'it has the data of services, and it is down; add --restore to continue from the backups, or use --force to leave the data behind',
+    );
   if (replicas.length > 0)
     throw machineError(
       name,

@@ -15,6 +15,7 @@ import {
   clockOffsetMs,
   describeVolumes,
   isRestoreFinished,
+  labelValue,
   type NodeId,
   nameOf,
   nameOfRestore,
@@ -24,6 +25,7 @@ import {
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { moveWarnings } from './moves.ts';
+import { recoveryNotes, recoveryProblems } from './recovery.ts';
 
 const DAMAGE =
   'the backup repository is damaged, so old and new snapshots may be unreadable; run: ruche backup verify --repair';
@@ -44,8 +46,8 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
   const Stack = service && stackOf(service);
   const Name = service === undefined ? 'the cluster state' : nameOf('service', service);
-  const { shrinkage, pipeline } = doubtsAbout(Name, state);
-  const Warnings = [shrinkage, pipeline, findRepository(view)?.Internal.Damage && DAMAGE].filter(
+  const { shrinkage, pipeline, coverage, loading } = doubtsAbout(Name, state);
+  const Warnings = [shrinkage, pipeline, coverage, loading, findRepository(view)?.Internal.Damage && DAMAGE].filter(
     (text) => text !== undefined,
   );
   const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
@@ -92,7 +94,17 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
   const snapshots = state?.record?.Snapshots ?? [];
   const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);
   const unchecked = snapshots.find(({ HasUncheckedPipeline }) => HasUncheckedPipeline);
+  const dump = snapshots.find(({ Kind, Volumes }) => Kind === 'dump' && Volumes.length > 0);
+  const hasRestoreCommand = labelValue(state?.service?.Spec ?? {}, 'ruche.backup.restore-command') !== undefined;
   return {
+    coverage:
+      dump !== undefined && dump.Volumes.length > 1
+        ? `the backup of ${name} has only the output of its command, which may not cover all of the ${describeVolumes(dump.Volumes)}`
+        : undefined,
+    loading:
+      dump !== undefined && !hasRestoreCommand
+        ? `a recovery cannot load the dump of ${name} until it has the label ruche.backup.restore-command`
+        : undefined,
     shrinkage:
       shrunk &&
       `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche volume backup ${name}`,
@@ -130,8 +142,8 @@ export function backupWarnings(
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
   const { problems, notes } = moveWarnings(view, permissions);
-  problems.push(...volumeRecordProblems(view, permissions));
-  notes.push(...untrackedDataWarnings(view, permissions));
+  problems.push(...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions));
+  notes.push(...untrackedDataWarnings(view, permissions), ...recoveryNotes(view, permissions));
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
     const { shrinkage, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));

@@ -17,6 +17,7 @@ export { certificateStatus } from './ingress-certificates.ts';
 export { subjectName, visibleMoves } from './moves.ts';
 export { describeNoLeader } from './no-leader.ts';
 export { rebalancedServices } from './rebalance.ts';
+export { describeRecoveries } from './recovery.ts';
 export { describeLogin, registryLogins } from './registries.ts';
 export { describeImage, imageProblems } from './services/image-problems.ts';
 export { serviceProblems, taskProblems } from './services/problems.ts';

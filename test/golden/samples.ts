@@ -494,6 +494,34 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Spec: { Slots: ['service1#1'], Reason: 'a restore' },
     Internal: { Revision: 1 },
   },
+  clusterRestore: {
+    ID: 'cluster-restore',
+    ...meta,
+    Spec: {
+      Location: '/backups',
+      SavedAt: '2026-01-01T00:00:00.000Z',
+      IsRehearsal: true,
+      FormerNodes: [{ Hostname: 'host1', Labels: { disk: 'ssd' } }],
+      Images: [],
+      Warnings: ['a warning'],
+    },
+    IsStarted: true,
+    Internal: { Revision: 1 },
+  },
+  recovery: {
+    ID: 'recovery1',
+    ...meta,
+    Stack: 'shop',
+    Volumes: [
+      {
+        RecordID: 'volume-record1',
+        Name: 'data',
+        FormerNodeID: 'node1' as NodeId,
+        Attempt: { RestoreID: 'restore1', Count: 1 },
+      },
+    ],
+    Internal: { Revision: 1 },
+  },
   volumeRecord: {
     ID: 'volume-record1',
     ...meta,

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import type { BackupSnapshot } from '../../src/model/index.ts';
 import { run, succeed, waitFor } from './command.ts';
 import { installFromConda } from './conda.ts';
@@ -60,18 +60,39 @@ getfattr -e hex -n user.note dir/file; getfattr -e hex -n security.capability ra
 export const S3 = { endpoint: 'http://127.0.0.1:9000', accessKey: 'ruche', secretKey: 's3-secret-key' };
 
 /** Serves a directory with rclone's S3 server, on the loopback interface of a host. The other hosts cannot reach it. */
-export async function serveS3(swarm: LabSwarm, host: string, directory: string): Promise<() => Promise<void>> {
+export function serveS3(swarm: LabSwarm, host: string, directory: string): Promise<() => Promise<void>> {
+  return serveS3At(swarm.nsenterPrefix(host), '127.0.0.1:9000', directory);
+}
+
+/** Like `serveS3`, at an address of the network namespace that the command `prefix` enters. */
+export async function serveS3At(
+  prefix: readonly string[],
+  address: string,
+  directory: string,
+): Promise<() => Promise<void>> {
   // The rclone of Debian 12 has no S3 server.
   const rclone = join(await installFromConda('rclone'), 'bin/rclone');
-  const options = ['--config=', '--addr=127.0.0.1:9000', `--auth-key=${S3.accessKey},${S3.secretKey}`];
-  const command = [...swarm.nsenterPrefix(host), rclone, 'serve', 's3', ...options, directory];
+  const options = ['--config=', `--addr=${address}`, `--auth-key=${S3.accessKey},${S3.secretKey}`];
+  const command = [...prefix, rclone, 'serve', 's3', ...options, directory];
   const child = spawn('setpriv', ['--pdeathsig=KILL', ...command], { stdio: ['ignore', 'ignore', 'pipe'] });
   const closed = once(child, 'close');
   let log = '';
   child.stderr.on('data', (chunk) => (log += chunk));
-  await waitFor('the S3 server listens', async () => log.includes('127.0.0.1:9000'), 60_000);
+  await waitFor('the S3 server listens', async () => log.includes(address), 60_000);
   return async () => {
     child.kill('SIGKILL');
     await closed;
   };
+}
+
+/** Returns the sh blocks of a section of the guide to disaster recovery, as scripts that run the built `ruche` and answer its prompts. */
+export function recoveryScripts(heading: string): string[] {
+  const sections = readFileSync('docs/guides/disaster-recovery.md', 'utf8').split('\n## ');
+  const section = sections.find((text) => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`the guide has no section "${heading}"`);
+  const preamble = `ruche() { '${process.execPath}' '${resolve('dist/ruche.mjs')}' "$@"; }\n`;
+  return Array.from(
+    section.matchAll(/```sh\n(.*?)\n```/gs),
+    ([, script = '']) => preamble + script.replaceAll(/\\\n +/g, '').replaceAll(/cluster restore|node rm/g, '$& --yes'),
+  );
 }

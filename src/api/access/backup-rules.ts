@@ -35,7 +35,9 @@ export const startBackup: Guard = async (context) => {
 export function isSnapshotVisible(view: View, permissions: Permissions | undefined, snapshot: BackupSnapshot): boolean {
   if (permissions === undefined || permissions.isAdmin) return true;
   return (
-    snapshot.Kind !== 'cluster' && snapshot.ClusterID === view.cluster()?.ID && permissions.operates(snapshot.Stack)
+    ['files', 'dump'].includes(snapshot.Kind) &&
+    snapshot.ClusterID === view.cluster()?.ID &&
+    permissions.operates(snapshot.Stack)
   );
 }
 

@@ -94,6 +94,8 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   imageUpload: { list: anyUser, create: image.uploadImage, update: image.changeUpload, delete: image.changeUpload },
   registryLogin: { list: anyUser, create: image.loginToRegistry, delete: image.logoutFromRegistry },
   destination: { list: adminOnly, create: adminOnly, update: adminOnly, delete: adminOnly },
+  clusterRestore: { create: adminOnly, read: adminOnly, update: adminOnly },
+  recovery: { create: adminOnly, read: adminOnly },
   backupRepository: { read: adminOnly, update: adminOnly, delete: adminOnly },
   // These handlers filter their own responses, and they call the functions of `backup-rules.ts`.
   volumeLocation: { list: anyUser },

@@ -153,6 +153,11 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   'POST /services/{id}/backup': ({ CopiesFiles }) => ({
     files: CopiesFiles || undefined,
   }),
+  'POST /cluster-restore': ({ IsRehearsal, DryRun }) => ({
+    rehearsal: IsRehearsal || undefined,
+    dryRun: DryRun || undefined,
+  }),
+  'POST /nodes/{id}/recovery': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
   'POST /restores': ({ Snapshots, DryRun }) => ({
     snapshots: Snapshots?.join(','),
     dryRun: DryRun || undefined,

@@ -33,7 +33,10 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     const isSameCluster = ca === undefined ? endpoint?.Enabled === true : fingerprintOf(ca) === fingerprintOf(knownCa);
     if (!isSameCluster) throw cliError('context-of-other-cluster', { name });
   };
-  const logIn = async (managers: readonly [Machine, ...Machine[]]): Promise<void> => {
+  const logIn = async (
+    managers: readonly [Machine, ...Machine[]],
+    heading = 'The cluster is ready.',
+  ): Promise<void> => {
     const [manager] = managers;
     manager.report('enabling the dashboard');
     const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
@@ -47,9 +50,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     await waitUntilClear({ failure, advice: `open ${Port}/tcp on the managers for this machine`, timeoutMs }, () =>
       fetchApi({ url, tls: { ca } }, v1('GET /login'), { timeoutMs }).then(() => undefined),
     );
-    process.stdout.write(
-      `\nThe cluster is ready.\n\n  Dashboard:  https://${url.host}/ui/\n  User:       ${username}\n`,
-    );
+    process.stdout.write(`\n${heading}\n\n  Dashboard:  https://${url.host}/ui/\n  User:       ${username}\n`);
     const proof = await ensureUser(manager, username, password);
     process.stdout.write('\n');
     await saveLogin(new LoginContext(name, url.href), url, ca, proof);

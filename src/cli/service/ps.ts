@@ -3,9 +3,9 @@ import type { ServiceSummary, TaskSummary } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { type Inventory, pickServices, readInventory, warnIfStale } from '../inventory.ts';
 import { type ListFlags, quietOption } from '../options.ts';
-import { printJson, printPlain, printTable } from '../output.ts';
+import { formatAge, printJson, printPlain, printTable } from '../output.ts';
 import { type StackFlag, StackOption, selectedStack } from '../project.ts';
-import { formatAge, nameOf } from '../top/table.ts';
+import { nameOf } from '../top/table.ts';
 
 interface PsFlags extends ConnectionOptions, ListFlags, StackFlag {
   readonly all?: true;

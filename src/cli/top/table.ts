@@ -1,6 +1,6 @@
 import type { FeedObject } from '../../contract/index.ts';
 import type { Inventory } from '../inventory.ts';
-import type { Style } from '../output.ts';
+import { formatAge, type Style } from '../output.ts';
 import type { ClusterState, Usage } from './cluster.ts';
 
 export const orders = ['name', 'CPU', 'memory'] as const;
@@ -128,10 +128,4 @@ function usageCells(usage: Usage | undefined): string[] {
 
 function percent(used = 0, total = 0): string {
   return total === 0 ? '-' : `${((100 * used) / total).toFixed(1)}%`;
-}
-
-/** Formats an age in its largest unit, such as `3h`. */
-export function formatAge(seconds: number): string {
-  const [unit, size] = Object.entries({ d: 86_400, h: 3_600, m: 60 }).find(([, each]) => seconds >= each) ?? ['s', 1];
-  return `${Math.floor(seconds / size)}${unit}`;
 }

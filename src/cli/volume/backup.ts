@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatBytes } from '../../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type BackupStatus, v1 } from '../../contract/index.ts';
-import { describeVolumes } from '../../model/index.ts';
+import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
+import { type ApiTarget, callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { type BackupStatus, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { describeVolumes, isHostPath, isJob, type Service } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
-import { cancelOnInterrupt } from '../interrupt.ts';
+import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
-import { formatUtcTime, printable, printJson, printPlain, printResult, printTable } from '../output.ts';
+import { formatUtcTime, printable, printJson, printNote, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { usageError, volumeCliError } from './errors.ts';
-import { progressPrinter, shortId } from './output.ts';
+import { ageOf, progressPrinter, shortId } from './output.ts';
 
 interface BackupFlags extends ConnectionOptions {
   readonly files?: true;
@@ -46,18 +46,75 @@ export async function backUp(service: string | undefined, flags: BackupFlags): P
   if (status.State === 'failed')
     throw volumeCliError('volume-backup-failed', { service, reason: printable(status.Problem ?? '') });
   if (flags.json) return;
+  printSaved(status);
+}
+
+function printSaved(status: BackupStatus): void {
   for (const { ID, Kind, Volumes, Hostname, SizeBytes } of status.Snapshots) {
-    const what = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
-    printPlain(`Saved ${what} from ${Hostname} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
+    const data = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
+    const what = Kind === 'cluster' ? 'the cluster state' : `${data} from ${Hostname}`;
+    printPlain(`Saved ${what} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
   }
   printWarnings([status]);
 }
 
+/** Backs up each service that has a schedule or data, and then the cluster state. One failure does not stop the others. */
+export async function backUpEverything(flags: ConnectionOptions): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  // This rejects a cluster without a repository, and a user who cannot save its state.
+  await fetchApi(daemon, v1('GET /backup-repository'), { since: '0.3' });
+  const records = await fetchApi(daemon, v1('GET /volume-records'), { since: '0.4' });
+  const services = await fetchApi<Service[]>(daemon, '/services');
+  const failed: string[] = [];
+  const save = async (name: string, start: ApiTarget<BackupStatus>) => {
+    try {
+      const status = await follow(daemon, await fetchApi(daemon, start));
+      if (status.State !== 'failed') return printSaved(status);
+      printNote(`${name}: ${status.Problem}`);
+    } catch (error) {
+      printNote(`${name}: ${messageOf(error)}`);
+    }
+    failed.push(name);
+  };
+  const stopDetaching = detachOnInterrupt(() => 'The current backup continues, and the others were not started.');
+  for (const id of servicesToBackUp(services, records))
+    await save(id, v1('POST /services/{id}/backup', { id, body: {} }));
+  await save('the cluster state', v1('POST /backups/state'));
+  stopDetaching();
+  printUnprotected(await findUnprotected(daemon, await fetchApi(daemon, v1('GET /backups'))));
+  if (failed.length > 0)
+    throw volumeCliError('volume-backup-failed', { service: formatList(failed), reason: 'see the errors above' });
+}
+
+/** Returns the names of the services that write to a volume. */
+export const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
+
+/** Returns the names of the services that have backup settings, and of one writer of each other volume. */
+function servicesToBackUp(services: readonly Service[], records: readonly VolumeRecordInfo[]): Set<string> {
+  const configured = services.filter(
+    ({ Spec: { Labels } }) => Labels?.['ruche.backup.schedule'] ?? Labels?.['ruche.backup.command'],
+  );
+  const names = new Set(configured.map(({ Spec }) => Spec.Name ?? ''));
+  const jobs = new Set(services.filter(({ Spec }) => isJob(Spec)).map(({ Spec }) => Spec.Name));
+  for (const record of records.filter(({ Name }) => !isHostPath(Name))) {
+    const users = usersOf(record);
+    const writer = users.find((name) => names.has(name)) ?? users.find((name) => !jobs.has(name)) ?? users[0];
+    if (writer !== undefined) names.add(writer);
+  }
+  return names;
+}
+
 /** Returns the status once the request in `started` has been served. */
 async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<BackupStatus> {
-  const { ServiceID = '', Name } = started;
+  const { ServiceID, Name } = started;
   // A backup that fails at once may have ended before the response.
   const request = started.PendingRequest ?? started.ServedRequest;
+  const read = async () => {
+    if (ServiceID !== undefined) return await fetchApi(daemon, v1('GET /services/{id}/backup', { id: ServiceID }));
+    const state = (await fetchApi(daemon, v1('GET /backups'))).find((each) => each.ServiceID === undefined);
+    assert(state !== undefined, 'a requested backup of the cluster state stays listed');
+    return state;
+  };
   const report = progressPrinter();
   let status = started;
   const startedAt = performance.now();
@@ -66,9 +123,7 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
     else if (performance.now() - startedAt < SILENCE_MS) report(`Backing up ${Name}`);
     else report('No data has arrived yet. The backup waits for other backups, for pruning, or for its command.');
     await sleep(POLL_MS);
-    status = await retryDuringOutage('backup', () =>
-      fetchApi(daemon, v1('GET /services/{id}/backup', { id: ServiceID })),
-    );
+    status = await retryDuringOutage('backup', read);
   }
   if (request === undefined || status.ServedRequest !== request)
     throw volumeCliError('volume-backup-failed', {
@@ -79,19 +134,70 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
 }
 
 export async function listBackups(flags: ConnectionOptions & ListFlags): Promise<void> {
-  const statuses = await fetchApi(await resolveDaemon(flags), v1('GET /backups'), { since: '0.3' });
-  if (flags.json) return printJson(statuses);
+  const daemon = await resolveDaemon(flags);
+  const statuses = await fetchApi(daemon, v1('GET /backups'), { since: '0.3' });
+  const unprotected = await findUnprotected(daemon, statuses);
+  if (flags.json) return printJson([...statuses, ...unprotected]);
   if (flags.quiet) return printPlain(...statuses.filter(({ ServiceID }) => ServiceID).map(({ Name }) => Name));
-  const rows = statuses.map(({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt }) => [
-    ServiceID === undefined ? '(cluster state)' : Name,
-    Schedule,
-    PendingRequest === undefined ? State : 'requested',
-    formatUtcTime(SucceededAt),
-    formatUtcTime(NextAt),
-  ]);
-  printTable(['SERVICE', 'SCHEDULE', 'STATE', 'LAST SUCCESS', 'NEXT'], rows);
+  const rows = statuses.map(
+    ({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt, Snapshots }) => [
+      ServiceID === undefined ? '(cluster state)' : Name,
+      formatList([...new Set(Snapshots.flatMap(({ Volumes }) => Volumes))]) || '-',
+      Schedule,
+      PendingRequest === undefined ? State : 'requested',
+      ageOf(SucceededAt),
+      formatUtcTime(NextAt),
+    ],
+  );
+  printTable(['SERVICE', 'VOLUMES', 'SCHEDULE', 'STATE', 'AGE', 'NEXT'], rows);
   printPlain(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
   printWarnings(statuses);
+  printUnprotected(unprotected);
+}
+
+/** A volume or a host path that a recovery would lack, or whose backup only gets older. */
+interface UnprotectedData extends Pick<VolumeRecordInfo, 'Name' | 'Hostname'> {
+  readonly State: 'unprotected';
+  readonly SucceededAt: string | undefined;
+  readonly Problem: string;
+}
+
+async function findUnprotected(daemon: DaemonAddress, statuses: readonly BackupStatus[]): Promise<UnprotectedData[]> {
+  const response = await callApi(daemon, v1('GET /volume-records'));
+  // Version 0.3 has no records.
+  if (!response.ok && response.status === 404) return [];
+  if (!response.ok) throw responseError(response);
+  const scheduled = new Set(statuses.filter(({ Schedule }) => Schedule).map(({ Name }) => Name));
+  return response.body.flatMap((record) => {
+    const { Name, Hostname, LastBackup } = record;
+    const Problem = protectionProblem(record, scheduled);
+    return Problem === undefined
+      ? []
+      : { Name, Hostname, State: 'unprotected', SucceededAt: LastBackup?.Time, Problem };
+  });
+}
+
+function protectionProblem(record: VolumeRecordInfo, scheduled: ReadonlySet<string>): string | undefined {
+  const users = usersOf(record);
+  if (isHostPath(record.Name)) return 'host paths are not backed up; use a volume';
+  if (users.length > 0 && !users.some((name) => scheduled.has(name)))
+    return `${users[0]} has no label ruche.backup.schedule`;
+  if (record.LastBackup !== undefined) return undefined;
+  return users.length === 0 ? 'no service writes to it; save it with: ruche volume export' : 'run: ruche backup now';
+}
+
+function printUnprotected(unprotected: readonly UnprotectedData[]): void {
+  if (unprotected.length === 0) return;
+  printPlain('', 'This data is not protected:');
+  printTable(
+    ['DATA', 'NODE', 'AGE', 'DETAILS'],
+    unprotected.map(({ Name, Hostname, SucceededAt, Problem }) => [
+      Name,
+      Hostname,
+      SucceededAt === undefined ? 'no backup' : ageOf(SucceededAt),
+      Problem,
+    ]),
+  );
 }
 
 function printWarnings(statuses: readonly BackupStatus[]): void {

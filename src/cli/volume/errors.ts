@@ -19,6 +19,11 @@ export const volumeCliError = defineErrors({
     kind: 'internal',
     message: ({ operation, reason }: { operation: string; reason: string }) => `the ${operation} has failed: ${reason}`,
   },
+  'recovery-incomplete': {
+    kind: 'conflict',
+    message: ({ problems }: { problems: readonly string[] }) =>
+      `the recovery is incomplete:\n  ${problems.join('\n  ')}`,
+  },
   'volume-transfer-failed': {
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) => `${path}: ${reason}; nothing was changed`,

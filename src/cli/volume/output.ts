@@ -1,5 +1,5 @@
 import { formatBytes } from '../../base/index.ts';
-import { printNote } from '../output.ts';
+import { formatAge, printNote } from '../output.ts';
 
 export const shortId = (id: string): string => id.slice(0, 8);
 
@@ -27,4 +27,9 @@ export async function* withByteProgress(verb: string, chunks: AsyncIterable<Buff
   } finally {
     clearInterval(timer);
   }
+}
+
+/** Formats the time since an RFC 3339 time, and a missing one as a dash. */
+export function ageOf(time: string | undefined): string {
+  return time === undefined ? '-' : formatAge(Math.max(0, Date.now() - Date.parse(time)) / 1_000);
 }

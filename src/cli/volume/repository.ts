@@ -10,7 +10,7 @@ import { usageError } from './errors.ts';
 
 const PERIODS = Object.keys(DEFAULT_RETENTION) as ReadonlyArray<keyof Retention>;
 
-type SetFlags = ConnectionOptions & { readonly [Period in keyof Retention as `keep${Period}`]?: number } & {
+export interface CredentialFlags {
   readonly passwordFile?: string;
   readonly accessKeyId?: string;
   readonly secretKeyFile?: string;
@@ -18,26 +18,36 @@ type SetFlags = ConnectionOptions & { readonly [Period in keyof Retention as `ke
   readonly caFile?: string;
   readonly sshKey?: string;
   readonly knownHosts?: string;
-  readonly clusterSchedule?: string;
-};
+}
 
-/** Adds `repository` to the command `ruche backup`. Secrets come from files, because other users can see process arguments. */
-export function registerRepository(backup: Command): void {
-  const repository = backup
-    .command('repository')
-    .description('Manage the restic repository for the backups of volumes');
-  const set = withConnection(repository.command('set <location>'))
-    .description(
-      'Open or create a repository: s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH or /PATH. With the same location, omitted options keep their values',
-    )
+type SetFlags = ConnectionOptions &
+  CredentialFlags & { readonly [Period in keyof Retention as `keep${Period}`]?: number } & {
+    readonly clusterSchedule?: string;
+  };
+
+/** Adds the options that open a repository. Secrets come from files, because other users can see process arguments. */
+export function withCredentials(command: Command): Command {
+  return command
     .option('--password-file <file>', "File with the repository's password, or - for stdin")
     .option('--access-key-id <id>', 'S3: access key ID')
     .option('--secret-key-file <file>', 'S3: file with the secret access key, or - for stdin')
     .option('--region <name>', 'S3: region')
     .option('--ca-file <file>', "S3: root certificates for the server (default: the system's)")
     .option('--ssh-key <file>', 'SFTP: private key without a passphrase')
-    .option('--known-hosts <file>', "SFTP: the server's host keys, as ssh-keyscan prints them")
-    .option('--cluster-schedule <cron>', 'Also back up the cluster state at these times, or "" to stop that');
+    .option('--known-hosts <file>', "SFTP: the server's host keys, as ssh-keyscan prints them");
+}
+
+/** Adds `repository` to the command `ruche backup`. */
+export function registerRepository(backup: Command): void {
+  const repository = backup.command('repository').description('Manage the restic repository for backups');
+  const set = withCredentials(withConnection(repository.command('set <location>')))
+    .description(
+      'Open or create a repository: s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH or /PATH. With the same location, omitted options keep their values',
+    )
+    .option(
+      '--cluster-schedule <cron>',
+      'When to back up the cluster state besides after deployments, or "" for never (default: @daily)',
+    );
   for (const period of PERIODS) {
     const which = period === 'Last' ? 'newest' : period.toLowerCase();
     const description = `Number of ${which} snapshots to keep for each volume and node (default: ${DEFAULT_RETENTION[period]})`;
@@ -63,16 +73,25 @@ export function registerRepository(backup: Command): void {
     });
 }
 
-async function setRepository(Location: string, flags: SetFlags): Promise<void> {
-  const { passwordFile, clusterSchedule } = flags;
+export async function readCredentials(
+  flags: CredentialFlags,
+): Promise<Pick<RepositoryRequest, 'Password' | 'S3' | 'Sftp'>> {
+  const { passwordFile } = flags;
   const files = [passwordFile, flags.secretKeyFile, flags.sshKey, flags.knownHosts, flags.caFile];
   if (files.filter((file) => file === '-').length > 1) throw usageError('only one option can read the standard input');
-  const body: RepositoryRequest = {
-    Location,
+  return {
     // restic trims a password file too, so the same file opens the repository without Ruche.
     ...(passwordFile !== undefined && { Password: (await readSecret(passwordFile)).trim() }),
     ...(await readS3(flags)),
     ...(await readSftp(flags)),
+  };
+}
+
+async function setRepository(Location: string, flags: SetFlags): Promise<void> {
+  const { clusterSchedule } = flags;
+  const body: RepositoryRequest = {
+    Location,
+    ...(await readCredentials(flags)),
     Retention: Object.fromEntries(PERIODS.map((period) => [period, flags[`keep${period}`]])),
     ...(clusterSchedule !== undefined && { ClusterSchedule: clusterSchedule }),
   };
@@ -94,7 +113,7 @@ async function readS3({
   secretKeyFile,
   region,
   caFile,
-}: SetFlags): Promise<Pick<RepositoryRequest, 'S3'>> {
+}: CredentialFlags): Promise<Pick<RepositoryRequest, 'S3'>> {
   if ((accessKeyId ?? secretKeyFile ?? region ?? caFile) === undefined) return {};
   if (accessKeyId === undefined || secretKeyFile === undefined)
     throw usageError('the options for S3 need both --access-key-id and --secret-key-file');
@@ -105,7 +124,7 @@ async function readS3({
   return { S3: { AccessKeyID: accessKeyId, SecretAccessKey: (await readSecret(secretKeyFile)).trim(), ...optional } };
 }
 
-async function readSftp({ sshKey, knownHosts }: SetFlags): Promise<Pick<RepositoryRequest, 'Sftp'>> {
+async function readSftp({ sshKey, knownHosts }: CredentialFlags): Promise<Pick<RepositoryRequest, 'Sftp'>> {
   if ((sshKey ?? knownHosts) === undefined) return {};
   if (sshKey === undefined || knownHosts === undefined) throw usageError('SFTP needs both --ssh-key and --known-hosts');
   return { Sftp: { PrivateKey: await readSecret(sshKey), KnownHosts: await readSecret(knownHosts) } };
@@ -117,6 +136,6 @@ function describeSettings({ Retention, ClusterSchedule }: RepositoryInfo): strin
   );
   return [
     `Snapshots kept for each volume and node: ${kept.join(', ')}`,
-    `Backups of the cluster state: ${ClusterSchedule ?? 'none'}`,
+    `Backups of the cluster state: ${ClusterSchedule === undefined ? 'none' : `${ClusterSchedule}, and after deployments`}`,
   ];
 }

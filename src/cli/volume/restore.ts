@@ -17,6 +17,7 @@ import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
+import { usersOf } from './backup.ts';
 import { usageError, volumeCliError } from './errors.ts';
 import { progressPrinter, shortId } from './output.ts';
 
@@ -69,7 +70,6 @@ async function snapshotsOf(daemon: DaemonAddress, name: string | undefined): Pro
   const all = await fetchApi(daemon, v1('GET /snapshots'), { since: '0.3', timeoutMs: 0 });
   if (name === undefined) return all;
   const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
-  const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
   return all.filter(({ Volume, Service = '', VolumeIDs = [] }) => {
     // A service that still shares the volume has snapshots of its own.
     const isInherited = (record: VolumeRecordInfo) =>
@@ -128,7 +128,7 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
     shortId(ID),
     formatUtcTime(Time),
     Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
-    Volume ?? (Kind === 'dump' ? '(dump)' : '(cluster state)'),
+    Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
     Hostname || '-',
     formatBytes(SizeBytes),
     ...(hasSeveralClusters ? [shortId(ClusterID)] : []),

@@ -1,9 +1,16 @@
 import type { Instant } from '../../base/index.ts';
-import { backupRecordId, type SavedSnapshot, type Service, STACK_LABEL } from '../../model/index.ts';
-import type { Commit, Transaction, View } from '../../store/index.ts';
+import {
+  backupRecordId,
+  CLUSTER_BACKUP,
+  CLUSTER_RESTORE_ID,
+  type SavedSnapshot,
+  type Service,
+  STACK_LABEL,
+} from '../../model/index.ts';
+import type { Changed, Commit, Transaction, View } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../runtime/writes.ts';
-import { activeDumpRestores } from '../volumes/index.ts';
+import { activeDumpRestores, isInRecovery } from '../volumes/index.ts';
 import { storedError } from './errors.ts';
 import { backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
@@ -60,6 +67,10 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
       const request = state.record?.Request;
       if (repository === undefined || (state.schedule === undefined && request === undefined)) return undefined;
       if (state.service !== undefined && awaitsRestore(view, state.service)) return undefined;
+      // A restored state is incomplete until the new nodes have the labels of the lost ones.
+      if (view.get('clusterRestore', CLUSTER_RESTORE_ID)?.IsStarted === false) return undefined;
+      // A requested backup fails instead, and says why.
+      if (state.service && !state.pendingRequest && awaitsRecovery(view, state.service)) return undefined;
       // `copiesFiles` is the exception to the rule that `record` does not change the input. It does so after the attempt.
       const copiesFiles = state.pendingRequest?.CopiesFiles ?? false;
       const repositoryVersion = repository.Version.Index;
@@ -76,13 +87,21 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
 }
 
 function* changedSubjects({ changes }: Commit, view: View): Generator<string> {
+  if (findRepository(view) !== undefined && changes.some(affectsStateBackup)) yield CLUSTER_BACKUP;
   for (const changed of changes) {
     const isNewPhase =
       changed.table === 'volumeRestore' && changed.before?.Status.Phase !== changed.after?.Status.Phase;
-    if (changed.table === 'backupRepository' || isNewPhase) yield* backupSubjects(view);
+    if (['backupRepository', 'clusterRestore', 'recovery'].includes(changed.table) || isNewPhase)
+      yield* backupSubjects(view);
     else if (changed.table === 'backupRecord' && changed.after !== undefined) yield changed.after.Spec.Subject;
     else if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec) yield changed.id;
   }
+}
+
+function affectsStateBackup({ table, before, after }: Changed): boolean {
+  if (table === 'stack') return after?.Deployment.Phase === 'ended';
+  if (table === 'service' || table === 'volumeRecord') return before?.Version.Index !== after?.Version.Index;
+  return table === 'certificate' || table === 'cluster';
 }
 
 function recordAttempt(
@@ -159,4 +178,8 @@ function awaitsRestore(view: View, { ID, Spec: { Labels } }: Service): boolean {
     const isInStack = Stack !== undefined && Stack === Labels?.[STACK_LABEL];
     return Status.Phase !== 'staging' && (isInStack || MovedSlots.some(({ ServiceID }) => ServiceID === ID));
   });
+}
+
+function awaitsRecovery(view: View, { ID }: Service): boolean {
+  return [...view.find('volumeRecord', 'service', ID)].some((record) => isInRecovery(view, record));
 }

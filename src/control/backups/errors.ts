@@ -6,6 +6,10 @@ export const backupError = defineErrors({
     message: () =>
       'the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
   },
+  'backup-in-rehearsal': {
+    kind: 'conflict',
+    message: () => 'this cluster is the rehearsal of a recovery, so it only reads the backup repository',
+  },
   'backup-repository-busy': {
     kind: 'conflict',
     message: ({ id }: { id: string }) => `restore ${id} is reading from the repository; wait for it, or cancel it`,

@@ -8,22 +8,33 @@
 export { type BackupIo, type BackupResult, backupJob } from './backup-job.ts';
 export { type BackupTarget, planBackup } from './backup-plan.ts';
 export { loadStart } from './dump-restore.ts';
-export { storedError } from './errors.ts';
+export { impossible, storedError } from './errors.ts';
 export { planImport } from './import-plan.ts';
 export { type MaintenanceIo, type MaintenanceResult, maintenanceJob, verificationUpdate } from './maintenance-job.ts';
 export { type RestoreIo, restoreJob, type SwapResult } from './restore-job.ts';
 export { planRestore, type RestorePlan } from './restore-plan.ts';
-export { type BackupState, backupStateOf, backupSubjects, findRepository, requireRepository } from './state.ts';
+export {
+  type BackupState,
+  backupStateOf,
+  backupSubjects,
+  clusterScheduleOf,
+  findRepository,
+  type RepositoryAccess,
+  requireNoRehearsal,
+  requireRepository,
+} from './state.ts';
 export {
   backupCancellation,
   backupProgress,
   backupRequest,
+  checkRestoreCanStart,
   repositoryUpdate,
   restoreCancellation,
   restoreCreation,
   restoreProgress,
   stagingCompletion,
   stagingFailure,
+  stateBackupRequest,
   UPLOAD_LEASE_MS,
   uploadRenewal,
 } from './writes.ts';

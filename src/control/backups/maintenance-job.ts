@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import {
   BACKUP_REPOSITORY_ID,
+  isRehearsal,
   type RepositoryDamage,
   type SavedSnapshot,
   type VerificationRequest,
@@ -9,7 +10,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../runtime/writes.ts';
 import { backupError, storedError } from './errors.ts';
-import { findRepository, requireRepository } from './state.ts';
+import { findRepository, requireNoRehearsal, requireRepository } from './state.ts';
 
 const HOUR_MS = 3_600_000;
 const INTERVAL_MS = 24 * HOUR_MS;
@@ -41,10 +42,13 @@ export function maintenanceJob(io: MaintenanceIo): LeaderJob<MaintenanceInput, M
     backoff: { initialMs: 60_000, maxMs: HOUR_MS },
     concurrency: 1,
     keys: () => [BACKUP_REPOSITORY_ID],
-    changedKeys: ({ changes }) => changes.filter(({ table }) => table === 'backupRepository').map(({ id }) => id),
+    changedKeys: ({ changes }) =>
+      changes.some(({ table }) => table === 'backupRepository' || table === 'recovery') ? [BACKUP_REPOSITORY_ID] : [],
     input(view) {
       const repository = findRepository(view);
       const request = repository?.Internal.Verification;
+      // Even a check writes a lock, and the retention could expire a snapshot that a recovery has chosen.
+      if (isRehearsal(view) || (request === undefined && view.count('recovery') > 0)) return undefined;
       return repository && { version: repository.Version.Index, ...(request && { request }) };
     },
     dueAt(view) {
@@ -101,6 +105,7 @@ function withoutSnapshots(view: View, ids: readonly string[]): Transaction[] {
  * @throws {RucheError} `backup-repository-missing` or `backup-verification-busy`
  */
 export function verificationUpdate(view: View, request: VerificationRequest | undefined): Transaction {
+  requireNoRehearsal(view);
   const repository = requireRepository(view);
   const { Verification: pending, ...kept } = repository.Internal;
   if (pending !== undefined && request !== undefined && pending.ID !== request.ID)

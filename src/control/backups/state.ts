@@ -8,11 +8,16 @@ import {
   type CronSchedule,
   clockOffsetMs,
   cronType,
+  hasFeatureLevel,
+  isRehearsal,
+  LEVEL_0_4,
   labelValue,
+  type Meta,
   nextOccurrence,
   parseInstant,
   type RepositoryCredentials,
   type Service,
+  STACK_LABEL,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { backupError } from './errors.ts';
@@ -22,6 +27,9 @@ const FIRST_RETRY_MS = 60_000;
 const RETRY_FACTOR = 4;
 /** A backup is overdue if it has not ended this long after its time, plus twice the duration of the last one. */
 export const OVERDUE_GRACE_MS = 30 * 60_000;
+
+/** Changes cause at most one backup of the cluster state in this time. */
+const MIN_STATE_INTERVAL_MS = 60_000;
 
 export function findRepository(view: View): BackupRepository | undefined {
   return view.get('backupRepository', BACKUP_REPOSITORY_ID);
@@ -34,11 +42,24 @@ export function requireRepository(view: View): BackupRepository {
   return repository;
 }
 
+/** @throws {RucheError} `backup-in-rehearsal`, because the repository belongs to the original cluster. */
+export function requireNoRehearsal(view: View): void {
+  if (isRehearsal(view)) throw backupError('backup-in-rehearsal');
+}
+
+/** Returns the cron expression for backups of the cluster state, unless they are off. A leader of version 0.3 has no default. */
+export function clusterScheduleOf(view: View): string | undefined {
+  const repository = findRepository(view);
+  if (repository === undefined || isRehearsal(view)) return undefined;
+  const { ClusterSchedule = hasFeatureLevel(view, LEVEL_0_4) ? '@daily' : '' } = repository.Spec;
+  return ClusterSchedule || undefined;
+}
+
 /** Returns the subjects that have a schedule or a record. The service of a record may have been removed. */
 export function backupSubjects(view: View): Set<string> {
   const subjects = new Set<string>(Array.from(view.find('service', 'has', 'backup'), ({ ID }) => ID));
   for (const { Spec } of view.list('backupRecord')) subjects.add(Spec.Subject);
-  if (findRepository(view)?.Spec.ClusterSchedule !== undefined) subjects.add(CLUSTER_BACKUP);
+  if (clusterScheduleOf(view) !== undefined) subjects.add(CLUSTER_BACKUP);
   return subjects;
 }
 
@@ -65,10 +86,11 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
   const record = stored?.Location === repository?.Spec.Location ? stored : undefined;
   const { Request, Attempt } = record ?? {};
   const pendingRequest = Request?.ID === Attempt?.RequestID ? undefined : Request;
-  const schedule =
+  const configured =
     service === undefined
-      ? cronType.parse(repository?.Spec.ClusterSchedule ?? '')
+      ? cronType.parse(clusterScheduleOf(view) ?? '')
       : labelValue(service.Spec, 'ruche.backup.schedule');
+  const schedule = isRehearsal(view) ? undefined : configured;
   const state = { subject, service, schedule, record, pendingRequest };
   if (schedule === undefined || repository === undefined) return { ...state, dueAt: undefined, overdueAt: undefined };
 
@@ -84,7 +106,33 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
   const dueAt = Math.min(scheduledAt, retryAt);
   if (!Number.isFinite(dueAt)) return { ...state, dueAt: undefined, overdueAt: undefined };
   const lastDurationMs = Attempt === undefined ? 0 : Attempt.FinishedAt - Attempt.StartedAt;
-  return { ...state, dueAt, overdueAt: dueAt + OVERDUE_GRACE_MS + 2 * lastDurationMs };
+  const overdueAt = dueAt + OVERDUE_GRACE_MS + 2 * lastDurationMs;
+  if (service !== undefined || Attempt?.Error !== undefined) return { ...state, dueAt, overdueAt };
+  if (Attempt === undefined) return { ...state, dueAt: repository.Internal.SetAt, overdueAt };
+  const changedAt = lastChangeAt(view);
+  if (changedAt <= Attempt.StartedAt) return { ...state, dueAt, overdueAt };
+  const afterChange = Math.max(changedAt, Attempt.FinishedAt + MIN_STATE_INTERVAL_MS);
+  return { ...state, dueAt: Math.min(dueAt, afterChange), overdueAt };
+}
+
+/**
+ * Returns the store time of the last change that a recovery must not miss: a deployment, or a new service spec, volume or certificate. The
+ * changes of a deployment count when it ends. It scans those objects.
+ */
+function lastChangeAt(view: View): Instant {
+  const stacks = [...view.list('stack')];
+  const deploying = new Set(
+    stacks.filter(({ Deployment }) => Deployment.Phase !== 'ended').map(({ Spec }) => Spec.Name),
+  );
+  let newest: Meta | undefined;
+  const consider = (object: Meta, stack = '') => {
+    if (object.Version.Index > (newest?.Version.Index ?? 0) && !deploying.has(stack)) newest = object;
+  };
+  for (const service of view.list('service')) consider(service, service.Spec.Labels?.[STACK_LABEL]);
+  for (const volume of view.list('volumeRecord')) consider(volume, volume.Stack);
+  for (const certificate of view.list('certificate')) consider(certificate);
+  const times = [newest?.UpdatedAt, ...stacks.map(({ History }) => History.at(-1)?.EndedAt)];
+  return Math.max(...times.map((time = '') => parseInstant(time) ?? 0)) - clockOffsetMs(view);
 }
 
 export interface RepositoryAccess {

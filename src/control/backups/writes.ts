@@ -4,6 +4,7 @@ import {
   type BackupRecord,
   type BackupRepository,
   backupRecordId,
+  CLUSTER_BACKUP,
   isDumpPhase,
   isImport,
   isReadingSnapshots,
@@ -21,7 +22,7 @@ import { initialMeta, type WriteContext } from '../writes/write.ts';
 import { dumpAbandonment, reversal } from './dump-restore.ts';
 import { backupError } from './errors.ts';
 import { holdAll, restoreFailure, restoreUpdate } from './restore-status.ts';
-import { backupStateOf, findRepository, requireRepository } from './state.ts';
+import { backupStateOf, findRepository, requireNoRehearsal, requireRepository } from './state.ts';
 
 /** The limit for one stack, so that its operators cannot keep others from restoring. */
 const MAX_ACTIVE_RESTORES = 4;
@@ -77,11 +78,21 @@ export function backupRequest(
   Request: NonNullable<BackupRecord['Spec']['Request']>,
   now: Instant,
 ): Transaction {
+  requireNoRehearsal(view);
   const { Location } = requireRepository(view).Spec;
   const state = backupStateOf(view, service.ID);
   if (state?.pendingRequest !== undefined)
     throw backupError('backup-already-requested', { service: nameOf('service', service) });
   return recordUpdate(view, { Subject: service.ID, Location, Snapshots: [], ...state?.record, Request }, now);
+}
+
+/** Like `backupRequest`, for the cluster state. It replaces a pending request, whose snapshot could lack the latest changes. */
+export function stateBackupRequest(view: View, ID: string, now: Instant): Transaction {
+  requireNoRehearsal(view);
+  const { Location } = requireRepository(view).Spec;
+  const { record } = backupStateOf(view, CLUSTER_BACKUP) ?? {};
+  const Request = { ID, CopiesFiles: false };
+  return recordUpdate(view, { Subject: CLUSTER_BACKUP, Location, Snapshots: [], ...record, Request }, now);
 }
 
 /** @throws {RucheError} `backup-not-requested` */
@@ -100,17 +111,23 @@ export function backupProgress(view: View, subject: string, bytes: number, now: 
 }
 
 /** @throws {RucheError} `backup-repository-missing`, `volume-operation-conflict` or `restore-too-many` */
-export function restoreCreation(view: View, ID: string, Spec: VolumeRestore['Spec'], now: Instant): Transaction {
+export function checkRestoreCanStart(view: View, Spec: VolumeRestore['Spec']): void {
+  if (!isImport(Spec)) requireRepository(view);
   const active = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
   const conflicting = findConflictingOperation(view, restoreClaims(Spec));
   if (conflicting !== undefined) throw controlError('volume-operation-conflict', conflicting);
   if (active.filter((other) => other.Spec.Stack === Spec.Stack).length >= MAX_ACTIVE_RESTORES)
     throw backupError('restore-too-many', { limit: MAX_ACTIVE_RESTORES });
+}
+
+/** @throws {RucheError} The errors of `checkRestoreCanStart`. */
+export function restoreCreation(view: View, ID: string, Spec: VolumeRestore['Spec'], now: Instant): Transaction {
+  checkRestoreCanStart(view, Spec);
   const Status = { Phase: 'staging', ...(isImport(Spec) && { UploadDeadline: now + UPLOAD_LEASE_MS }) } as const;
   const object = { ID, ...initialMeta(view, now), Spec, Status, Internal: { Revision: 0 } };
   // Rewriting these objects makes the creation conflict with that of a move or of another restore, so that each sees the other.
   const cluster = isImport(Spec) ? view.cluster() : undefined;
-  const repository = isImport(Spec) ? findRepository(view) : requireRepository(view);
+  const repository = findRepository(view);
   return allOf([
     ...(cluster === undefined ? [] : [putIfUnchanged('cluster', cluster)]),
     ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),

@@ -6,4 +6,4 @@
  * - This package creates the first task of each slot or node. The restart loop retries it, as it does for other jobs.
  */
 export { cronLoop } from './loop.ts';
-export { manualRun, requireSchedule, runCancellation } from './runs.ts';
+export { isScheduledJob, manualRun, momentOf, requireSchedule, runCancellation, withResult } from './runs.ts';

@@ -1,4 +1,4 @@
-import { activeRuns, clockOffsetMs, type ServiceId } from '../../model/index.ts';
+import { activeRuns, clockOffsetMs, isRehearsal, type ServiceId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
@@ -96,7 +96,7 @@ function decideJob(view: View, job: ScheduledJob, context: LoopContext): Decisio
   }
   if (creations.length > 0) return { transactions: creations, scanned };
   const isDue = Cron.NextAt !== undefined && context.now >= Cron.NextAt - clockOffsetMs(view);
-  if (isDue) return write(withDueTime(job, Cron.NextAt, at));
+  if (isDue) return write(withDueTime(job, Cron.NextAt, at, isRehearsal(view)));
   return { transactions: [], scanned, recheckAt };
 }
 

@@ -64,9 +64,13 @@ export function withResult(job: ScheduledJob, run: CronRun, result: RunResult, a
  *
  * After an outage, only the latest time that has passed starts a run.
  */
-export function withDueTime(job: ScheduledJob, dueAt: Instant, at: Moment): ScheduledJob {
+export function withDueTime(job: ScheduledJob, dueAt: Instant, at: Moment, isRehearsal: boolean): ScheduledJob {
   const schedule = scheduleOf(job.Spec);
   if (schedule === undefined) return withNextTime(job, undefined);
+  if (isRehearsal) {
+    const gap = { State: 'skipped', ScheduledAt: dueAt, Count: 1, Message: 'this cluster is a rehearsal' } as const;
+    return withNextTime(withGap(job, gap, at), nextOccurrence(schedule, Math.max(dueAt, at.timeOfDay)));
+  }
   const following = nextOccurrence(schedule, dueAt);
   const hasPassedAnother = following !== undefined && following <= at.timeOfDay;
   const latest = hasPassedAnother ? previousOccurrence(schedule, at.timeOfDay) : undefined;

@@ -2,6 +2,7 @@ import type { Instant } from '../../base/index.ts';
 import { isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
 import { isAssigned, isLive, mayStillRun, parseSlotKey, type SlotKey, slotKeyOf, tasksInSlot } from '../tasks/index.ts';
+import { isLoadingDump } from '../volumes/index.ts';
 import { initialMeta } from '../writes/write.ts';
 
 const holdId = (owner: string) => `hold:${owner}`;
@@ -24,9 +25,12 @@ export function holdRelease(view: View, owner: string): Change[] {
 
 /** Returns one of the holds on a slot. */
 export function findHold(view: View, slot: SlotKey): VolumeHold | undefined {
-  const [hold] = view.find('volumeHold', 'slot', slot);
-  if (hold !== undefined || view.count('volumeHold') === 0) return hold;
-  const stack = view.get('service', parseSlotKey(slot).serviceId)?.Spec.Labels?.[STACK_LABEL];
+  if (view.count('volumeHold') === 0) return undefined;
+  const { serviceId, slotRef } = parseSlotKey(slot);
+  const isLoading = () => slotRef.kind === 'slot' && isLoadingDump(view, { ServiceID: serviceId, Slot: slotRef.slot });
+  const hold = [...view.find('volumeHold', 'slot', slot)].find(({ Spec }) => !(Spec.AllowsLoading && isLoading()));
+  if (hold !== undefined) return hold;
+  const stack = view.get('service', serviceId)?.Spec.Labels?.[STACK_LABEL];
   const ofStack = stack === undefined ? [] : [...view.find('volumeHold', 'stack', stack)];
   return ofStack.some(({ Spec }) => Spec.ExemptSlot === slot) ? undefined : ofStack[0];
 }

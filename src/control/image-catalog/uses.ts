@@ -58,7 +58,7 @@ function* usesOf(
 }
 
 /** An older version still has tasks while an update is in progress or paused. */
-function hasActiveTask(view: View, { ServiceID, SpecVersion }: TaskTemplate): boolean {
+export function hasActiveTask(view: View, { ServiceID, SpecVersion }: TaskTemplate): boolean {
   for (const { Internal, Status } of view.tasksOfService(ServiceID))
     if (Internal.SpecVersion === SpecVersion && taskStateOrder[Status.State] <= taskStateOrder.running) return true;
   return false;

@@ -12,6 +12,7 @@ import {
   hostClaims,
   INGRESS_CA_ID,
   isIngressNode,
+  isRehearsal,
   labelValue,
   type Node,
   parseInstant,
@@ -232,6 +233,7 @@ function acmeCertificateJob(issuer: CertificateIssuer): LeaderJob<AcmeOrder, Iss
       const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
       if (!isEnabled(view) || account === undefined || desiredCertificate(view, host)?.source !== 'acme')
         return undefined;
+      if (isRehearsal(view)) return undefined;
       const email = labelValue(spec, 'ruche.ingress.acme-email');
       const trustedRoots = labelValue(spec, 'ruche.ingress.acme-ca');
       return {

@@ -230,3 +230,10 @@ export function checkNoDumpRestore(view: View, stack: string): void {
   const reason = `a dump is being restored in the stack ${stack}; wait for that, or run: ruche volume restore --cancel ${restore.ID}`;
   throw controlError('stack-conflict', { reason });
 }
+
+/** @throws {RucheError} `stack-conflict` while a stack waits for lost data, because its new tasks could not start. */
+export function checkNoRecovery(view: View, stack: string): void {
+  if ([...view.find('recovery', 'stack', stack)].length === 0) return;
+  const reason = `the stack ${stack} is waiting for its data; to see what is missing, run: ruche status`;
+  throw controlError('stack-conflict', { reason });
+}

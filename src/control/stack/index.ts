@@ -26,7 +26,7 @@ export {
   taskEffects,
 } from './effects.ts';
 export { type FoundVolume, type VolumeInventory, volumesToLookUp, withExistingVolumes } from './existing-data.ts';
-export { cancelDeployment } from './failure.ts';
+export { cancelDeployment, stopDeployment } from './failure.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './failure-log.ts';
 export { contentOf, latestRecord, servicesOfStack } from './find.ts';
 export { predictFit } from './fit.ts';

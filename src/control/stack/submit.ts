@@ -21,7 +21,7 @@ import { initialMeta, timeOfDay, UNSCHEDULED_WARNING, type WriteContext } from '
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
-import { checkDataIsUsable, checkNoDumpRestore } from './existing-data.ts';
+import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { describeJobs } from './failure.ts';
 import { contentOf, latestRecord, servicesOfStack } from './find.ts';
 import { removedFirst } from './handover.ts';
@@ -83,6 +83,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   if (stored !== undefined && stored.Deployment.Phase !== 'ended')
     throw controlError('stack-busy', { name, revision: latestRecord(stored).Number });
   checkNoDumpRestore(view, name);
+  if (candidate.origin !== 'removal') checkNoRecovery(view, name);
   const fallback =
     origin === 'removal' ? undefined : withAdoptedData(candidate, chooseFallback(candidate, stored, now));
   options.authorize(fallback?.content);

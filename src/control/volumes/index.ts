@@ -51,11 +51,13 @@ export {
   findVolumeRecord,
   hasVolumeRecords,
   hostnameOfData,
+  isInRecovery,
   isLeftBehind,
   placeOf,
   RecordWrites,
   recordsOfSlot,
   siteOfRecords,
+  slotOfClaim,
 } from './records.ts';
 export { dataRelocation, type RelocatedVolume, type Relocation } from './relocation.ts';
 export {

@@ -70,7 +70,7 @@ export function activeDumpRestores(view: View): VolumeRestore[] {
 }
 
 /** Reports whether a task is in a slot that is loading a dump. It gets no traffic, because its data is incomplete and may be discarded. */
-export function isLoadingDump(view: View, { ServiceID, Slot }: Task): boolean {
+export function isLoadingDump(view: View, { ServiceID, Slot }: Pick<Task, 'ServiceID' | 'Slot'>): boolean {
   if (view.count('volumeRestore') === 0) return false;
   return activeDumpRestores(view).some(
     ({ Spec: { Dump }, Status }) => Dump?.ServiceID === ServiceID && Dump.Slot === Slot && isDumpPhase(Status.Phase),

@@ -6,12 +6,14 @@ import {
   type VolumeRecord,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { hostnameOfData, isLeftBehind } from './records.ts';
+import { hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
 
 /** Describes the data that is lost or was left behind, for `ruche status`. It scans the records. */
 export function volumeRecordProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
   return [...view.list('volumeRecord')].flatMap((record) => {
     const { ID, Stack } = record;
+    // The recovery reports its own progress.
+    if (isInRecovery(view, record) && view.get('node', record.NodeID) === undefined) return [];
     const Message = permissions?.views(Stack) === false ? undefined : describeRecordProblem(view, record);
     return Message === undefined ? [] : [{ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }];
   });

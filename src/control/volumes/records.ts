@@ -65,6 +65,11 @@ export function describeVolumeRecord(view: View, record: VolumeRecord): string {
   return `${describeVolumes([record.Name])} on ${hostnameOfData(view, record)}`;
 }
 
+/** A recovery restores the volumes of a replica one by one, so the replica keeps its claims on those that are still missing. */
+export function isInRecovery(view: View, { ID }: VolumeRecord): boolean {
+  return [...view.find('recovery', 'record', ID)].length > 0;
+}
+
 export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
   return Claims.length === 0 && Released?.Reason === 'left-behind';
 }
@@ -164,7 +169,7 @@ export class RecordWrites {
     const [first] = records;
     if (first === undefined) return;
     for (const other of recordsOfSlot(this.view, key))
-      if (other.NodeID !== first.NodeID) this.release(other, key, reason);
+      if (other.NodeID !== first.NodeID && !isInRecovery(this.view, other)) this.release(other, key, reason);
     for (const record of records) this.claim(record, key, 'confirmed');
   }
 

@@ -48,7 +48,7 @@ export interface BackupRepository extends Meta {
     /** `parseBackupLocation` accepts it. */
     readonly Location: string;
     readonly Retention: Retention;
-    /** A cron expression for backups of the cluster state. */
+    /** A cron expression for backups of the cluster state. They are daily without it, and an empty text turns them off. */
     readonly ClusterSchedule?: string;
   };
   readonly Internal: InternalMeta & {
@@ -127,12 +127,15 @@ export interface BackupRecord extends Meta {
 
 export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_3, indexes: {} };
 
+/** Returns the first 12 digits of an image ID. */
+export const shortImageId = (id: string): string => id.replace('sha256:', '').slice(0, 12);
+
 /** A snapshot in the repository, as its tags describe it. It may come from another cluster. */
 export interface BackupSnapshot {
   readonly ID: string;
   /** The time of day at which the backup started, in RFC 3339 format. The snapshots of one backup have the same time. */
   readonly Time: string;
-  readonly Kind: SnapshotKind;
+  readonly Kind: SnapshotKind | 'image';
   readonly ClusterID: string;
   readonly NodeID: string;
   readonly Hostname: string;
@@ -147,6 +150,10 @@ export interface BackupSnapshot {
   readonly VolumeIDs?: readonly string[];
   /** One of those records has replaced an earlier one, so the snapshot does not continue those without IDs. */
   readonly IsAfterReset?: boolean;
+  /** The ID of the image that it archives. */
+  readonly Image?: string;
+  /** For the cluster state, the results of `shortImageId` for the images that its services run. */
+  readonly NeededImages?: readonly string[];
   /** The snapshot's only file. */
   readonly Path: string;
   readonly SizeBytes: number;

@@ -12,6 +12,8 @@ export interface VolumeHold extends Meta {
     readonly Stack?: string;
     /** The key of a slot that no hold on its stack applies to. A hold on the slot itself still does. */
     readonly ExemptSlot?: string;
+    /** Lets one of `Slots` run while it loads a dump. */
+    readonly AllowsLoading?: true;
     /** Completes the status of a waiting task, "waiting for …". */
     readonly Reason: string;
   };

@@ -1,7 +1,14 @@
 import { createReadStream } from 'node:fs';
 import { connect } from 'node:net';
-import { apiError, type BackupPort } from '../../api/index.ts';
-import type { Clock, Random } from '../../base/index.ts';
+import {
+  type AddressRequest,
+  apiError,
+  type BackupPort,
+  type ClusterRestorePort,
+  DEFAULT_LISTEN_ADDR,
+  resolveAddresses,
+} from '../../api/index.ts';
+import { assert, type Clock, type Random } from '../../base/index.ts';
 import {
   type BackupMetadata,
   caError,
@@ -15,8 +22,16 @@ import {
   writeKeyFile,
 } from '../../ca/index.ts';
 import { managerNode, nextEpoch } from '../../manager/index.ts';
-import { certificateExpiryMs, featureLevelError, type Node, type NodeId, newId, timestamp } from '../../model/index.ts';
-import { Store, snapshotSlices } from '../../store/index.ts';
+import {
+  certificateExpiryMs,
+  clockOffsetMs,
+  featureLevelError,
+  type Node,
+  type NodeId,
+  newId,
+  timestamp,
+} from '../../model/index.ts';
+import { Store, snapshotSlices, type Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
 import { hostInterfaces, withPort } from '../address.ts';
 import type { NodeConfig } from '../context.ts';
@@ -48,8 +63,12 @@ export interface BackupSummary extends BackupMetadata {
 }
 
 /** Reads and validates an entire backup. A backup that passes can be restored. */
-export async function readBackup(file: string, passphrase: string): Promise<BackupSummary & { readonly store: Store }> {
-  const { clusterId, createdAt, chunks } = await openBackup(createReadStream(file), passphrase);
+export function readBackup(file: string, passphrase: string): Promise<BackupSummary & { readonly store: Store }> {
+  return decodeBackup(createReadStream(file), passphrase);
+}
+
+async function decodeBackup(bytes: AsyncIterable<Uint8Array>, passphrase: string) {
+  const { clusterId, createdAt, chunks } = await openBackup(bytes, passphrase);
   const store = new Store();
   await store.restore(chunks);
   return { clusterId, createdAt, nodes: store.count('node'), services: store.count('service'), store };
@@ -87,7 +106,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupSumm
     if (await exists(directory.path)) throw apiError('already-in-swarm');
     try {
       await directory.create();
-      await writeState(directory, content.store, options);
+      await writeState(directory, content.store, options, 'active');
     } catch (error) {
       await directory.remove(wall.now());
       throw error;
@@ -98,8 +117,54 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupSumm
   return content;
 }
 
+/** Lets a running daemon become the first manager of a cluster that is restored on new machines. */
+export function clusterRestorePort(
+  swarm: Pick<SwarmNode, 'restore'>,
+  context: Pick<RestoreOptions, 'wall' | 'random' | 'version'>,
+): ClusterRestorePort {
+  return {
+    readState: async (backup, passphrase) => (await decodeBackup(backup, passphrase)).store,
+    reachableManagers,
+    async startManager(store, changes, AdvertiseAddr, signal) {
+      const addresses = restoredAddresses({ ListenAddr: DEFAULT_LISTEN_ADDR, AdvertiseAddr });
+      for (const transaction of changes) applyOffline(store, transaction, context.wall);
+      const write = (directory: SwarmDirectory) =>
+        writeState(directory, store, { ...context, addresses, isForced: false }, 'pause');
+      await swarm.restore(write, store.cluster()?.Internal.UnlockKey, signal);
+    },
+  };
+}
+
+/** Resolves the addresses of a restored manager on this host. */
+export function restoredAddresses(request: AddressRequest): RestoreOptions['addresses'] {
+  const { listen, advertise } = resolveAddresses(request, hostInterfaces(), true);
+  if (advertise === undefined) throw apiError('advertise-address-none');
+  return {
+    advertiseHost: advertise.host,
+    advertisePort: advertise.port,
+    listenHost: listen.host,
+    listenPort: listen.port,
+  };
+}
+
+/** Changes a state that no manager has loaded yet. */
+function applyOffline(store: Store, transaction: Transaction, wall: Pick<Clock, 'now'>): void {
+  const { outcomes } = store.apply(store.index + 1, {
+    version: 1,
+    epoch: store.cluster()?.Internal.Epoch ?? 0,
+    storeTime: wall.now() - clockOffsetMs(store),
+    transactions: [transaction],
+  });
+  assert(outcomes[0]?.applied === true, 'nothing else writes to a state that is being restored');
+}
+
 /** Writes the member file last, because the daemon ignores the other files without it. */
-async function writeState(directory: SwarmDirectory, store: Store, options: RestoreOptions): Promise<void> {
+async function writeState(
+  directory: SwarmDirectory,
+  store: Store,
+  options: Omit<RestoreOptions, 'file' | 'passphrase' | 'configuration'>,
+  Availability: 'active' | 'pause',
+): Promise<void> {
   const { addresses, wall, random } = options;
   const cluster = store.cluster();
   if (cluster === undefined) throw caError('backup-damaged', { reason: 'it contains no cluster object' });
@@ -120,17 +185,12 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
   const nodeAddress = addresses.advertiseHost;
   const object =
     former === undefined
-      ? managerNode({ request: {}, nodeId, certificate, managerAddress, nodeAddress })
+      ? managerNode({ request: { Availability }, nodeId, certificate, managerAddress, nodeAddress })
       : {
           ...former,
           Internal: { ...former.Internal, Certificates: [certificate], ManagerCertExpiry: certificate.ValidUntil },
         };
-  store.apply(store.index + 1, {
-    version: 1,
-    epoch: cluster.Internal.Epoch,
-    storeTime: wall.now() - (cluster.Internal.ClockOffsetMs ?? 0),
-    transactions: [{ preconditions: [], changes: [{ kind: 'put', table: 'node', object, newVersion: true }] }],
-  });
+  applyOffline(store, { preconditions: [], changes: [{ kind: 'put', table: 'node', object, newVersion: true }] }, wall);
   const dataKey = random.bytes(DATA_KEY_BYTES);
   const rootCertificates = trustedRoots(cluster);
   const keys = { dataKey, identity: { nodeId, ...identity, rootCertificates }, lock: desiredLock(cluster) };

@@ -166,6 +166,15 @@ export class MemberImages implements ImagesPort {
     return this.#replicator.replicate(id, signal);
   }
 
+  async *exportImage(id: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    await this.#replicas.ensure(id, 'cluster', signal);
+    yield* this.#replicas.archive(id, signal);
+  }
+
+  importImage(...args: Parameters<ImagesPort['importImage']>): Promise<void> {
+    return this.#replicas.addArchive(...args);
+  }
+
   async close(): Promise<void> {
     await Promise.all([this.#replicator.stop(), this.#replicas.close()]);
   }

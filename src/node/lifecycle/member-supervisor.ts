@@ -120,6 +120,22 @@ export class MemberSupervisor {
     }
   }
 
+  /** Starts a manager from the files that `write` creates, of which the member file must be the last. If that fails, nothing remains. */
+  async restore(write: (directory: SwarmDirectory) => Promise<void>, unlockKey: string | undefined): Promise<void> {
+    if (this.state.kind !== 'inactive') throw apiError('already-in-swarm');
+    const directory = this.#directory;
+    try {
+      await directory.create();
+      await directory.checkDiskSpace();
+      await write(directory);
+    } catch (error) {
+      await directory.remove(this.#context.clock.now());
+      throw directory.explainError(error);
+    }
+    await this.resume(unlockKey);
+    if (this.#state.kind === 'error') throw apiError('swarm-state-unusable', { reason: this.#state.error });
+  }
+
   /** Stops `running`, rewrites its member file with `update`, and starts it again. Once the file is written, the change survives a crash. */
   async restart(running: ActiveMember, update: (member: Member) => Member): Promise<void> {
     const { unlockKey } = running;

@@ -43,6 +43,7 @@ import {
   withForceNewCluster,
 } from './new-member.ts';
 import { OperationLock } from './operation-lock.ts';
+import type { SwarmDirectory } from './swarm-directory.ts';
 
 /** How long `swarm init` and `swarm unlock` wait for the node to become ready. They succeed after this time even if it is not. */
 const READY_TIMEOUT_MS = 10_000;
@@ -149,6 +150,18 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
       await this.#supervisor.restart(running, (member) => withForceNewCluster(member, init, epoch));
       await this.#waitUntilReady(nodeId, init, signal);
       return nodeId;
+    });
+  }
+
+  /** Makes this node the only manager of a restored state. See `MemberSupervisor.restore`. */
+  restore(
+    write: (directory: SwarmDirectory) => Promise<void>,
+    unlockKey: string | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
+    return this.#operations.run('force-new-cluster', async () => {
+      await this.#supervisor.restore(write, unlockKey);
+      await this.#waitFor(() => this.#supervisor.member?.hasConnected === true, READY_TIMEOUT_MS, signal);
     });
   }
 

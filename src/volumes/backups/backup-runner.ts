@@ -4,6 +4,8 @@ import {
   type BackupResult,
   type BackupTarget,
   backupProgress,
+  currentImages,
+  imagesToReplicate,
   type MaintenanceIo,
   type MaintenanceResult,
   planBackup,
@@ -21,6 +23,7 @@ import {
   type SavedSnapshot,
   type Service,
   STACK_LABEL,
+  shortImageId,
   timestamp,
   type VerificationRequest,
   type VolumeRecord,
@@ -50,6 +53,8 @@ export interface RunnerOptions {
   readonly transport: VolumeTransport;
   readonly restic: Restic;
   readonly exportCluster: (passphrase: string | undefined, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
+  /** Streams an image without a registry as an archive for `docker load`. */
+  readonly exportImage: (id: string, signal: AbortSignal) => AsyncIterable<Uint8Array>;
 }
 
 /** One backup in progress. */
@@ -61,6 +66,8 @@ interface Run {
   readonly onBytes: (bytes: number) => void;
   readonly signal: AbortSignal;
 }
+
+type Origin = Omit<SnapshotOrigin, keyof Run['origin']>;
 
 /** Opens the content of a snapshot. */
 type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
@@ -104,7 +111,13 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       const Reason = await restic.check(access, Internal.Damage ? 'all' : (Internal.Checks ?? 0), signal);
       // The retention could expire the last snapshots that can be read.
       if (Reason !== undefined) return { damage: { Reason, Snapshots: [] } };
-      await restic.expire(access, view.cluster()?.ID ?? '', Spec.Retention, signal);
+      await restic.expire(
+        access,
+        view.cluster()?.ID ?? '',
+        Spec.Retention,
+        imagesToReplicate(manager().view()),
+        signal,
+      );
       return {};
     });
   }
@@ -165,15 +178,41 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
   /** The backup is encrypted with the repository's password, so that one secret is enough to restore everything. */
   async #backUpCluster(run: Run): Promise<string[]> {
-    const { exportCluster } = this.#options;
+    const { exportCluster, manager } = this.#options;
+    const errors = await this.#backUpImages(run);
+    const NeededImages = Array.from(currentImages(manager().view()).keys(), shortImageId);
     async function* source(signal: AbortSignal) {
       yield* await exportCluster(run.access.Credentials.Password, signal);
     }
     // The snapshots of all leaders form one series.
     run.snapshots.push(
-      await this.#save(run, { Kind: 'cluster', NodeID: run.origin.ClusterID, Hostname: '' }, [], source),
+      await this.#save(run, { Kind: 'cluster', NodeID: run.origin.ClusterID, Hostname: '', NeededImages }, [], source),
     );
-    return [];
+    return errors;
+  }
+
+  /** Saves the images of the services that neither a registry nor the repository has. Returns the errors. */
+  async #backUpImages(run: Run): Promise<string[]> {
+    const { manager, restic, exportImage } = this.#options;
+    const { ClusterID } = run.origin;
+    if (currentImages(manager().view()).size === 0) return [];
+    const handled = new Set((await restic.listOrigins(run.access, ClusterID, run.signal)).map(({ Image }) => Image));
+    const errors: string[] = [];
+    // A deployment can add an image meanwhile, which the state that is saved next would need.
+    for (;;) {
+      const next = [...currentImages(manager().view())].find(([id]) => !handled.has(id));
+      if (next === undefined) return errors;
+      const [Image, name] = next;
+      handled.add(Image);
+      try {
+        await this.#store(run, { Kind: 'image', NodeID: ClusterID, Hostname: '', Image }, (signal) =>
+          exportImage(Image, signal),
+        );
+      } catch (error) {
+        run.signal.throwIfAborted();
+        errors.push(`the image ${name} was not saved: ${messageOf(error)}`);
+      }
+    }
   }
 
   /** Returns the errors. A replica that fails does not keep the others from being saved. */
@@ -237,12 +276,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     });
   }
 
-  async #save(
-    run: Run,
-    origin: Omit<SnapshotOrigin, keyof Run['origin']>,
-    Volumes: readonly string[],
-    source: Source,
-  ): Promise<SavedSnapshot> {
+  async #store(run: Run, origin: Origin, source: Source): Promise<Pick<SavedSnapshot, 'ID' | 'SizeBytes'>> {
     const { clock, restic } = this.#options;
     let SizeBytes = 0;
     const ID = await withStallTimeout(clock, { timeoutMs: STALL_MS, signal: run.signal }, (signal, onProgress) => {
@@ -253,6 +287,16 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       });
       return restic.store(run.access, { ...run.origin, ...origin }, content, signal);
     });
+    return { ID, SizeBytes };
+  }
+
+  async #save(
+    run: Run,
+    origin: Origin & Pick<SavedSnapshot, 'Kind'>,
+    Volumes: readonly string[],
+    source: Source,
+  ): Promise<SavedSnapshot> {
+    const { ID, SizeBytes } = await this.#store(run, origin, source);
     const NodeID = origin.NodeID as NodeId; // It is the cluster's ID for the cluster state, which has no volumes.
     const { Kind, VolumeIDs = [] } = origin;
     return {

@@ -6,7 +6,13 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { assert, type Clock, RucheError, sanitizeLine, withTimeoutSignal } from '../../base/index.ts';
 import type { RepositoryAccess } from '../../control/index.ts';
-import { type BackupSnapshot, parseBackupLocation, type RepositoryDamage, type Retention } from '../../model/index.ts';
+import {
+  type BackupSnapshot,
+  parseBackupLocation,
+  type RepositoryDamage,
+  type Retention,
+  shortImageId,
+} from '../../model/index.ts';
 import {
   describeExit,
   spawn,
@@ -40,7 +46,7 @@ const MAX_SHARES = 30;
 const FAILED_CHECK = /repository contains errors|LoadIndex returned errors|repository is damaged/;
 /** These errors are about the data itself. A network error must never match, because a repair deletes such snapshots. */
 const UNREADABLE_DATA =
-  /(?:cannot dump file|loading tree).*?(ciphertext verification failed|invalid hash|wrong data returned|not found in repository|no such file|does not exist)/;
+  /(?:cannot dump file|loading tree).*?(ciphertext verification failed|nonce is invalid|invalid hash|wrong data returned|not found in repository|no such file|does not exist)/;
 const PROXY_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY', 'https_proxy', 'http_proxy', 'no_proxy'];
 
 export interface ResticOptions {
@@ -93,8 +99,16 @@ export class Restic {
     await this.#run(access, ['unlock'], signal, OPEN_TIMEOUT_MS);
   }
 
-  /** Returns Ruche's snapshots of all clusters, oldest first. */
-  async list(access: RepositoryAccess, signal: AbortSignal): Promise<BackupSnapshot[]> {
+  /**
+   * Returns Ruche's snapshots of all clusters, oldest first.
+   *
+   * @param onUnreadable Receives those that are left out, because their size cannot be read.
+   */
+  async list(
+    access: RepositoryAccess,
+    signal: AbortSignal,
+    onUnreadable?: (snapshot: BackupSnapshot) => void,
+  ): Promise<BackupSnapshot[]> {
     const query = <T>(...args: string[]) => this.#query<T>(access, args, signal);
     // Only `find` reports the sizes in all versions. A snapshot that only one of the commands sees is being added or removed.
     const [snapshots, found] = await Promise.all([
@@ -105,7 +119,9 @@ export class Restic {
     return snapshots
       .flatMap((snapshot) => {
         const size = sizes.get(snapshot.id);
-        return (size !== undefined && parseSnapshot(snapshot, size)) || [];
+        const parsed = parseSnapshot(snapshot, size ?? 0);
+        if (parsed !== undefined && size === undefined) onUnreadable?.(parsed);
+        return (size !== undefined && parsed) || [];
       })
       .sort((a, b) => a.Time.localeCompare(b.Time));
   }
@@ -216,11 +232,40 @@ export class Restic {
     await this.#run(access, ['prune', '--quiet', '--max-unused=0'], signal, 0);
   }
 
-  /** Expires the snapshots of one cluster, and deletes unused data. No backup may be running. */
-  async expire(access: RepositoryAccess, clusterId: string, retention: Retention, signal: AbortSignal): Promise<void> {
+  /**
+   * Expires the snapshots of one cluster, and deletes unused data. No backup may be running.
+   *
+   * @param images The IDs of the images to keep, besides those that the remaining snapshots of the state need.
+   */
+  async expire(
+    access: RepositoryAccess,
+    clusterId: string,
+    retention: Retention,
+    images: ReadonlySet<string>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const forget = (...args: string[]) => this.#run(access, ['forget', '--quiet', '--prune', ...args], signal, 0);
     const policy = Object.entries(retention).map(([period, count]) => `--keep-${period.toLowerCase()}=${count}`);
-    const selection = [`--tag=${RUCHE_TAG},${tagOf('cluster', clusterId)}`, '--group-by=host,paths,tags'];
-    await this.#run(access, ['forget', '--quiet', '--prune', ...selection, ...policy], signal, 0);
+    const ofCluster = `--tag=${RUCHE_TAG},${tagOf('cluster', clusterId)}`;
+    await forget(ofCluster, '--group-by=host,paths,tags', ...policy);
+    // The snapshots of the state form one series, although their tags name different images.
+    await forget(`${ofCluster},${tagOf('kind', 'cluster')}`, '--group-by=host', ...policy);
+    const remaining = await this.listOrigins(access, clusterId, signal);
+    const needed = new Set(remaining.flatMap(({ NeededImages = [] }) => NeededImages));
+    const unused = remaining.filter(({ Image }) => Image && !images.has(Image) && !needed.has(shortImageId(Image)));
+    if (unused.length > 0) await forget('--', ...unused.map(({ ID }) => ID));
+  }
+
+  /** Returns the snapshots of one cluster without their sizes, which is faster than `list` and includes damaged ones. */
+  async listOrigins(
+    access: RepositoryAccess,
+    clusterId: string,
+    signal: AbortSignal,
+  ): Promise<Array<Omit<BackupSnapshot, 'SizeBytes'>>> {
+    const snapshots = await this.#query<ResticSnapshot>(access, ['snapshots'], signal);
+    return snapshots
+      .flatMap((snapshot) => parseSnapshot(snapshot, 0) ?? [])
+      .filter(({ ClusterID }) => ClusterID === clusterId);
   }
 
   async #query<T>(access: RepositoryAccess, args: readonly string[], signal: AbortSignal): Promise<T[]> {

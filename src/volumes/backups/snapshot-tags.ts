@@ -1,12 +1,12 @@
 /** How a snapshot is described in the repository. A new cluster has nothing else to go by. */
-import type { BackupSnapshot, SnapshotKind } from '../../model/index.ts';
+import type { BackupSnapshot } from '../../model/index.ts';
 
 export type SnapshotOrigin = Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
 
 /** Every snapshot of Ruche has this tag, so the repository can hold others too. */
 export const RUCHE_TAG = 'ruche';
 
-const KINDS: readonly SnapshotKind[] = ['files', 'dump', 'cluster'];
+const KINDS: ReadonlyArray<BackupSnapshot['Kind']> = ['files', 'dump', 'cluster', 'image'];
 
 /** restic splits tags at commas, and users and workers choose these values. */
 export const tagOf = (name: string, value: string | number) =>
@@ -28,10 +28,17 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     slot: Slot,
     volume: Volume,
     'volume-ids': origin.VolumeIDs?.join('.') || undefined,
+    image: origin.Image,
+    'needed-images': origin.NeededImages?.join('.') || undefined,
     'after-reset': origin.IsAfterReset ? 'true' : undefined,
   };
   const tags = Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [tagOf(name, value)]));
-  const fileNames = { files: `${Volume}.tar`, dump: `${Service}.${Slot}.dump`, cluster: 'swarm.backup' };
+  const fileNames = {
+    files: `${Volume}.tar`,
+    dump: `${Service}.${Slot}.dump`,
+    cluster: 'swarm.backup',
+    image: 'image.tar',
+  };
   return [
     `--stdin-filename=${fileNames[Kind]}`,
     `--host=${NodeID}`,
@@ -59,6 +66,8 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
   const [Stack, Service, slot, Volume] = ['stack', 'service', 'slot', 'volume'].map((name) => tags.get(name));
   const ServiceID = tags.get('service-id');
   const VolumeIDs = tags.get('volume-ids')?.split('.');
+  const Image = tags.get('image');
+  const NeededImages = tags.get('needed-images')?.split('.');
   return {
     ID: snapshot.id,
     Time: new Date(snapshot.time).toISOString(),
@@ -73,6 +82,8 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     ...(Volume && { Volume }),
     ...(VolumeIDs?.every((id) => /^[0-9a-z]{25}$/.test(id)) && { VolumeIDs }),
     ...(tags.has('after-reset') && { IsAfterReset: true }),
+    ...(Image && { Image }),
+    ...(NeededImages && { NeededImages }),
     Path,
     SizeBytes,
   };

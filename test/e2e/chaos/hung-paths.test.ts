@@ -1,5 +1,4 @@
-import { readdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir, readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
@@ -79,7 +78,6 @@ test('a path that hangs blocks only its users, which name it and continue after 
   await docker('service rm removed');
 
   await share.repair();
-  await writeFile(join(share.path, 'passphrase'), 'sesame');
   for (const service of ['bind', 'volume'])
     await expect.poll(() => countTasks(service, 'Running'), POLL).toBe(REPLICAS);
 });

@@ -36,6 +36,21 @@ describe('restic', { ...requiresRestic }, () => {
   });
   afterAll(() => rm(directory, { recursive: true }));
 
+  test('expires an image with the last snapshot of the state that needs it', async () => {
+    const access = { Location: join(directory, 'images'), Credentials: { Password: 'password' } };
+    await restic.openOrCreate(access, never);
+    const common = { ClusterID: 'cluster', NodeID: 'cluster', Hostname: '' };
+    for (const day of ['1', '2', '3']) {
+      const Time = `2020-01-0${day}T00:00:00Z`;
+      await restic.store(access, { ...common, Time, Kind: 'image', Image: `sha256:${day}` }, content(), never);
+      await restic.store(access, { ...common, Time, Kind: 'cluster', NeededImages: [day] }, content(), never);
+    }
+    const retention = { Last: 1, Hourly: 0, Daily: 0, Weekly: 0, Monthly: 0, Yearly: 0 };
+    await restic.expire(access, 'cluster', retention, new Set(['sha256:1']), never);
+    const kept = (await restic.list(access, never)).map(({ Image, NeededImages }) => Image ?? `state ${NeededImages}`);
+    expect(kept.sort()).toEqual(['sha256:1', 'sha256:3', 'state 3']);
+  });
+
   test('stores only complete streams, and notices and repairs a damaged repository', async () => {
     const access = { Location: join(directory, 'repository'), Credentials: { Password: 'password' } };
     expect(await restic.openOrCreate(access, never)).toBe(true);

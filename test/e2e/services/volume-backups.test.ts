@@ -163,7 +163,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     await setRepository('--keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0');
     await waitFor(
       'the repository is pruned',
-      async () => /checked \(UTC\): \d/.test(await ruche('backup repository show')),
+      async () => /checked: \d/.test(await ruche('backup repository show')),
       120_000,
     );
     expect((await snapshots('embedded-dump')).map(({ SizeBytes }) => SizeBytes)).toEqual([30_000_000, 6]);

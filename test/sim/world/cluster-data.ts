@@ -7,7 +7,14 @@ import {
   type VolumeCheckIo,
   type VolumeIo,
 } from '../../../src/control/index.ts';
-import { type BackupSnapshot, type NodeId, nameOf, STACK_LABEL, type VolumeBinding } from '../../../src/model/index.ts';
+import {
+  type BackupSnapshot,
+  CLUSTER_BACKUP,
+  type NodeId,
+  nameOf,
+  STACK_LABEL,
+  type VolumeBinding,
+} from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { requireRecordedData } from '../../../src/volumes/index.ts';
 import type { Host } from './host.ts';
@@ -124,6 +131,7 @@ export class ClusterData {
       verify: async () => ({}),
       backUp: async (subject, _copiesFiles, signal) => {
         const startedAt = view().storeTime;
+        if (subject === CLUSTER_BACKUP) return { startedAt, snapshots: [], errors: [] };
         const service = view().get('service', subject);
         if (service === undefined) throw new Error('the service was removed');
         const { targets, errors } = planBackup(view(), service, true);

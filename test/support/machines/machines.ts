@@ -66,13 +66,20 @@ export class Machines {
     return `/proc/${this.#servers.get(`server${index}`)?.pid}/root/run/ruche/ruche.sock`;
   }
 
+  /** Turns a server off, and deletes its disk. */
+  async destroy(name: string): Promise<void> {
+    const server = this.#servers.get(name);
+    this.#servers.delete(name);
+    if (server?.kill('SIGKILL')) await once(server, 'exit');
+    const namespace = `${this.#namespace}-${name}`;
+    // This waits for the server's processes, which end with its first one.
+    await removeCgroups([namespace]);
+    await succeed('ip', ['netns', 'delete', namespace]);
+    await rm(join(this.directory, namespace), { recursive: true, force: true, maxRetries: 5 });
+  }
+
   async stop(): Promise<void> {
-    for (const [name, server] of this.#servers) {
-      if (server.kill('SIGKILL')) await once(server, 'exit');
-      // This waits for the server's processes, which end with its first one.
-      await removeCgroups([`${this.#namespace}-${name}`]);
-      await succeed('ip', ['netns', 'delete', `${this.#namespace}-${name}`]);
-    }
+    for (const name of [...this.#servers.keys()]) await this.destroy(name);
     await succeed('ip', ['netns', 'delete', this.#namespace]);
     await rm(this.directory, { recursive: true, maxRetries: 5 });
   }

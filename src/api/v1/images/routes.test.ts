@@ -22,6 +22,8 @@ beforeAll(async () => {
       volumePaths: async () => [],
       addLayer: async () => undefined,
       addImages: async () => ({ images: [image] }),
+      exportImage: () => expect.unreachable(),
+      importImage: () => expect.unreachable(),
       replicate: async () => undefined,
     }),
     registries: {

@@ -1,5 +1,12 @@
-import { backupCancellation, backupRequest, backupStateOf, controlError } from '../../../control/index.ts';
-import { newId, type Service } from '../../../model/index.ts';
+import { assert } from '../../../base/index.ts';
+import {
+  backupCancellation,
+  backupRequest,
+  backupStateOf,
+  controlError,
+  stateBackupRequest,
+} from '../../../control/index.ts';
+import { CLUSTER_BACKUP, newId, type Service } from '../../../model/index.ts';
 import { backupStatuses, describeBackups } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -26,6 +33,14 @@ export function backupHandlers(ports: ApiPorts) {
     'GET /backups': async ({ signal, identity }) => {
       const view = await consistentView(swarm, signal);
       return json(backupStatuses(view, requireManager(swarm).storeNow(), identity?.permissions));
+    },
+    'POST /backups/state': async ({ signal }) => {
+      const id = newId(ports.random);
+      await commit(swarm, signal, 'the backup', (view, now) => stateBackupRequest(view, id, now));
+      const view = await consistentView(swarm, signal);
+      const state = backupStateOf(view, CLUSTER_BACKUP);
+      assert(state !== undefined, 'the cluster state is always a subject of backups');
+      return json(describeBackups(view, state, requireManager(swarm).storeNow()));
     },
     'GET /services/{id}/backup': describe,
     'POST /services/{id}/backup': async (exchange, { CopiesFiles = false }) => {

@@ -1,5 +1,12 @@
 import type { RepositoryInfo, RepositoryRequest } from '../../../contract/index.ts';
-import { findRepository, repositoryUpdate, requireRepository, verificationUpdate } from '../../../control/index.ts';
+import {
+  clusterScheduleOf,
+  findRepository,
+  repositoryUpdate,
+  requireNoRehearsal,
+  requireRepository,
+  verificationUpdate,
+} from '../../../control/index.ts';
 import {
   type BackupLocation,
   clockOffsetMs,
@@ -42,15 +49,12 @@ export function repositoryHandlers(ports: ApiPorts) {
 
 async function setRepository(ports: ApiPorts, exchange: Exchange, request: RepositoryRequest) {
   const { signal } = exchange;
-  const location = parseBackupLocation(request.Location);
-  if (location === undefined)
-    throw invalid(
-      'the location must look like s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH or /PATH',
-    );
+  const location = requireLocation(request.Location);
   const Location = location.text;
   exchange.subject = { id: undefined, name: Location };
   const view = await consistentView(ports.swarm, signal);
   requireFeature(view, { name: 'a backup repository', level: LEVEL_0_3 });
+  requireNoRehearsal(view);
   const stored = findRepository(view);
   const current = stored?.Spec.Location === Location ? stored : undefined;
   const Credentials = credentialsOf(location, request, current?.Internal.Credentials);
@@ -59,16 +63,24 @@ async function setRepository(ports: ApiPorts, exchange: Exchange, request: Repos
   if (schedule?.kind === 'invalid')
     throw invalid(`the schedule of the cluster's backups is invalid: ${schedule.reason}`);
   const Retention = { ...(current?.Spec.Retention ?? DEFAULT_RETENTION), ...request.Retention };
-  const Spec = { Location, Retention, ...(ClusterSchedule && { ClusterSchedule }) };
+  const Spec = { Location, Retention, ...(ClusterSchedule !== undefined && { ClusterSchedule }) };
 
   const IsNew = await requireVolumes(ports).openRepository({ Location, Credentials }, signal);
   await commit(ports.swarm, signal, 'the backup repository', (latest, now) =>
     repositoryUpdate(latest, { Spec, Credentials }, now),
   );
-  return json({ ...Spec, IsNew } satisfies RepositoryInfo);
+  return json({ ...describeRepository(await consistentView(ports.swarm, signal)), IsNew } satisfies RepositoryInfo);
 }
 
-function credentialsOf(
+export function requireLocation(text: string): BackupLocation {
+  const location = parseBackupLocation(text);
+  if (location !== undefined) return location;
+  throw invalid(
+    'the location must look like s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH or /PATH',
+  );
+}
+
+export function credentialsOf(
   { kind }: BackupLocation,
   request: RepositoryRequest,
   current: RepositoryCredentials | undefined,
@@ -85,8 +97,11 @@ function credentialsOf(
 function describeRepository(view: View): RepositoryInfo {
   const { Spec, Internal } = requireRepository(view);
   const { Maintenance, Verification, Damage } = Internal;
+  const ClusterSchedule = clusterScheduleOf(view);
   return {
-    ...Spec,
+    Location: Spec.Location,
+    Retention: Spec.Retention,
+    ...(ClusterSchedule && { ClusterSchedule }),
     ...(Maintenance && { MaintainedAt: timestamp(Maintenance.At + clockOffsetMs(view)) }),
     ...(Maintenance?.Error !== undefined && { MaintenanceError: Maintenance.Error }),
     ...(Maintenance?.RequestID !== undefined && { ServedVerification: Maintenance.RequestID }),

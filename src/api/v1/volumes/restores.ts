@@ -1,8 +1,10 @@
 import { withTimeout } from '../../../base/index.ts';
 import type { RestoreInfo, RestorePlanInfo, RestoreRequest } from '../../../contract/index.ts';
 import {
+  allOf,
   controlError,
   planRestore,
+  recoveryCancellation,
   repositoryAccess,
   restoreCancellation,
   restoreCreation,
@@ -33,12 +35,14 @@ export function restoreHandlers(ports: ApiPorts) {
     'GET /restores/{id}': async (exchange) =>
       json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange))),
     'POST /restores/{id}/cancel': async (exchange) => {
-      await commit(swarm, exchange.signal, 'the restore', (view, now) =>
-        restoreCancellation(view, findRestore(view, exchange), flag(exchange.query, 'force'), {
+      await commit(swarm, exchange.signal, 'the restore', (view, now) => {
+        const restore = findRestore(view, exchange);
+        const cancellation = restoreCancellation(view, restore, flag(exchange.query, 'force'), {
           now,
           random: ports.random,
-        }),
-      );
+        });
+        return allOf([cancellation, ...recoveryCancellation(view, restore.ID)]);
+      });
       return json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange)));
     },
   } satisfies Handlers;

@@ -9,6 +9,7 @@ import { importHandlers } from './imports.ts';
 import { volumeListHandlers } from './list.ts';
 import { moveHandlers } from './moves.ts';
 import { recordHandlers } from './records.ts';
+import { recoveryHandlers } from './recovery.ts';
 import { repositoryHandlers } from './repository.ts';
 import { restoreHandlers } from './restores.ts';
 
@@ -19,6 +20,7 @@ export function volumeHandlers(ports: ApiPorts) {
     ...repositoryHandlers(ports),
     ...backupHandlers(ports),
     ...restoreHandlers(ports),
+    ...recoveryHandlers(ports),
     ...importHandlers(ports),
     ...exportHandlers(ports),
     ...moveHandlers(ports),

@@ -1,0 +1,216 @@
+import { formatList, formatTimestamp, plural, RucheError } from '../../../base/index.ts';
+import type { ClusterRestoreInfo, ClusterRestoreRequest, RecoveryPlan } from '../../../contract/index.ts';
+import {
+  allOf,
+  chooseState,
+  clusterRestoreStart,
+  controlError,
+  type DataPlan,
+  imagesToReplicate,
+  nodeRemoval,
+  planClusterRestore,
+  planRecoveries,
+  type RepositoryAccess,
+  recoveryCreation,
+  repositoryAccess,
+  restoredStateChanges,
+  unreadyServices,
+} from '../../../control/index.ts';
+import {
+  type BackupSnapshot,
+  CLUSTER_RESTORE_ID,
+  type ClusterRestore,
+  clockOffsetMs,
+  LEVEL_0_4,
+  nameOf,
+  parseInstant,
+} from '../../../model/index.ts';
+import { describeRecoveries } from '../../../status/index.ts';
+import { requireFeature, type View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
+import { invalid } from '../../http/errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { findSubject } from '../../lookup/objects.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Handlers } from '../handlers.ts';
+import { credentialsOf, requireLocation } from './repository.ts';
+
+export function recoveryHandlers(ports: ApiPorts) {
+  const { swarm } = ports;
+  return {
+    'POST /cluster-restore': async ({ signal }, body) =>
+      json(await restoreCluster(ports, body, signal).catch(explainReadFailure)),
+    'GET /cluster-restore': async ({ signal }) => json(describeClusterRestore(await consistentView(swarm, signal))),
+    'POST /cluster-restore/images/{id}': (exchange) => restoreImage(ports, exchange),
+    'POST /cluster-restore/start': async ({ signal }) => {
+      await commit(swarm, signal, 'the nodes', (view) => clusterRestoreStart(view, requireClusterRestore(view)));
+      return json({});
+    },
+    'POST /nodes/{id}/recovery': async (exchange, { DryRun = false }) =>
+      json(await recoverNode(ports, exchange, DryRun)),
+    'GET /recovery': async ({ signal }) => {
+      const view = await consistentView(swarm, signal);
+      return json({ ...describeRecoveries(view), Services: unreadyServices(view) });
+    },
+  } satisfies Handlers;
+}
+
+async function restoreCluster(
+  ports: ApiPorts,
+  request: ClusterRestoreRequest,
+  signal: AbortSignal,
+): Promise<RecoveryPlan> {
+  const { clusterRestore: host, swarm, clock, wall = clock, random } = ports;
+  if (host === undefined || swarm.membership().kind !== 'inactive') throw apiError('already-in-swarm');
+  const { IsRehearsal, Before } = request;
+  const before = Before === undefined ? Number.POSITIVE_INFINITY : parseInstant(Before);
+  if (before === undefined) throw invalid('Before must be a time in RFC 3339 format');
+  const location = requireLocation(request.Location);
+  const access = { Location: location.text, Credentials: credentialsOf(location, request, undefined) };
+
+  const repository = requireVolumes(ports);
+  // The content of an image does not depend on when it was saved.
+  const isCandidate = ({ Kind, Time }: BackupSnapshot) => Kind === 'image' || Date.parse(Time) < before;
+  const { all, warnings } = await listForRecovery(ports, access, signal);
+  const candidates = all.filter(isCandidate);
+  const saved = chooseState(candidates, request.Cluster);
+  const snapshots = candidates.filter(({ ClusterID }) => ClusterID === saved.ClusterID);
+  const state = await host
+    .readState(repository.readSnapshot(access, saved, signal), access.Credentials.Password)
+    .catch((error: unknown) => {
+      if (!(error instanceof RucheError && error.code === 'restic-damaged')) throw error;
+      throw invalid(
+        `snapshot ${saved.ID.slice(0, 8)} of the cluster state is damaged; to use earlier backups, add: --before ${saved.Time}`,
+      );
+    });
+  const plan = planClusterRestore(state, { Location: access.Location, SavedAt: saved.Time, IsRehearsal }, snapshots);
+  const running = IsRehearsal || request.Force ? [] : await host.reachableManagers([...state.list('node')]);
+  if (running.length > 0)
+    throw invalid(
+      `managers of this cluster still respond at ${formatList(running)}, and two copies would mix their backups; turn them off, add --rehearsal to try the recovery, or add --force if those are other machines now`,
+    );
+
+  const images = plan.spec.Images.filter(({ IsCurrent }) => IsCurrent);
+  const contents = (['service', 'secret', 'certificate'] as const).map((kind) => plural(state.count(kind), kind));
+  const Items: RecoveryPlan['Items'] = [
+    { Kind: 'state', Name: contents.join(', '), Snapshot: summaryOf(saved) },
+    ...images.map(({ Name, Snapshot }) => ({ Kind: 'image' as const, Name, Snapshot: summaryOf(Snapshot) })),
+    ...volumeItems(state, plan),
+  ];
+  if (!request.DryRun) {
+    const context = { now: wall.now() - clockOffsetMs(state), random };
+    await host.startManager(
+      state,
+      restoredStateChanges(state, plan, access.Credentials, context),
+      request.AdvertiseAddr,
+      signal,
+    );
+  }
+  return { ClusterID: saved.ClusterID, Items, Warnings: [...warnings, ...plan.spec.Warnings] };
+}
+
+/** A plan must not pass over a damaged snapshot without saying so. */
+async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal: AbortSignal) {
+  const warnings: string[] = [];
+  const all = await requireVolumes(ports).listSnapshots(access, signal, ({ Path, Time }) => {
+    warnings.push(`the snapshot of ${Path.slice(1)} from ${formatTimestamp(Time)} cannot be read, so it is not used`);
+  });
+  return { all, warnings };
+}
+
+/** The usual message suggests a new repository. */
+function explainReadFailure(error: unknown): never {
+  if (!(error instanceof RucheError && error.code === 'restic-wrong-password')) throw error;
+  throw invalid(
+    'wrong password for the backup repository; use the file that was given to "ruche backup repository set"',
+  );
+}
+
+function summaryOf({ ID, Time, SizeBytes }: Pick<BackupSnapshot, 'ID' | 'Time' | 'SizeBytes'>) {
+  return { ID, Time, SizeBytes };
+}
+
+function volumeItems(view: View, { recoveries }: Pick<DataPlan, 'recoveries'>): RecoveryPlan['Items'] {
+  return recoveries
+    .flatMap(({ Volumes }) => Volumes)
+    .map(({ Name, RecordID, Snapshot }) => ({
+      Kind: 'volume',
+      Name,
+      Hostname: view.get('volumeRecord', RecordID)?.Hostname ?? '',
+      ...(Snapshot && { Snapshot: summaryOf(Snapshot) }),
+    }));
+}
+
+function requireClusterRestore(view: View): ClusterRestore {
+  const restore = view.get('clusterRestore', CLUSTER_RESTORE_ID);
+  if (restore === undefined)
+    throw controlError('object-not-found', { object: 'restore of cluster', id: view.cluster()?.ID ?? '' });
+  return restore;
+}
+
+function describeClusterRestore(view: View): ClusterRestoreInfo {
+  const { Spec, IsStarted } = requireClusterRestore(view);
+  const needed = imagesToReplicate(view);
+  const missing = Spec.Images.filter(
+    ({ ID }) => needed.has(ID) && !view.get('replicatedImage', ID)?.Spec.Copies.length,
+  );
+  return {
+    ClusterID: view.cluster()?.ID ?? '',
+    Location: Spec.Location,
+    SavedAt: Spec.SavedAt,
+    IsRehearsal: Spec.IsRehearsal,
+    IsStarted,
+    MissingImages: missing.map(({ ID, Name, IsCurrent }) => ({ ID, Name, IsCurrent })),
+    Warnings: [...Spec.Warnings],
+  };
+}
+
+async function restoreImage(ports: ApiPorts, exchange: Exchange) {
+  const { signal } = exchange;
+  const id = exchange.param('id');
+  const view = await consistentView(ports.swarm, signal);
+  const image = requireClusterRestore(view).Spec.Images.find(({ ID }) => ID === id);
+  if (image === undefined) throw controlError('object-not-found', { object: 'image', id });
+  const copies = ports.imageCopies?.();
+  if (copies === undefined) throw apiError('manager-not-ready');
+  await copies.importImage(
+    id,
+    requireVolumes(ports).readSnapshot(repositoryAccess(view), image.Snapshot, signal),
+    signal,
+  );
+  return json({});
+}
+
+/** The node is removed in the transaction that holds its replicas, so none starts empty, and none gets old data while the node can return. */
+async function recoverNode(ports: ApiPorts, exchange: Exchange, isDryRun: boolean): Promise<RecoveryPlan> {
+  const { swarm, random } = ports;
+  const { signal } = exchange;
+  const findLostNode = (view: View) => {
+    const node = findSubject(view, 'node', exchange);
+    if (node.Status.State === 'down') return node;
+    throw invalid(`${nameOf('node', node)} is not down, so it has newer data than its backups; use --move-to instead`);
+  };
+  const initial = await consistentView(swarm, signal);
+  requireFeature(initial, { name: 'recovering a node', level: LEVEL_0_4 });
+  findLostNode(initial);
+  const ClusterID = initial.cluster()?.ID ?? '';
+  const { all, warnings } = await listForRecovery(ports, repositoryAccess(initial), signal);
+  const snapshots = all.filter((snapshot) => snapshot.ClusterID === ClusterID);
+  const planFor = (view: View) =>
+    planRecoveries(view, [...view.find('volumeRecord', 'node', findLostNode(view).ID)], snapshots);
+
+  const view = await consistentView(swarm, signal);
+  const plan = planFor(view);
+  const Items = volumeItems(view, plan);
+  if (!isDryRun)
+    await commit(swarm, signal, 'the node', (latest, now) => {
+      const creations = planFor(latest).recoveries.map((recovery) =>
+        recoveryCreation(latest, recovery, 'replicas', { now, random }),
+      );
+      return allOf([nodeRemoval(latest, findLostNode(latest), false, now), ...creations]);
+    });
+  return { ClusterID, Items, Warnings: [...warnings, ...plan.warnings] };
+}

@@ -1,0 +1,364 @@
+import { expect, test } from 'vitest';
+import { job, type RequestedService, StackWorld, service } from '../../../test/support/control/stack-world.ts';
+import {
+  type BackupSnapshot,
+  CLUSTER_BACKUP,
+  CLUSTER_RESTORE_ID,
+  DEFAULT_RETENTION,
+  isRestoreFinished,
+  type ServiceSpec,
+  type VolumeRestore,
+} from '../../model/index.ts';
+import type { Transaction } from '../../store/index.ts';
+import {
+  backupJob,
+  backupStateOf,
+  maintenanceJob,
+  repositoryUpdate,
+  restoreJob,
+  stateBackupRequest,
+} from '../backups/index.ts';
+import { volumeReset } from '../volumes/index.ts';
+import {
+  chooseState,
+  clusterRestoreStart,
+  missingVolumes,
+  planClusterRestore,
+  planRecoveries,
+  recoveryCreation,
+  restoredStateChanges,
+  unreadyServices,
+} from './index.ts';
+
+const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
+const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
+const backups = backupJob({ backUp: noIo });
+const Credentials = { Password: 'x' };
+const web = service('web', 'web:1');
+
+function stateful(key: string, volumes: readonly string[], spec: ServiceSpec = {}) {
+  const Labels = {
+    'ruche.volume.affinity': 'require',
+    'ruche.backup.schedule': '@daily',
+    'ruche.backup.restore-command': 'load',
+    ...spec.Labels,
+  };
+  const Mounts = volumes.map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }) as const);
+  return service(key, 'db:1', { ...spec, Labels, container: { Mounts } });
+}
+
+class RecoveryWorld extends StackWorld {
+  readonly snapshots: BackupSnapshot[] = [];
+
+  constructor(services: readonly RequestedService[]) {
+    super();
+    this.addNode({ labels: { disk: 'ssd', 'ruche.ssh': 'old' } });
+    expect(this.deploy(services).State).toBe('succeeded');
+    this.commit(
+      repositoryUpdate(
+        this.view,
+        { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials },
+        this.clock.now(),
+      ),
+    );
+  }
+
+  get context() {
+    return { now: this.clock.now(), random: this.random };
+  }
+
+  get reasons(): string[] {
+    const missing = [...this.view.list('recovery')].flatMap((recovery) => missingVolumes(this.view, recovery));
+    return missing.map((volume) => (volume.state === 'blocked' ? volume.reason : volume.state));
+  }
+
+  commit(transaction: Transaction | undefined): void {
+    this.apply(transaction ? [transaction] : []);
+  }
+
+  counts(...keys: string[]): number[] {
+    return keys.map((key) => this.running(this.named(key).ID).length);
+  }
+
+  /** Adds a snapshot for each replica of a service. */
+  save(key: string, Kind: 'files' | 'dump', ...names: string[]): void {
+    const { ID: ServiceID } = this.named(key);
+    for (const { NodeID = '', Slot, Internal } of this.running(ServiceID)) {
+      const VolumeIDs = (Internal.Volumes ?? []).filter(({ Name }) => names.includes(Name)).map(({ ID }) => ID);
+      this.snapshots.push({
+        ...{
+          ID: String(this.snapshots.length),
+          Time: new Date(this.clock.now()).toISOString(),
+          Path: '/file',
+          SizeBytes: 1,
+        },
+        ...{
+          Kind,
+          ClusterID: 'c',
+          NodeID,
+          Hostname: '',
+          Stack: 'shop',
+          Service: `shop_${key}`,
+          ServiceID,
+          Slot,
+          VolumeIDs,
+        },
+        ...(Kind === 'files' && { Volume: names[0] ?? '' }),
+      });
+    }
+  }
+
+  /** Replaces all nodes, and returns the plan's warnings. */
+  restoreOn(machines: number, IsRehearsal = false): readonly string[] {
+    const plan = planClusterRestore(this.view, { Location: '/backups', SavedAt: '', IsRehearsal }, this.snapshots);
+    for (const change of restoredStateChanges(this.view, plan, Credentials, this.context)) this.commit(change);
+    this.changeLeader();
+    for (const { ID } of this.addNodes(machines)) this.setAvailability(ID, 'pause');
+    this.run(5);
+    this.startRestore();
+    return plan.spec.Warnings;
+  }
+
+  startRestore(): void {
+    this.commit(
+      clusterRestoreStart(this.view, this.view.get('clusterRestore', CLUSTER_RESTORE_ID) ?? expect.unreachable()),
+    );
+  }
+
+  /** Performs the steps of the restores, each under a new leader. */
+  work(fails: (restore: VolumeRestore) => boolean = () => false): void {
+    for (let round = 0; round < 60; round++) {
+      for (const restore of [...this.view.list('volumeRestore')].filter((each) => !isRestoreFinished(each))) {
+        if ((restores.dueAt(this.view, restore.ID, undefined) ?? Number.POSITIVE_INFINITY) > this.clock.now()) continue;
+        const outcome = fails(restore)
+          ? ({ kind: 'failed', error: new Error('broken'), failures: 3 } as const)
+          : ({ kind: 'succeeded', result: { receipts: ['1'], swap: { keptVolumes: [] } } } as const);
+        this.commit(restores.record(this.view, restore.ID, outcome, this.context));
+      }
+      this.run(3);
+      this.changeLeader();
+    }
+    expect(this.quarantined).toEqual([]);
+  }
+
+  giveUp(name: string): void {
+    for (const record of [...this.view.find('volumeRecord', 'volume', name)])
+      this.commit(volumeReset(this.view, record, undefined, this.context));
+  }
+}
+
+test('starts a stack on fewer machines only when all of its data is back, and repeats no job', () => {
+  const once = service('once', 'web:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+  const world = new RecoveryWorld([
+    stateful('db', ['data']),
+    stateful('app', ['one', 'two']),
+    web,
+    once,
+    job('migrate', 'job:1'),
+  ]);
+  world.save('db', 'dump', 'data');
+  for (const name of ['one', 'two']) world.save('app', 'files', name);
+  const identities = () => [
+    Array.from(world.view.list('volumeRecord'), ({ ID }) => ID).sort(),
+    world.taskIds('migrate'),
+  ];
+  const before = identities();
+  expect(world.restoreOn(2)).toEqual([]);
+  world.work(() => {
+    expect(world.counts('app', 'web', 'once')).toEqual([0, 0, 0]);
+    return false;
+  });
+  expect(world.counts('db', 'app', 'web', 'once')).toEqual([1, 1, 1, 1]);
+  expect(identities()).toEqual(before);
+  expect([...world.view.list('recovery'), ...world.view.list('volumeHold'), ...unreadyServices(world.view)]).toEqual(
+    [],
+  );
+});
+
+test.each([
+  'require',
+  'prefer',
+])('waits for a volume without a backup until it is given up, with the affinity %s', (affinity) => {
+  const world = new RecoveryWorld([
+    stateful('app', ['one', 'two'], { Labels: { 'ruche.volume.affinity': affinity } }),
+    web,
+  ]);
+  world.save('app', 'files', 'one');
+  world.restoreOn(2);
+  world.work();
+  expect(world.counts('app', 'web')).toEqual([0, 0]);
+  expect(world.reasons).toEqual([expect.stringContaining('ruche volume reset two')]);
+  expect(() => world.start([web])).toThrow('is waiting for its data');
+  expect(backups.input(world.view, world.named('app').ID)).toBeUndefined();
+  world.giveUp('two');
+  world.work();
+  expect(world.counts('app', 'web')).toEqual([1, 1]);
+  expect([...world.view.find('volumeRecord', 'volume', 'one')]).toMatchObject([
+    { Generation: 2, Claims: [{ Slot: 1 }] },
+  ]);
+});
+
+test('repeats a failed load on another node, stops after three attempts, and tries again on request', () => {
+  const world = new RecoveryWorld([stateful('db', ['data']), web]);
+  world.save('db', 'dump', 'data');
+  world.restoreOn(2);
+  world.work(({ Status }) => Status.Phase === 'loading');
+  const nodes = Array.from(world.view.list('volumeRestore'), ({ Spec }) => Spec.NodeID);
+  expect([nodes.length, new Set(nodes).size]).toEqual([3, 2]);
+  expect(world.reasons).toEqual([expect.stringContaining('broken')]);
+  expect(world.counts('db', 'web')).toEqual([0, 0]);
+  world.startRestore();
+  world.work();
+  expect(world.counts('db', 'web')).toEqual([1, 1]);
+});
+
+test('does not guess which of two volumes a dump covers', () => {
+  const world = new RecoveryWorld([stateful('db', ['data', 'uploads'])]);
+  world.save('db', 'dump', 'data', 'uploads');
+  world.restoreOn(1);
+  world.work();
+  expect(world.reasons[0]).toContain('may belong in this volume or in');
+  world.giveUp('uploads');
+  world.work();
+  expect(world.counts('db')).toEqual([1]);
+});
+
+test('takes a volume from the service that saves its files, although a newer dump names it', () => {
+  const world = new RecoveryWorld([stateful('db', ['data', 'uploads']), stateful('app', ['uploads'])]);
+  world.save('app', 'files', 'uploads');
+  world.save('db', 'dump', 'data', 'uploads');
+  world.restoreOn(3);
+  world.work();
+  expect(Array.from(world.view.list('volumeRestore'), ({ Spec }) => Spec.Volumes[0]?.Volume.Name)).toEqual([
+    'uploads',
+    'data',
+  ]);
+  expect(world.counts('db', 'app')).toEqual([1, 1]);
+});
+
+test.each(['files', 'dump'] as const)('never puts the %s of two replicas into one volume', (kind) => {
+  const world = new RecoveryWorld([stateful('db', ['data'], { Mode: { Replicated: { Replicas: 2 } } })]);
+  world.save('db', kind, 'data');
+  world.restoreOn(1);
+  world.work();
+  expect(world.reasons).toEqual([expect.stringContaining('ruche node add')]);
+  world.addNode();
+  world.work();
+  for (const { Slot, Internal } of world.running(world.named('db').ID))
+    expect(Internal.Volumes?.map(({ ID }) => ID)).toEqual(
+      world.snapshots.find((each) => each.Slot === Slot)?.VolumeIDs,
+    );
+  expect(world.counts('db')).toEqual([2]);
+});
+
+test('keeps the slot of a replica whose lower slots were removed', () => {
+  const world = new RecoveryWorld([
+    stateful('db', ['data'], { Mode: { Replicated: { Replicas: 2 } }, Labels: { 'ruche.volume.affinity': 'prefer' } }),
+  ]);
+  const { ID } = world.named('db');
+  world.loseNode(world.running(ID).find(({ Slot }) => Slot === 1)?.NodeID ?? expect.unreachable());
+  world.run(20);
+  world.updateService(ID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 1 } } }));
+  world.run(20);
+  world.save('db', 'dump', 'data');
+  world.restoreOn(1);
+  world.work();
+  expect(world.running(ID)).toMatchObject([{ Slot: 2, Internal: { Volumes: [{ Generation: 2 }] } }]);
+});
+
+test('passes the labels of the lost nodes on, and places the data by them', () => {
+  const world = new RecoveryWorld([
+    stateful('db', ['data'], { TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } } }),
+  ]);
+  world.save('db', 'files', 'data');
+  world.restoreOn(3);
+  world.work();
+  expect(world.node(world.assignedTask(world.named('db').ID).NodeID).Spec.Labels).toEqual({ disk: 'ssd' });
+});
+
+test('ends a deployment that was in progress, and warns about a migration that the data lacks', () => {
+  const db = stateful('db', ['data']);
+  const world = new RecoveryWorld([db, web]);
+  world.save('db', 'dump', 'data');
+  world.run(10);
+  world.start([db, service('web', 'slow:1'), job('migrate', 'job:1')]);
+  world.run(20);
+  expect(world.restoreOn(1)).toEqual([
+    expect.stringContaining('--force shop_migrate'),
+    expect.stringContaining('was being deployed'),
+  ]);
+  world.work();
+  expect(world.counts('db', 'web')).toEqual([1, 1]);
+});
+
+test.each([
+  true,
+  false,
+])('runs schedules, writes to the repository and mounts shared storage unless it is a rehearsal (%s)', (isRehearsal) => {
+  const VolumeOptions = {
+    DriverConfig: { Name: 'local', Options: { type: 'nfs', device: ':/srv', o: 'addr=192.0.2.1' } },
+  };
+  const shared = service('shared', 'web:1', {
+    container: { Mounts: [{ Type: 'volume', Source: 'nfs', Target: '/nfs', VolumeOptions }] },
+  });
+  const world = new RecoveryWorld([
+    stateful('db', ['data']),
+    shared,
+    job('report', 'job:1', { Labels: { 'ruche.cron.schedule': '* * * * *' } }),
+  ]);
+  world.save('db', 'files', 'data');
+  world.restoreOn(1, isRehearsal);
+  world.work();
+  const activities = [
+    world.named('report').Internal.Cron?.Totals.succeeded,
+    world.images.shared,
+    backups.input(world.view, CLUSTER_BACKUP),
+    backups.input(world.view, world.named('db').ID),
+    maintenanceJob({ maintain: noIo, verify: noIo }).input(world.view, ''),
+  ];
+  expect(activities.map(Boolean)).toEqual(activities.map(() => !isRehearsal));
+  if (isRehearsal) expect(() => stateBackupRequest(world.view, 'r', 0)).toThrow('only reads the backup repository');
+});
+
+test('restores the files of one lost node while the rest of the stack runs', () => {
+  const world = new RecoveryWorld([stateful('db', ['data']), web]);
+  world.save('db', 'files', 'data');
+  const { recoveries } = planRecoveries(world.view, [...world.view.list('volumeRecord')], world.snapshots);
+  const tasks = world.taskIds('web');
+  const { NodeID } = world.assignedTask(world.named('db').ID);
+  world.apply(recoveries.map((recovery) => recoveryCreation(world.view, recovery, 'replicas', world.context)));
+  world.removeNode(NodeID);
+  world.work();
+  expect(world.counts('db')).toEqual([1]);
+  expect(world.taskIds('web')).toEqual(tasks);
+});
+
+test('backs up the state at once, daily, and when a deployment has ended', () => {
+  const world = new RecoveryWorld([web]);
+  const dueIn = () => (backupStateOf(world.view, CLUSTER_BACKUP)?.dueAt ?? Number.NaN) - world.clock.now();
+  expect(dueIn()).toBe(0);
+  const result = { startedAt: world.clock.now(), snapshots: [], errors: [] };
+  world.commit(backups.record(world.view, CLUSTER_BACKUP, { kind: 'succeeded', result }, world.context));
+  world.start([service('web', 'slow:1')]);
+  world.run(30);
+  expect(Math.ceil(dueIn() / 3_600_000)).toBe(24);
+  world.finish();
+  expect(dueIn()).toBeLessThanOrEqual(0);
+});
+
+test('makes the user choose between the clusters of a repository', () => {
+  const state = (ID: string, ClusterID: string): BackupSnapshot => ({
+    ID,
+    ClusterID,
+    Kind: 'cluster',
+    Time: '2026-01-01',
+    NodeID: '',
+    Hostname: '',
+    Path: '',
+    SizeBytes: 1,
+  });
+  const snapshots = [state('1', 'abc'), state('2', 'abc'), state('3', 'xyz')];
+  expect(() => chooseState(snapshots)).toThrow(/--cluster: abc .*, xyz/);
+  expect(chooseState(snapshots, 'a').ID).toBe('2');
+  expect(() => chooseState(snapshots, 'q')).toThrow('no matching backup');
+});

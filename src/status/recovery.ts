@@ -1,0 +1,71 @@
+import { formatBytes, formatShellArgument, formatTimestamp, unreachable } from '../base/index.ts';
+import type { ClusterStatus, RecoveryProgress } from '../contract/index.ts';
+import { findRepository, type MissingVolume, missingVolumes } from '../control/index.ts';
+import { CLUSTER_RESTORE_ID, type ClusterProblem, describeVolumes, nameOf, type Permissions } from '../model/index.ts';
+import type { View } from '../store/index.ts';
+
+/** Describes the volumes that recoveries have yet to bring back. */
+export function describeRecoveries(view: View): Omit<RecoveryProgress, 'Services'> {
+  const recoveries = Array.from(view.list('recovery'), (recovery) =>
+    missingVolumes(view, recovery).map((missing) => ({
+      ID: missing.volume.RecordID,
+      Name: missing.volume.Name,
+      ...(recovery.Stack !== undefined && { Stack: recovery.Stack }),
+      IsBlocked: missing.state === 'blocked',
+      Message: `${describeVolumes([missing.volume.Name])} ${describeProgress(missing)}`,
+    })),
+  );
+  // A recovery that misses nothing is about to release its tasks.
+  const IsWorking = recoveries.some((volumes) => volumes.length === 0 || volumes.some(({ IsBlocked }) => !IsBlocked));
+  return { IsWorking, Volumes: recoveries.flat() };
+}
+
+function describeProgress(missing: MissingVolume): string {
+  switch (missing.state) {
+    case 'blocked':
+      return `is not restored: ${missing.reason}`;
+    case 'queued':
+    case 'ready':
+      return 'is waiting for its restore';
+    case 'restoring': {
+      const { Phase, ProgressBytes, Error: error } = missing.restore.Status;
+      const details = [Phase, ProgressBytes && `${formatBytes(ProgressBytes)} read`, error].filter(Boolean);
+      return `is being restored on ${missing.restore.Spec.Hostname} (${details.join(', ')})`;
+    }
+    default:
+      return unreachable(missing);
+  }
+}
+
+export function recoveryProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
+  if (view.get('clusterRestore', CLUSTER_RESTORE_ID)?.IsStarted === false)
+    return [
+      {
+        Key: 'cluster-restore',
+        Message: 'the cluster is being restored; if "ruche cluster restore" has ended, run it again',
+      },
+    ];
+  return describeRecoveries(view)
+    .Volumes.filter(({ Stack }) => permissions?.views(Stack) ?? true)
+    .map(({ ID, Stack, Message }) => ({ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }));
+}
+
+export function recoveryNotes(view: View, permissions: Permissions | undefined): ClusterStatus['Warnings'] {
+  const notes: ClusterStatus['Warnings'] = [];
+  const restore = view.get('clusterRestore', CLUSTER_RESTORE_ID)?.Spec;
+  if (restore?.IsRehearsal)
+    notes.push({
+      Message: `this cluster is a rehearsal with the backups of ${formatTimestamp(restore.SavedAt)}; it takes no backups, orders no certificates and runs no scheduled jobs`,
+    });
+  if (findRepository(view) === undefined || permissions?.viewsAllStacks === false) return notes;
+  for (const node of view.list('node')) {
+    if (node.Status.State !== 'down') continue;
+    if (![...view.find('volumeRecord', 'node', node.ID)].some(({ LastBackup }) => LastBackup)) continue;
+    const name = nameOf('node', node);
+    const reference = view.byName('node', name).length === 1 ? formatShellArgument(name) : node.ID;
+    notes.push({
+      Message: `${name} is down and has data; if it will not return, continue from its backups with: ruche node rm ${reference} --restore`,
+    });
+  }
+  return notes;
+}
