@@ -58,3 +58,4 @@ export {
   type TaskLogs,
 } from './interface/task-logs.ts';
 export type { LocalVolume, LocalVolumes } from './interface/volumes.ts';
+export { SUBPATHS_SUFFIX } from './mount-targets/resolve.ts';

@@ -3,6 +3,7 @@ import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
+import { SUBPATHS_SUFFIX } from '../engine/index.ts';
 import { VOLUME_NAME } from '../model/index.ts';
 import {
   BackupRunner,
@@ -51,7 +52,7 @@ export async function openNodeVolumes(
   const { clock, wall, random, log } = context;
   const { stateDirectory, runDirectory } = context.configuration;
   const locatePath = (path: string) => locateHostPath(context.configuration, path);
-  const subpaths = new Subpaths(join(runDirectory, `${ownerName(stateDirectory)}-subpaths`));
+  const subpaths = new Subpaths(join(runDirectory, `${ownerName(stateDirectory)}${SUBPATHS_SUFFIX}`));
   await subpaths.recover();
   const engines = { engine: node.engine, volumes: subpaths.extend(node.volumes), locatePath };
   const limits = { clock, thresholds: context.configuration };

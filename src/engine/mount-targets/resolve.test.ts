@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
-import { type PlannedMount, resolveMountTargets } from './resolve.ts';
+import { type PlannedMount, resolveMountTargets, SUBPATHS_SUFFIX } from './resolve.ts';
 
 const volume = (target: string, readOnly = false): PlannedMount => ({ kind: 'volume', source: 'V', target, readOnly });
 const bind = (source: string, target: string): PlannedMount => ({ kind: 'bind', source, target });
 const tmpfs = (target: string): PlannedMount => ({ kind: 'tmpfs', target });
+const SUBPATH = `/run/node${SUBPATHS_SUFFIX}/data/task-0`;
 
 /** The keys are paths in the image, or paths below the source of a mount. */
 type Links = Readonly<Record<string, string>>;
@@ -54,6 +55,13 @@ test.each<[string, PlannedMount[], Links, string]>([
   ['a link that a later mount hides', [volume('/a/b'), tmpfs('/x/y/z')], { '/a/b': '/dev', '/x/y/z': '/a' }, '/dev'],
   ['a link that its own mount hides', [volume('/a/b', true)], { '/a/b': '/a' }, 'hide'],
   ['a link that depends on the order', [volume('/b'), volume('/a', true)], { '/b': '/a/c', 'V/c': '/dev' }, 'hide'],
+  [
+    'a link in a subpath of a volume',
+    [bind(SUBPATH, '/a'), tmpfs('/a/b')],
+    { [`${SUBPATH}/b`]: 'c' },
+    'writable volume',
+  ],
+  ['a subpath of a volume on /dev', [bind(SUBPATH, '/dev')], {}, 'runtime uses'],
   ['a loop', [volume('/a')], { '/a': '/a' }, 'too many'],
   ['a link that is not UTF-8', [volume('/a')], { '/a': '/\ufffd' }, 'UTF-8'],
 ])('refuses %s', async (_, mounts, links, message) => {

@@ -40,6 +40,14 @@ const RUNTIME_DEVICE = /^\/dev\/(console|core|fd|full|mqueue|null|ptmx|pts|u?ran
 /** The directories of processes have symlinks that lead out of /proc. */
 const PROCESS_DIRECTORY = /^\/proc\/(self|thread-self|\d+)(\/|$)/;
 
+/** Ends the name of the directory in which a node binds paths inside volumes, as `VOLUME/MOUNT`, for an engine to bind them again. */
+export const SUBPATHS_SUFFIX = '-subpaths';
+
+/** Reports whether a mount shows the files of a volume. An operator needs no privilege for it, even if the engine gets a bind mount. */
+export function isFromVolume({ kind, source = '' }: PlannedMount): boolean {
+  return kind === 'volume' || posix.dirname(posix.dirname(source)).endsWith(SUBPATHS_SUFFIX);
+}
+
 /** Reports whether a path is /proc or /sys, or is inside them. */
 export function isKernelPath(path: string): boolean {
   return /^\/(proc|sys)(\/|$)/.test(path);
@@ -55,7 +63,10 @@ export async function resolveMountTargets(plan: MountPlan): Promise<string[]> {
   const engineFiles = [...NETWORK_FILES, ...(plan.hasInit ? [INIT_TARGET] : [])]
     .filter((path) => !plan.mounts.some(({ target }) => target === path))
     .map((target): PlannedMount => ({ kind: 'bind', target }));
-  const mounts = [...engineFiles, ...plan.mounts].sort((a, b) => depthOf(a) - depthOf(b));
+  const requested = plan.mounts.map(
+    (mount): PlannedMount => (isFromVolume(mount) ? { ...mount, kind: 'volume' } : mount),
+  );
+  const mounts = [...engineFiles, ...requested].sort((a, b) => depthOf(a) - depthOf(b));
   const cached = { ...plan, readRootLink: memoize(plan.readRootLink), readHostLink: memoize(plan.readHostLink) };
   const placed: PlacedMount[] = [];
   for (const group of Map.groupBy(mounts, depthOf).values()) {

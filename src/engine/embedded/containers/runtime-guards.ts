@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { readHostLink } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import { layerLinks } from '../../mount-targets/layer-links.ts';
-import { isKernelPath, resolveMountTargets } from '../../mount-targets/resolve.ts';
+import { isFromVolume, isKernelPath, resolveMountTargets } from '../../mount-targets/resolve.ts';
 import { embeddedError } from '../errors.ts';
 import { ignoreMissing, pathExists } from '../host/path-exists.ts';
 import { findMissingMount, inspectProcMounts } from '../security/proc-mounts.ts';
@@ -78,7 +78,7 @@ async function checkProcMounts(mountInfo: string, { create, mounts }: ContainerR
   const { Privileged, PidMode, MaskedPaths, ReadonlyPaths } = create.HostConfig ?? {};
   if (Array.isArray(MaskedPaths) || Array.isArray(ReadonlyPaths)) return;
   const hasChosenProc = mounts.some(({ kind, target }) => kind === 'bind' && target === '/proc');
-  if (Privileged || PidMode || hasChosenProc || !mounts.some(({ kind }) => kind === 'volume')) return;
+  if (Privileged || PidMode || hasChosenProc || !mounts.some(isFromVolume)) return;
   const { exposed, uncovered } = inspectProcMounts(mountInfo);
   const exists = await Promise.all(uncovered.map((path) => pathExists(path)));
   const path = exposed[0] ?? uncovered[exists.indexOf(true)];
