@@ -23,6 +23,12 @@ const patterns = [
   /(:\/\/)[^\s/]+(?=@)/g,
   /(\bhttps?:\/\/[^\s/?]+[/?])[^\s"']+/g,
   /(\b[A-Z][A-Z0-9_]*=)(?:"[^"]*"|'[^']*'|\S+)/g,
+  // The values are unknown on a worker and after a service is removed, so these find them by their place in a message.
+  /("[\w.-]*=)(?:\\.|[^"\\])+/g,
+  /((?:pass(?:word|wd)?|secret|token|key)=)[^\s,]+/gi,
+  // runc quotes a program that it cannot find, which is often a whole command line.
+  /(\bexec: ")(?:\\.|[^"\\])+/g,
+  /(": stat ).+?(?=: no such file|$)/gs,
 ];
 
 /**
@@ -31,14 +37,17 @@ const patterns = [
  * @param variables Entries of the form `NAME=value`, whose values are hidden wherever they occur.
  */
 export function createRedactor(variables: readonly string[]): (value: unknown) => unknown {
-  // A value can contain a shorter one.
-  const values = [...new Set(variables.flatMap(valueToHide))].sort((a, b) => b.length - a.length);
+  const values = [...new Set(variables.flatMap(valueToHide))];
 
   function redactText(original: string): string {
-    let text = withoutCommandOutput(original);
-    for (const value of values) text = text.replaceAll(value, MASK);
-    for (const pattern of patterns) text = text.replace(pattern, `$1${MASK}`);
-    return text;
+    const text = withoutCommandOutput(original);
+    let result = '';
+    let position = 0;
+    for (const { start, end } of confidentialRanges(text, values)) {
+      if (start >= position) result += text.slice(position, start) + MASK;
+      position = Math.max(position, end);
+    }
+    return result + text.slice(position);
   }
 
   function redact(value: unknown): unknown {
@@ -49,6 +58,19 @@ export function createRedactor(variables: readonly string[]): (value: unknown) =
     return Object.fromEntries(Object.entries(value).map(([key, child]) => [key, isHidden(key) ? MASK : redact(child)]));
   }
   return redact;
+}
+
+/** Returns the ranges to hide, in order. They can overlap, so replacing one first would keep another from being found. */
+function confidentialRanges(text: string, values: readonly string[]): Array<{ start: number; end: number }> {
+  const matches = patterns.flatMap((pattern) => [...text.matchAll(pattern)]);
+  const ranges = matches.map((match) => {
+    const [whole, kept = ''] = match;
+    return { start: match.index + kept.length, end: match.index + whole.length };
+  });
+  for (const value of values)
+    for (let start = text.indexOf(value); start >= 0; start = text.indexOf(value, start + 1))
+      ranges.push({ start, end: start + value.length });
+  return ranges.sort((a, b) => a.start - b.start);
 }
 
 function valueToHide(variable: string): string[] {

@@ -1,6 +1,7 @@
 /** Implements `ruche doctor --report`. It is needed when things are broken, so no part depends on another. */
 import { writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
+import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { formatTimestamp, messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
@@ -61,7 +62,8 @@ export async function writeReport(flags: ReportFlags, checkHost: () => Promise<r
   const files = Object.entries({ ...parts, missing }).map(([part, value]) =>
     packJson(`${name}/${part}.json`, redact(value)),
   );
-  await writeFile(`${name}.tar.gz`, gzipSync(Buffer.concat([...files, END_OF_ARCHIVE])), { flag: 'wx', mode: 0o600 });
+  const archive = gzipSync(Buffer.concat([...files, END_OF_ARCHIVE]));
+  await writeFile(join(process.cwd(), `${name}.tar.gz`), archive, { flag: 'wx', mode: 0o600 });
 
   for (const [part, reason] of Object.entries(missing)) printNote(`Warning: the report lacks ${part}.json: ${reason}`);
   printNote('The report has names, addresses and error messages. Read it before you share it.');
@@ -82,7 +84,7 @@ async function variablesOf(daemon: DaemonAddress): Promise<string[]> {
 }
 
 async function readDaemonLog({ daemonLog }: ReportFlags): Promise<unknown[]> {
-  const limit = `--lines=${MAX_LOG_LINES}`;
+  const limit = `-n${MAX_LOG_LINES}`;
   // The unit's entries from other transports can be the logs of containers.
   const journal = ['--quiet', '--output=cat', limit, '_SYSTEMD_UNIT=ruche.service', '_TRANSPORT=stdout'];
   const [program, args] = daemonLog === undefined ? ['journalctl', journal] : ['tail', [limit, '--', daemonLog]];
