@@ -16,6 +16,7 @@ test.each([
   ['deploy ', []],
   ['stack rollback ', ['stack1']],
   ['ps --stack ', ['stack1']],
+  ['ps --stack=s', ['--stack=stack1']],
   ['node rm a --move-to ', ['node1']],
   ['volume move web ', ['node1']],
   ['volume rm a ', ['volume1']],

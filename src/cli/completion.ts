@@ -11,6 +11,7 @@ export const completionScripts: Readonly<Record<string, string>> = {
   read -ra words <<<"$line"
   [[ $line == *' ' ]] && words+=('')
   mapfile -t COMPREPLY < <(ruche __complete -- "\${words[@]:1}" 2>/dev/null)
+  [[ $COMP_WORDBREAKS != *=* ]] || COMPREPLY=("\${COMPREPLY[@]#*=}")
 }
 complete -o default -F _ruche ruche`,
   zsh: `_ruche() {
@@ -45,6 +46,11 @@ const SAFE_NAME = /^\w[\w.-]*$/;
 /** Returns the completions of the last word. */
 export async function complete(program: Command, words: readonly string[], listNames = objectNames): Promise<string[]> {
   const current = words.at(-1) ?? '';
+  const [, option, value = ''] = /^(--[\w-]+)=(.*)$/.exec(current) ?? [];
+  if (option !== undefined) {
+    const found = await complete(program, [...words.slice(0, -1), option, value], listNames);
+    return found.map((name) => `${option}=${name}`);
+  }
   const matching = (names: readonly string[]) => [...new Set(names)].filter((name) => name.startsWith(current)).sort();
   const { command, position, values, pending } = parseWords(program, currentSpelling(program, words.slice(0, -1)));
   const help = command.createHelp();

@@ -5,6 +5,7 @@ import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
 import type { LocalDataFlags } from './directories/transfer.ts';
 import { collect } from './options.ts';
+import { composeOption } from './spellings.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
@@ -39,6 +40,7 @@ export function registerDeploy(program: Command): void {
       ),
     )
     .option('--builder <context>', 'Docker context that builds the images, or "cluster" (default: your own Docker)')
+    .addOption(composeOption('--build'))
     .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
     .option(

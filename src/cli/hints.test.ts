@@ -8,12 +8,28 @@ test.each([
   ['secret create key $file', "docker secret create key '$file'"],
   ['node promote --context=prod node2', 'docker --context prod node promote node2'],
   ['info --socket /run/a.sock', 'docker -H unix:///run/a.sock info'],
+  ['start web', 'ruche scale SERVICE=1'],
+  ['port web 80', 'ruche ps'],
   ['up -d', 'ruche deploy'],
 ])('"%s" points to: %s', (line, command) => {
   for (const program of [createProgram(), createClientProgram()])
     expect(hintFor(program, line.split(' '))?.split(': ').at(-1)).toBe(command);
 });
 
-test.each(['node ls', 'node', 'node lss', 'logs service', 'services', '--help', ''])('"%s" gets no hint', (line) => {
+test.each([
+  'node ls',
+  'node',
+  'node lss',
+  'logs service',
+  'services',
+  '--help',
+  'start',
+  'start --config a',
+  '',
+])('"%s" gets no hint', (line) => {
   expect(hintFor(createProgram(), line.split(' '))).toBeUndefined();
+});
+
+test('a command of both Compose and Docker gets a hint for each', () => {
+  expect(hintFor(createProgram(), ['events'])).toMatch(/: ruche history\n.*: docker events$/);
 });

@@ -24,18 +24,31 @@ const equivalents = new Map([
   ['stack ps', 'To list the tasks of a stack, run: ruche ps --stack STACK'],
   ['images', 'To list the images that the cluster stores, run: ruche image ls'],
   ['stats', 'To see the usage of CPU and memory, run: ruche top'],
+  ['port', 'To see the published ports, run: ruche ps'],
+  ['volumes', 'To list the volumes, run: ruche volume ls'],
+  ['rm', 'To remove a service, delete it from the Compose file and run: ruche deploy'],
+  ['cp', 'To copy a file from a service, run: ruche exec -T SERVICE cat PATH > FILE'],
+  ['events', 'To see what has happened, run: ruche history'],
+  ['inspect', 'To see the state of a service, run: ruche explain SERVICE'],
+  ['kill', 'To replace the tasks of a service, run: ruche restart SERVICE'],
+  ['pull', 'To update the images of a project, run: ruche deploy --pull always'],
   ['node drain', 'To move the tasks off a node, run: docker node update --availability drain NODE'],
 ]);
 
 /** Returns what to run instead of a command line, if it has a well-known command that `program` lacks. */
 export function hintFor(program: Command, words: readonly string[]): string | undefined {
   const [first = '', second = ''] = words;
+  // Without an argument, this command starts the daemon.
+  if (first === 'start' && /^\w/.test(second))
+    return "'start' runs the daemon\nTo start the tasks of a service, run: ruche scale SERVICE=1";
   const noun = program.commands.find((command) => command.name() === first);
   if (noun?.commands.some((command) => command.name() === second)) return undefined;
   const name = noun === undefined ? first : `${first} ${second}`;
   const isDockerCommand = dockerCommands.some((pattern) => pattern.test(`${name} `));
-  const advice = isDockerCommand ? `The docker CLI has it: ${dockerLine(words)}` : equivalents.get(name);
-  return advice && `unknown command '${name}'\n${advice}`;
+  const advice = [equivalents.get(name), isDockerCommand && `The docker CLI has it: ${dockerLine(words)}`].filter(
+    Boolean,
+  );
+  return advice.length === 0 ? undefined : [`unknown command '${name}'`, ...advice].join('\n');
 }
 
 /** The docker CLI takes the option that selects a daemon before its command. */

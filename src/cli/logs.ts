@@ -15,6 +15,7 @@ import { parseTime } from './options.ts';
 import { paint, printNote } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { requireStack, type StackFlag, StackOption } from './project.ts';
+import { composeOption } from './spellings.ts';
 
 type LogsFlags = ConnectionOptions &
   StackFlag &
@@ -46,6 +47,7 @@ export function registerLogs(program: Command): void {
     .option('-f, --follow', 'Keep showing new lines, including those of new tasks')
     .option('--raw', 'Print only the text of each line, with its control characters')
     .option('--json', 'Print each line as JSON')
+    .addOption(composeOption('-t, --timestamps').conflicts('raw'))
     .action(showLogs);
 }
 

@@ -22,6 +22,7 @@ import { printable } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { exitWithError } from './root.ts';
+import { composeOption } from './spellings.ts';
 
 /** As with `docker run`, this status means that the command has no result. */
 const NO_RESULT_STATUS = 125;
@@ -48,6 +49,8 @@ export function registerRun(program: Command): void {
     .option('--entrypoint <program>', 'Replace the entrypoint; an empty value removes it')
     .option('--node <node>', 'Node to run on (default: the one with the volumes, or else any)')
     .option('--slot <number>', 'Replica whose volumes to use (default: the first)', parseWholeNumber)
+    .addOption(composeOption('--rm'))
+    .addOption(composeOption('--no-deps'))
     .action((name: string, words: readonly string[], flags: RunFlags, command: Command) =>
       runOnce(name, words, flags).catch((error: unknown) => exitWithError(error, command, NO_RESULT_STATUS)),
     );

@@ -20,6 +20,7 @@ interface RotateFlags extends ConnectionOptions {
 export function registerRotation(program: Command): void {
   for (const kind of ['secret', 'config'] as const) {
     const parent = program.command(kind).description(`Rotate a ${kind}`);
+    if (kind === 'config') parent.addHelpText('after', '\nTo check a Compose file, run: ruche deploy --offline');
     withConnection(parent.command('rotate'))
       .description(
         `Give a ${kind} new content, and update its services. Exits with 1 unless all of them then run with it`,

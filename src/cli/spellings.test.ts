@@ -37,3 +37,16 @@ test('an option does not become a file name', () => {
   expect(check('-')).not.toThrow();
   expect(check('./--yes')).not.toThrow();
 });
+
+test.each([
+  ['deploy', { build: true }],
+  ['deploy --build', { build: true }],
+  ['deploy --no-build', { build: false }],
+  ['run --rm --no-deps --node node1', { node: 'node1' }],
+  ['logs -tf', { follow: true }],
+])('accepts "%s" as Compose does', (line, expected) => {
+  const [name, ...words] = line.split(' ');
+  const command = createProgram().commands.find((candidate) => candidate.name() === name);
+  expect(command?.parseOptions(words).unknown).toEqual([]);
+  expect(command?.opts()).toMatchObject(expected);
+});

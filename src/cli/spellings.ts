@@ -1,5 +1,5 @@
 /** The spellings that work although the help does not show them. docs/checklists/new-command.md has the grammar. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { cliError } from './errors.ts';
 
 /** As in the docker CLI, these words work in every group. */
@@ -16,6 +16,11 @@ export const renamedCommands: ReadonlyMap<string, string> = new Map([
   ['notify add', 'create'],
   ['rollout abort', 'cancel'],
 ]);
+
+/** Returns a hidden option that Compose users type from habit, and that describes what the command does anyway. */
+export function composeOption(flags: string): Option {
+  return new Option(flags).default(true).hideHelp();
+}
 
 /** Returns the words of a command line in their current spelling. Arguments and options stay as they are. */
 export function currentSpelling(program: Command, words: readonly string[]): string[] {
