@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { assert } from '../base/index.ts';
+import { removeTree } from '../os/index.ts';
 import { runBatch } from './command.ts';
 import { labError } from './errors.ts';
 import { type DaemonLaunchOptions, isUp, startDaemon } from './hosts.ts';
@@ -146,7 +147,7 @@ export async function wipeHosts(lab: Lab, hosts: readonly Host[]): Promise<void>
   for (const host of hosts) {
     const { directory, state, docker, srv } = hostPaths(lab, host);
     await unmountBelow(directory);
-    for (const path of [state, docker, srv]) await rm(path, { recursive: true, force: true });
+    for (const path of [state, docker, srv]) await removeTree(path);
     // The host's cgroups are named after the real path of this directory.
     await mkdir(state, { mode: 0o700 });
   }

@@ -1,7 +1,7 @@
 import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { errorCode, replaceFile } from '../os/index.ts';
+import { errorCode, removeTree, replaceFile } from '../os/index.ts';
 import { runCommand } from './command.ts';
 import { LABS_DIRECTORY } from './directory.ts';
 import { labError } from './errors.ts';
@@ -122,7 +122,7 @@ export async function removeLabFiles(lab: Lab): Promise<void> {
   await unmountBelow(directory);
   const names = await readdir(directory).catch(emptyIfMissing);
   const others = names.filter((name) => join(directory, name) !== labRecordFile(lab));
-  await Promise.all(others.map((name) => rm(join(directory, name), { recursive: true, force: true })));
+  await Promise.all(others.map((name) => removeTree(join(directory, name))));
   await rm(directory, { recursive: true, force: true });
   // The directory may still contain other labs.
   await rmdir(LABS_DIRECTORY).catch((error: unknown) => {
