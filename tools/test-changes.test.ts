@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
@@ -51,4 +51,14 @@ describe('in a checkout', skipUnless(spawnSync('git', ['--version']).status === 
     expect(changesSince({ commit: '1'.repeat(40), uncommitted: {} }, checkout)).toBeUndefined();
     expect(() => changesOfBranch('missing', checkout)).toThrow('cannot find the commit "missing"');
   });
+});
+
+test('a change to a guide selects every suite that reads it', () => {
+  const readers = globSync('test/e2e/*/*.ts').filter((file) => readFileSync(file, 'utf8').includes('docs/guides/'));
+  expect(readers).not.toEqual([]);
+  for (const file of readers) {
+    const [, , suite = ''] = file.split('/');
+    const guides = readFileSync(file, 'utf8').match(/docs\/guides\/[\w-]+\.md(?=')/g) ?? [];
+    for (const guide of guides) expect(canAffect(guide, suite), file).toBe(true);
+  }
 });
