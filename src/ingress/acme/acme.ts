@@ -88,7 +88,8 @@ export async function orderCertificate(order: AcmeOrder, signal: AbortSignal): P
 async function runOrder(client: Client, { host, email }: AcmeOrder, signal: AbortSignal): Promise<string> {
   await client.createAccount({
     termsOfServiceAgreed: true,
-    ...(email !== undefined && { contact: [`mailto:${email}`] }),
+    // The library updates an account that exists, and a CA may reject an update without this field.
+    contact: email === undefined ? [] : [`mailto:${email}`],
   });
   const created = await client.createOrder({ identifiers: [{ type: 'dns', value: host }] });
   const waitWhile = async (status: 'pending' | 'processing') => {

@@ -75,7 +75,7 @@ beforeAll(async () => {
   );
   pebble = await startPebble(swarm.nsenterPrefix('node3'), addressOf('node3'), VALIDITY_SECONDS);
   const acme = `--default-tls acme --acme-directory ${pebble.directoryUrl} --acme-ca ${pebble.serverRootFile}`;
-  expect(await ruche(`ingress enable ${acme} --acme-email admin@example.com`)).toMatchObject({
+  expect(await ruche(`ingress enable ${acme}`)).toMatchObject({
     status: 0,
     stdout: expect.stringContaining(`certificates come from ${pebble.directoryUrl}`),
   });
