@@ -8,6 +8,7 @@ import type {
   NodeNetworkAttachment,
   NodeRange,
   PortConfig,
+  ProbeOrigin,
   ProbeTarget,
   TaskId,
   TunnelKey,
@@ -168,6 +169,8 @@ export interface ProbeRequest {
   /** Undefined if the engine reports no network namespace. */
   readonly sandbox: ContainerSandbox | undefined;
   readonly target: ProbeTarget | { readonly protocol: 'h2c'; readonly port: number };
+  /** Makes an HTTP probe look like a request from the proxy. Without it, the host name is `localhost`. */
+  readonly origin?: ProbeOrigin | undefined;
   /** Makes a TCP probe that cannot connect name the addresses on which the task listens. */
   readonly namesListeners?: true;
   readonly timeoutMs: number;

@@ -173,6 +173,7 @@ export {
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
+export { type ProbeOrigin, probeOrigins } from './ingress/probe-origins.ts';
 export {
   type FloatingReport,
   MAX_BUSY_TASKS,

@@ -17,9 +17,11 @@ type Request = Omit<NonNullable<TaskInNetwork['Http']>, 'Targets'>;
 
 /** Starts one task, which listens on the ports in `app.open`. Without a request, it is like a task of version 0.3. */
 async function start(request: Request | undefined, open: number[], Labels: Record<string, string> = {}) {
-  const app = { open, isProberBroken: false };
-  const probe = async ({ target: { port } }: ProbeRequest): Promise<ProbeResult> => {
+  const app = { open, isProberBroken: false, hosts: ['localhost', 'a.test'] };
+  const probe = async ({ target: { port, protocol }, origin }: ProbeRequest): Promise<ProbeResult> => {
     if (app.isProberBroken) return { outcome: 'error', message: 'no helper' };
+    if (protocol === 'http' && !app.hosts.includes(origin?.Host ?? 'localhost'))
+      return { outcome: 'failure', message: 'HTTP status 400' };
     return app.open.includes(port)
       ? { outcome: 'success', message: 'ok' }
       : { outcome: 'failure', message: `${port} is closed` };
@@ -94,4 +96,31 @@ test('a node that cannot check ports starts the task, and says so', async () => 
   const { app, after } = await start({ Ports: [80] }, []);
   app.isProberBroken = true;
   expect(await after(15_000)).toEqual([true, 'port check cannot run: no helper']);
+});
+
+const routedAs = (Host: string): Request => ({ Ports: [9000], ProbeOrigins: [{ Port: 9000, Host, Scheme: 'https' }] });
+const REJECTED = [false, 'not ready: HTTP status 400'];
+
+test('a new task must pass its probe with the host name of its route', async () => {
+  const { app, after } = await start(routedAs('b.test'), [9000], READINESS);
+  expect(await after(60_000)).toEqual(REJECTED);
+  app.hosts = ['b.test'];
+  expect(await after(2_000)).toEqual([true, undefined]);
+});
+
+test.each([
+  'an upgrade',
+  'a new label',
+])('after %s, a probe may use its old host name until the new one passes', async (change) => {
+  const isUpgrade = change === 'an upgrade';
+  const { world, app, route, after } = await start(isUpgrade ? undefined : routedAs('a.test'), [9000], READINESS);
+  route(routedAs('b.test'));
+  await after(5_000);
+  if (isUpgrade) await world.restart();
+  expect(await after(180_000)).toEqual([true, undefined]);
+  expect(world.manager.statusOf('t1')?.Probes?.Readiness?.Message).toContain('previous Host header');
+  app.hosts.push('b.test');
+  await after(5_000);
+  app.hosts.pop();
+  expect(await after(10_000)).toEqual(REJECTED);
 });

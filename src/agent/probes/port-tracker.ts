@@ -7,6 +7,7 @@ import {
   equalCanonical,
   type PortCheckStatus,
   type Probe,
+  type ProbeOrigin,
   type ProbeStatus,
   parseAddress,
 } from '../../model/index.ts';
@@ -36,6 +37,8 @@ export interface PortCheck {
   readonly needsAll: boolean;
   /** False if the task has a readiness probe, which decides instead. */
   readonly decidesReadiness: boolean;
+  /** What the task's HTTP probes send to these ports. */
+  readonly origins: readonly ProbeOrigin[];
 }
 
 /** Returns the check that a task's record on the ingress network requests, if any. */
@@ -47,12 +50,12 @@ export function portCheckOf(
   for (const { Network } of NetworksAttachments) {
     const record = records.get(endpointRecordKey({ Kind: 'task', Network, ID }));
     if (record?.Kind !== 'task' || record.Http === undefined) continue;
-    const { Ports: ports, NeedsAllPorts: needsAll = false } = record.Http;
+    const { Ports: ports, NeedsAllPorts: needsAll = false, ProbeOrigins: origins = [] } = record.Http;
     const address = record.Addresses.map((cidr) => cidr.split('/')[0] ?? '').find(
       (each) => parseAddress(each)?.family === 4,
     );
     if (address === undefined || ports.length === 0) return undefined;
-    return { address, ports, needsAll, decidesReadiness: probes.every(({ kind }) => kind !== 'Readiness') };
+    return { address, ports, needsAll, origins, decidesReadiness: probes.every(({ kind }) => kind !== 'Readiness') };
   }
   return undefined;
 }

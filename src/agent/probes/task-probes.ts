@@ -6,6 +6,7 @@ import {
   type PortCheckStatus,
   type Probe,
   type ProbeKind,
+  type ProbeOrigin,
   type ProbeStatus,
   type ProbeStatuses,
   type TaskId,
@@ -14,6 +15,7 @@ import type { ProbeResult, Prober } from '../dependencies.ts';
 import type { ContainerInfo } from '../task/container-info.ts';
 import type { TaskMachine } from '../task/events.ts';
 import { shouldRun } from '../task/observe.ts';
+import { withOriginFallback } from './origin-fallback.ts';
 import { PORT_TIMEOUT_MS, type PortCheck, PortTracker } from './port-tracker.ts';
 import { ProbeTracker } from './tracker.ts';
 
@@ -38,6 +40,8 @@ export class TaskProbes {
   readonly #options: TaskProbesOptions;
   readonly #running = new Map<TaskId, readonly Cancel[]>();
   readonly #portChecks = new Map<TaskId, { readonly check: PortCheck; readonly cancel: Cancel }>();
+  /** The origins of the running probes, which follow the routes of their tasks. */
+  readonly #origins = new Map<TaskId, readonly ProbeOrigin[]>();
   readonly #counts = {
     Readiness: { success: 0, failure: 0, error: 0 },
     Liveness: { success: 0, failure: 0, error: 0 },
@@ -59,6 +63,7 @@ export class TaskProbes {
       this.stop(taskId);
       return;
     }
+    if (policy.probes !== undefined) this.#origins.set(taskId, policy.portCheck?.origins ?? []);
     if (policy.probes !== undefined && !this.#running.has(taskId)) {
       const start = (probe: Probe) => this.#start(taskId, container, probe, statuses?.[probe.kind], onStatus);
       this.#running.set(taskId, policy.probes.map(start));
@@ -81,6 +86,7 @@ export class TaskProbes {
     for (const cancel of this.#running.get(taskId) ?? []) cancel();
     this.#portChecks.get(taskId)?.cancel();
     this.#running.delete(taskId);
+    this.#origins.delete(taskId);
     this.#portChecks.delete(taskId);
     this.#releaseIfIdle();
   }
@@ -137,10 +143,12 @@ export class TaskProbes {
     const { clock, random, prober, isPaused } = this.#options;
     const { kind, target, timeoutMs } = probe;
     const tracker = new ProbeTracker(probe, clock.now(), status);
+    const send = withOriginFallback(prober, status);
     let isStopped = false;
     let wasPaused = false;
     const run = async () => {
-      const result = await prober.probe({ taskId, sandbox, target, timeoutMs });
+      const origin = this.#origins.get(taskId)?.find(({ Port }) => Port === target.port);
+      const result = await send({ taskId, sandbox, target, origin, timeoutMs });
       // A paused container cannot respond, but it is alive. The first probe after a pause may have started during it.
       const isPausedNow = kind === 'Liveness' && result.outcome === 'failure' && (await isPaused(id));
       const isExcused = result.outcome === 'failure' && (isPausedNow || wasPaused);

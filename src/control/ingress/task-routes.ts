@@ -7,6 +7,9 @@ import {
   httpRoutes,
   isJob,
   LEVEL_0_4,
+  type ProbeOrigin,
+  probeOrigins,
+  probesOf,
   type RouteTarget,
   routeTarget,
   type Service,
@@ -24,6 +27,8 @@ export interface TaskRouting {
   readonly ports: readonly CheckedPort[];
   /** One entry for each of the service's served routes that the task can take. */
   readonly targets: readonly RouteTarget[];
+  /** What the task's HTTP probes send to these ports. */
+  readonly origins: readonly ProbeOrigin[];
 }
 
 /** The results by spec version. The labels of a template change only together with its service. */
@@ -38,7 +43,12 @@ export function taskRouting(view: View, service: Service, { Internal }: Task): T
   if (cached !== undefined) return cached;
   const routes = routesOfVersion(view, service, Internal.SpecVersion);
   const ports = [...new Set(routes.toSorted((a, b) => a.Port - b.Port).map(checkedPortOf))];
-  const routing = { routes, ports, targets: served.flatMap((route) => routeTarget(route, routes) ?? []) };
+  const probes = probesOf(view.template(service.ID, Internal.SpecVersion)?.Spec.ContainerSpec);
+  const origins = probeOrigins(
+    routes,
+    probes.map(({ target }) => target),
+  );
+  const routing = { routes, ports, origins, targets: served.flatMap((route) => routeTarget(route, routes) ?? []) };
   routings.set(service, byVersion.set(Internal.SpecVersion, routing));
   return routing;
 }

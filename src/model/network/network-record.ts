@@ -1,4 +1,5 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
+import type { ProbeOrigin } from '../ingress/probe-origins.ts';
 import type { HttpRoute } from '../ingress/routes.ts';
 import type { CheckedPort, RouteTarget } from '../ingress/serving.ts';
 import type { ProxySettings } from '../ingress/settings.ts';
@@ -121,6 +122,8 @@ export interface TaskHttpRecord {
   readonly Ports: readonly CheckedPort[];
   /** Set if the task may start only when all these ports accept connections. */
   readonly NeedsAllPorts?: true;
+  /** Set if the task has an HTTP probe on the port of a route. */
+  readonly ProbeOrigins?: readonly ProbeOrigin[];
 }
 
 export interface ServiceInNetwork extends BaseRecord {

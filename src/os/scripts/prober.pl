@@ -5,10 +5,11 @@
 # Its argument is the number of the setns system call. It reads one line for each probe, runs all probes concurrently,
 # and exits at the end of its input:
 #
-#     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH NAMESPACE_PATH
+#     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH ORIGIN NAMESPACE_PATH
 #
 # HTTP_PATH is `-` for a TCP probe. With `+`, an errno is also followed by the addresses of the listening sockets.
 # `h2c` is like `+`, but the server must also answer the connection preface of HTTP/2 (RFC 9113, section 3.4).
+# ORIGIN is `SCHEME://HOST` for a request that looks like one from the proxy, and otherwise `-`.
 #
 # It writes one line for each probe. No text from the container reaches the daemon.
 #
@@ -87,10 +88,13 @@ sub socket_in {
 }
 
 sub start {
-  my ($id, $timeout_ms, $address, $port, $path, $namespace) = split / /, shift, 6;
+  my ($id, $timeout_ms, $address, $port, $path, $origin, $namespace) = split / /, shift, 7;
+  my ($scheme, $host) = split m{://}, $origin;
+  my $host_headers =
+    $host ? "Host: $host\r\nX-Forwarded-Host: $host\r\nX-Forwarded-Proto: $scheme" : "Host: localhost:$port";
   my $probe = { id => $id, timeout => $timeout_ms / 1000, head => '', received => 0 };
   $probe->{request} =
-    "GET $path HTTP/1.1\r\nHost: localhost:$port\r\nUser-Agent: ruche-probe\r\nAccept: */*\r\nConnection: close\r\n\r\n"
+    "GET $path HTTP/1.1\r\n$host_headers\r\nUser-Agent: ruche-probe\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     if $path =~ m{^/};
   $probe->{is_http2} = $path eq 'h2c';
   $probe->{request} = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" . pack('x3 C x5', SETTINGS_FRAME) if $probe->{is_http2};

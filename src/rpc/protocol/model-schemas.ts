@@ -122,6 +122,11 @@ const probeResult = {
 const probeStatus = object(probeResult, { CannotRun: oneOf(true) });
 const checkedPort = union('a port', port, matching<CheckedPort & string>('a port with HTTP/2', /^[1-9]\d{0,4}\/h2c$/));
 const routePorts = list(checkedPort, MAX_ROUTES_PER_SERVICE);
+const probeOrigin = object({
+  Port: port,
+  Host: matching<string>('a host name', /^[a-z0-9.-]{1,253}$/),
+  Scheme: oneOf('http', 'https'),
+});
 const portCheckStatus = object({ ...probeResult, Open: routePorts, Closed: routePorts }, { CannotRun: oneOf(true) });
 
 export const taskStatus = typed<TaskStatus>(
@@ -314,7 +319,10 @@ export const endpointRecord = typed<EndpointRecord>(
         IsServing: bool,
       },
       {
-        Http: object({ Targets: list(routeTarget), Ports: routePorts }, { NeedsAllPorts: oneOf(true) }),
+        Http: object(
+          { Targets: list(routeTarget), Ports: routePorts },
+          { NeedsAllPorts: oneOf(true), ProbeOrigins: list(probeOrigin) },
+        ),
         IsPublishedEarly: oneOf(true),
         ResolvesToSelf: oneOf(true),
         HasNetAdmin: oneOf(true),

@@ -31,6 +31,11 @@ net.createServer((socket) => {
 }).listen(80, '0.0.0.0', () => console.log('listening'));
 require('node:http2').createServer().listen(82);
 require('node:http').createServer().listen(83);
+require('node:http').createServer(({ headers }, response) => {
+  if (headers.host !== 'shop.test') response.statusCode = 400;
+  else if (headers['x-forwarded-proto'] !== 'https') response.statusCode = 301;
+  response.end();
+}).listen(84);
 net.createServer().listen(81, '127.0.0.1');
 `;
 
@@ -88,6 +93,17 @@ test.each([
 test('a TCP probe fails if the server listens only on the loopback address', async () => {
   expect(await probe({ protocol: 'tcp', port: 80 })).toBe('success: port 80 accepts connections');
   expect(await probe({ protocol: 'tcp', port: 81 })).toBe('failure: connection refused on port 81');
+});
+
+test.each([
+  [undefined, 'HTTP status 400'],
+  [{ Port: 84, Host: 'shop.test', Scheme: 'http' }, 'HTTP status 301'],
+  [{ Port: 84, Host: 'shop.test', Scheme: 'https' }, 'HTTP status 200'],
+  [{ Port: 84, Host: 'shop.test /other\n', Scheme: 'https' }, 'the host name of the route is invalid'],
+] as const)('a probe with the origin %j reports: %s', async (origin, message) => {
+  const sandbox = { path: `/run/netns/${task.name}`, address: task.host ?? '' };
+  const request = { taskId: 'task1' as TaskId, sandbox, target: { ...http('/'), port: 84 }, origin, timeoutMs: 20_000 };
+  expect(await prober.probe(request)).toMatchObject({ message });
 });
 
 test('only a server with HTTP/2 passes the check of an h2c route', async () => {

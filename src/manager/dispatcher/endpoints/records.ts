@@ -202,6 +202,7 @@ function httpOf(view: View, task: Task): TaskInNetwork['Http'] {
     Targets: routing.targets,
     Ports: checkedPorts(view, service, task),
     ...(isNewVersion && { NeedsAllPorts: true }),
+    ...(routing.origins.length > 0 && { ProbeOrigins: routing.origins }),
   };
 }
 

@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline';
 import { getSystemErrorMessage } from 'node:util';
 import type { ProbeRequest, ProbeResult, Prober } from '../../../agent/index.ts';
 import { type Cancel, type Clock, formatMs, messageOf } from '../../../base/index.ts';
+import { isRouteHost } from '../../../model/index.ts';
 import {
   type ChildProcess,
   describeExit,
@@ -44,9 +45,11 @@ export class NamespaceProber implements Prober {
   }
 
   probe(request: ProbeRequest): Promise<ProbeResult> {
-    const { sandbox, target, timeoutMs } = request;
+    const { sandbox, target, origin, timeoutMs } = request;
     if (sandbox === undefined || !/^\/[\x20-\x7e]+$/.test(sandbox.path) || !isIPv4(sandbox.address))
       return Promise.resolve(error('the engine reports no network namespace for the task'));
+    if (origin !== undefined && !isRouteHost(origin.Host))
+      return Promise.resolve(error('the host name of the route is invalid'));
     if (this.#failure !== undefined && this.#clock.now() < this.#failure.until)
       return Promise.resolve(error(this.#failure.message));
     try {
@@ -61,13 +64,14 @@ export class NamespaceProber implements Prober {
     this.#pending.set(id, { request, resolve, cancelTimer });
     const modes = { tcp: request.namesListeners ? '+' : '-', h2c: 'h2c' };
     const path = target.protocol === 'http' ? target.path : modes[target.protocol];
+    const originUrl = origin === undefined ? '-' : `${origin.Scheme}://${origin.Host}`;
     const { stdin } = this.#helper;
     // The probes of one turn of the event loop share a write.
     if (stdin?.writableCorked === 0) {
       stdin.cork();
       setImmediate(() => stdin.uncork());
     }
-    stdin?.write(`${id} ${timeoutMs} ${sandbox.address} ${target.port} ${path} ${sandbox.path}\n`);
+    stdin?.write(`${id} ${timeoutMs} ${sandbox.address} ${target.port} ${path} ${originUrl} ${sandbox.path}\n`);
     return promise;
   }
 
