@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
+import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS } from './failed-requests.ts';
 import {
   type Backend,
   type BackendServer,
@@ -12,6 +13,7 @@ import {
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
   configuration: 'haproxy.cfg',
+  luaActions: 'actions.lua',
   hosts: 'hosts.map',
   wildcards: 'wildcards.map',
   prefixes: 'prefixes.map',
@@ -36,6 +38,13 @@ const MAX_OLD_WORKERS = 100;
 /** HAProxy derives its connection limit from this number. It allows about 100,000 clients. */
 const MAX_FILE_DESCRIPTORS = 200_000;
 
+/** A buffer must hold 32 KiB of headers, HAProxy's index of them, and the headers that the proxy adds. */
+const BUFFER_BYTES = 40 * 1024;
+const MAX_HEADERS = 256;
+
+/** An upload over HTTP/2 sends this much in each round trip. The default is 64 KiB. */
+const HTTP2_WINDOW_BYTES = 1024 * 1024;
+
 /** The maximum number of trusted proxies that a request may have passed through. */
 const MAX_TRUSTED_HOPS = 4;
 
@@ -52,8 +61,27 @@ const REMOVED_HEADERS = [
   'proxy',
 ];
 
-/** The other headers of this family, such as X-Forwarded-Prefix, reach a task only from a trusted proxy. */
-const PROXY_HEADERS = 'x.forwarded..*';
+/** Patterns for the headers that reach a task only from a trusted proxy. */
+const PROXY_HEADERS = [
+  'x.forwarded..*',
+  // CDNs and hosting platforms report the client's address in these, and libraries look for all of them.
+  '(cf|do).connecting.ip(v6)?',
+  'cf.pseudo.ipv4',
+  '(fastly|fly|(wl.)?proxy).client.ip',
+  'cloudfront.(viewer.address|forwarded.proto)',
+  'x.(appengine.user|originating|proxyuser|remote).ip',
+  'x.(appengine.)?remote.addr',
+  'x.azure.(client|socket)ip',
+  'x.envoy.(external.address|internal|original.path)',
+  // Some frameworks prefer these to the real URL, which would evade the allowlist of a path.
+  'x.(original|rewrite).(url|uri|host|proto|for|prefix)',
+  'x.(host|http.host.override|replaced.path)',
+  '(x.)?script.name',
+  // These claim a scheme.
+  'x.(url.)?scheme',
+  'cf.visitor',
+  'front.end.https',
+];
 
 /** A host name with an optional port. Applications build URLs from the header, so `a.test:@b.test` must match no route. */
 const HOST_HEADER = '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*[.]?(:[0-9]+)?$';
@@ -88,7 +116,7 @@ export function parseConfigurationId(description: string): ConfigurationId {
   return { digest, ports: ports.slice(0, 2).map((port) => Number.parseInt(port, 10) || 0) };
 }
 
-/** Returns the contents of the configuration file and of its maps, by path. `CertificateStore` writes the certificate list. */
+/** Returns the contents of the configuration file and of the files that it loads, by path. `CertificateStore` writes the certificate list. */
 export function renderConfiguration(
   plan: Pick<ProxyPlan, 'routing' | 'servers'>,
   host: HostOptions,
@@ -118,7 +146,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       section(`backend ${backend.name}`, backendLines(backend, serversOfBackend(servers, backend), settings, host)),
     ),
   ];
-  return new Map([[paths.configuration, sections.join('\n')], ...renderMaps(routing)]);
+  return new Map([[paths.configuration, sections.join('\n')], [paths.luaActions, LUA_ACTIONS], ...renderMaps(routing)]);
 }
 
 function section(title: string, lines: readonly string[]): string {
@@ -140,6 +168,10 @@ function globalLines(description: string): readonly string[] {
     `stats socket unix@${paths.workerSocket} mode 600 level admin`,
     `mworker-max-reloads ${MAX_OLD_WORKERS}`,
     `fd-hard-limit ${MAX_FILE_DESCRIPTORS}`,
+    `tune.bufsize ${BUFFER_BYTES}`,
+    `tune.http.maxhdr ${MAX_HEADERS}`,
+    `tune.h2.initial-window-size ${HTTP2_WINDOW_BYTES}`,
+    `lua-load-per-thread ${paths.luaActions}`,
     // Otherwise, another HAProxy on the host could bind the same ports and take half of the connections.
     'noreuseport',
     // A reload tells clients to close their HTTP/2 connections, and Firefox then drops the WebSockets in them. With this
@@ -250,8 +282,8 @@ function clientLines({ TrustedProxies }: ProxySettings): readonly string[] {
     // Each proxy appends the address of its peer. The client is the last entry that is not a trusted proxy.
     for (let hop = 1; hop <= MAX_TRUSTED_HOPS; hop++)
       lines.push(`http-request set-var(txn.client) req.hdr_ip(x-forwarded-for,-${hop}) if client_is_proxy`);
-    lines.push(`${removeHeaders([PROXY_HEADERS])} unless from_proxy`, removeHeaders(REMOVED_HEADERS));
-  } else lines.push(removeHeaders([PROXY_HEADERS, ...REMOVED_HEADERS]));
+    lines.push(`${removeHeaders(PROXY_HEADERS)} unless from_proxy`, removeHeaders(REMOVED_HEADERS));
+  } else lines.push(removeHeaders([...PROXY_HEADERS, ...REMOVED_HEADERS]));
   return [
     ...lines,
     'http-request add-header X-Forwarded-For %[var(txn.client)]',
@@ -366,9 +398,7 @@ function backendLines(
     'balance roundrobin',
     `source ${sourceAddress}`,
     `timeout server ${route.TimeoutMs}`,
-    // A task that closes the connection may have acted on the request, so only safe methods are repeated in that case.
-    'retry-on conn-failure empty-response',
-    'http-request disable-l7-retry unless { method GET HEAD OPTIONS }',
+    ...failedRequestLines(route),
   ];
   if (route.Allow.length > 0)
     lines.push(...rangeAcl('is_allowed', 'var(txn.client)', route.Allow), 'http-request deny unless is_allowed');
@@ -390,5 +420,5 @@ function backendLines(
 
 /** Returns what follows the name of a server, both in the configuration and in the command `add server`. */
 export function serverOptions({ address, target }: BackendServer): string {
-  return `${address}:${target.Port}${target.Protocol === 'h2c' ? ' proto h2' : ''}`;
+  return `${address}:${target.Port} ${IDLE_CONNECTION_OPTION}${target.Protocol === 'h2c' ? ' proto h2' : ''}`;
 }

@@ -4,13 +4,13 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { Agent, createServer as createHttpServer, type ServerResponse } from 'node:http';
+import { Agent, createServer as createHttpServer, type RequestListener, type ServerResponse } from 'node:http';
 import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
-import { afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import {
   createRoot,
   type KeyedCertificate,
@@ -21,7 +21,7 @@ import { IngressProxy } from '../../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, type ProxySettings } from '../../../src/model/index.ts';
 import { systemClock } from '../../../src/os/index.ts';
-import { succeed } from '../../support/command.ts';
+import { run, succeed } from '../../support/command.ts';
 import { createApp } from '../../support/ingress/app.ts';
 import { openWebSocket, send, startLoad, statusOf, type Target } from '../../support/ingress/client.ts';
 import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
@@ -642,4 +642,153 @@ test('keeps the port of a running task across reloads until its new port is open
   const other = await listen(createApp('other port'), Port, '127.0.1.1');
   onTestFinished(() => void other.close().closeAllConnections());
   await expect.poll(() => serverOf(plain('web.test'))).toBe('other port');
+});
+
+/** Serves https://a.test with tasks that share a handler. Like most tasks, they are added to a running HAProxy. */
+async function serve(replicas: number, handler: RequestListener, options = {}): Promise<void> {
+  records.putService('web', { host: 'a.test', port, ...options });
+  proxy.updateCertificates({ put: [await certificate('a.test')] });
+  await apply();
+  for (let number = 1; number <= replicas; number++) {
+    const server = createHttpServer({ maxHeaderSize: 65_536, keepAliveTimeout: 0 }, (request, response) =>
+      request.resume().once('end', () => (request.url === '/ok' ? response.end() : handler(request, response))),
+    );
+    await listen(server, port, `127.0.1.${number}`);
+    onTestFinished(() => void server.close().closeAllConnections());
+    records.putTask(`t${number}`, 'web', `127.0.1.${number}`);
+  }
+  await apply();
+  await waitForStatus(secure('a.test', { path: '/ok' }));
+}
+
+// Like a browser, curl repeats a request if its stream is refused, or if a connection that it has used before is closed.
+describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
+  /** Requests the paths on one connection. The output has the body and the status of each response. */
+  const curl = (paths: readonly string[], ...options: string[]) => {
+    const common = ['-sk', '--noproxy', '*', '--connect-to', `::127.0.0.1:${ports.HttpsPort}`, '-w', '%{http_code}'];
+    return run('curl', [version, ...common, ...options, ...paths.map((path) => `https://a.test${path}`)]);
+  };
+  const statusAfterReuse = async (path: string, ...options: string[]) =>
+    (await curl(['/ok', '/ok', '/ok', path], ...options)).stdout.trim().slice(-3);
+
+  test.each([
+    { replicas: 2, attemptsOfGet: 1 },
+    { replicas: 3, attemptsOfGet: 2 },
+  ])('an aborted POST runs once, and an aborted GET spares one of $replicas tasks', async ({
+    replicas,
+    attemptsOfGet,
+  }) => {
+    let attempts = 0;
+    await serve(replicas, ({ url, socket }) => {
+      attempts += 1;
+      if (url === '/reset') socket.resetAndDestroy();
+      else socket.end();
+    });
+    const outcomeOf = async (path: string, ...options: string[]) => {
+      attempts = 0;
+      return [await statusAfterReuse(path, ...options), attempts];
+    };
+    for (const path of ['/close', '/reset']) {
+      expect(await outcomeOf(path), path).toEqual(['502', attemptsOfGet]);
+      expect(await outcomeOf(path, '-d', 'order'), path).toEqual(['502', 1]);
+      expect(await outcomeOf(path, '-X', 'GET', '-d', 'query'), path).toEqual(['502', 1]);
+    }
+    await expect.poll(async () => (await proxy.readTraffic())[0]?.requests.get('5xx')).toBe(6);
+  });
+
+  test.each([1, 3])('a GET to %d tasks survives one closed connection', async (replicas) => {
+    let attempts = 0;
+    await serve(replicas, ({ socket }, response) => (++attempts === 1 ? socket.end() : response.end()));
+    expect(await statusAfterReuse('/')).toBe('200');
+  });
+
+  test('a silent task causes status 504, and one that does not speak HTTP causes an error too', async () => {
+    await serve(1, ({ url, socket }) => url === '/invalid' && socket.write('nonsense\r\n\r\n'), { timeout: '3s' });
+    expect(await statusAfterReuse('/silent', '-d', 'order')).toBe('504');
+    expect(await statusAfterReuse('/invalid')).toBe('502');
+    expect(await statusAfterReuse('/invalid', '-d', 'order', '-H', 'Transfer-Encoding: chunked')).toBe('504');
+  });
+
+  test('a response is complete if it arrives together with the end of its connection', async () => {
+    const responses: Record<string, string> = {
+      '/length': 'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok',
+      '/unframed': 'HTTP/1.0 200 OK\r\n\r\nok',
+      '/hints': 'HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok',
+    };
+    await serve(2, ({ url = '', socket }) => socket.end(responses[url] ?? ''));
+    for (const path of Object.keys(responses))
+      expect(await curl(Array(20).fill(path)), path).toMatchObject({ status: 0, stdout: 'ok200'.repeat(20) });
+  });
+
+  test('a response that was cut is an error', async () => {
+    await serve(1, ({ url, socket }, response) => {
+      if (url === '/length') response.setHeader('content-length', 8);
+      response.write('half', () => socket.end());
+    });
+    expect((await curl(['/length'], '--fail')).status).not.toBe(0);
+    // The guide states this limit of older versions.
+    const isBeforeVersion3 = /^Version: 2\./m.test(await sendCommand(join(directory, 'sockets/worker'), 'show info'));
+    if (version === '--http1.1' || !isBeforeVersion3) expect((await curl(['/chunked'], '--fail')).status).not.toBe(0);
+  });
+
+  test('32 KiB of cookies pass in both directions', async () => {
+    const cookies = Array.from({ length: 128 }, (_, index) => `c${index}=`.padEnd(256, 'X'));
+    await serve(1, ({ headers }, response) =>
+      response.setHeader('set-cookie', headers.cookie?.split('; ') ?? []).end(),
+    );
+    const { stdout } = await curl(['/'], '--include', '-H', `Cookie: ${cookies.join('; ')}`);
+    expect(stdout.match(/c\d+=X+/g)).toEqual(cookies);
+  });
+});
+
+test.each([
+  [502, ''],
+  [413, 'HTTP/1.0 413 Content Too Large\r\n\r\n'],
+])('an upload gets status %d if its task sends %j and closes the connection', async (status, response) => {
+  const server = createServer((socket) =>
+    socket.on('error', () => socket.destroy()).once('data', () => socket.end(response)),
+  );
+  await listen(server, port, '127.0.1.1');
+  onTestFinished(() => void server.close());
+  records.putService('web', { host: 'a.test', port });
+  records.putTask('t1', 'web', '127.0.1.1');
+  proxy.updateCertificates({ put: [await certificate('a.test')] });
+  await apply();
+  const client = http2.connect(`https://127.0.0.1:${ports.HttpsPort}`, { ca: ca.certificate, servername: 'a.test' });
+  onTestFinished(() => client.destroy());
+  const upload = async () => {
+    const stream = client.request({ ':method': 'POST', ':authority': 'a.test' });
+    const write = () => void (stream.writable && stream.write('x', () => setImmediate(write)));
+    write();
+    const [headers] = await once(stream, 'response');
+    stream.end().resume();
+    return headers[':status'];
+  };
+  expect(await Promise.all(Array.from({ length: 50 }, upload))).toEqual(Array(50).fill(status));
+});
+
+test('an upload over HTTP/2 can send 1 MiB in one round trip', async () => {
+  await serve(1, (_request, response) => response.end());
+  const client = http2.connect(`https://127.0.0.1:${ports.HttpsPort}`, { ca: ca.certificate, servername: 'a.test' });
+  onTestFinished(() => client.destroy());
+  const stream = client.request({ ':method': 'POST', ':authority': 'a.test' });
+  await once(stream.end('start'), 'response');
+  expect(client.remoteSettings.initialWindowSize).toBe(2 ** 20);
+  await expect.poll(() => client.state.remoteWindowSize).toBeGreaterThanOrEqual(2 ** 20);
+});
+
+test("only a trusted proxy can send the headers that claim another URL or a CDN's client", async () => {
+  records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32'] });
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  await startTask('web', 1);
+  await apply();
+  const claims = ['cf-connecting-ip', 'fastly-client-ip', 'x-original-url', 'x_rewrite_url', 'x-host', 'script_name'];
+  const names = [...claims, 'x-original-filename'];
+  const headers = Object.fromEntries(names.map((name) => [name, 'claim']));
+  const passedFrom = async (localAddress: string) => {
+    const { echo } = await send(plain('a.test', { headers, localAddress }));
+    return names.filter((name) => echo?.headers[name] === 'claim');
+  };
+  expect(await passedFrom('127.0.0.8')).toEqual(['x-original-filename']);
+  expect(await passedFrom('127.0.0.9')).toEqual(names);
 });

@@ -74,8 +74,7 @@ for (const engine of ['embedded', 'docker'])
     });
 
     test("PostgreSQL clients without timeouts and an HTTP request get errors when their server's node dies", async () => {
-      // Over HTTP/2, HAProxy 2.6 refuses the stream instead of responding, and curl repeats the request.
-      const flags = `-sk --http1.1 --noproxy * -d order -o /dev/null -w %{http_code} --resolve web.test:443:${entrance()}`;
+      const flags = `-sk --http2 --noproxy * -d order -o /dev/null -w %{http_code} --resolve web.test:443:${entrance()}`;
       const request = run('curl', [...words(flags), 'https://web.test/']);
       await expect.poll(() => exec(SERVER, 'web', 'cat', '/requests')).toContain('POST');
       await powerOff(SERVER);
