@@ -441,6 +441,8 @@ export class TaskManager {
         { taskId: entry.task.ID, from: before.status.State, to: machine.status.State, reason: machine.status.Err },
         'task state changed',
       );
+    if (before.failures === 0 && machine.failures > 0)
+      this.#options.log.info({ taskId: entry.task.ID, reason: machine.blockedReason?.text }, 'task step failed');
     this.#scheduleWake(entry);
     this.#health.sync(entry.task.ID, entry.machine);
     this.#options.commands.sync(entry.task.ID, entry.machine, (result) => this.#dispatch(entry, result));
