@@ -205,6 +205,8 @@ test('a killed worker is marked down, its tasks are rescheduled, and it returns 
 });
 
 test('agents keep their tasks running without a manager and reconnect when it returns', async () => {
+  // No later test can wait for a node to go down, because agents keep this period until their next heartbeat.
+  await setHeartbeat(cluster.manager.socket, 'long');
   await create('lasting', '--replicas', '4');
   await cluster.waitForTaskNodes('lasting', (taskNodes) => taskNodes.join() === names.join());
   const worker = cluster.node('node3');
@@ -256,6 +258,8 @@ test('a worker that leaves removes its containers and is marked down', async () 
 });
 
 test('promoting and demoting a worker does not restart its tasks', async () => {
+  // No later test can wait for a node to go down, because agents keep this period until their next heartbeat.
+  await setHeartbeat(cluster.manager.socket, 'long');
   await create('lasting', '--mode', 'global');
   await cluster.waitForTaskNodes('lasting', (taskNodes) => taskNodes.join() === names.join());
   const worker = cluster.node('node2');
@@ -283,8 +287,6 @@ test('promoting and demoting a worker does not restart its tasks', async () => {
 });
 
 test("a followed log stream resumes without gaps after the node's daemon restarts", async () => {
-  // This test must run last, because agents keep the longer heartbeat period until their next heartbeat.
-  await setHeartbeat(cluster.manager.socket, 'long');
   const command = ['sh', '-c', 'n=0; while sleep 0.1; do n=$((n + 1)); echo $n; done'];
   const placementFlags = ['--constraint', 'node.hostname==node3', '--stop-signal', 'KILL'];
   await cluster.docker('service', 'create', '-q', '-d', '--name', 'counter', ...placementFlags, 'busybox', ...command);

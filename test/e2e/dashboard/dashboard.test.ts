@@ -116,7 +116,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     const newest = () => page.locator('.log-line').last().textContent();
     await expect.poll(newest, { timeout: WAIT_MS }).not.toBe(await newest());
     await button('Pause').click();
-    const searched = page.waitForResponse((response) => response.url().includes('/ruche/v1/logs?grep=onerror'));
+    const searched = page.waitForResponse(/\/ruche\/v1\/logs\?.*\bgrep=onerror/);
     await page.getByRole('searchbox').fill('onerror');
     expect((await searched).status()).toBe(200);
     await page.getByText('Searching…').first().waitFor({ state: 'detached' });

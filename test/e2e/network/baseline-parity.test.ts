@@ -86,7 +86,7 @@ test('adds only the expected filter chains and rules to the baseline, which has 
     {
       "host": [
         "inet forward: 1",
-        "inet forward: 8",
+        "inet forward: 9",
         "inet input: 1",
         "inet output: 1",
         "inet output: 2",
@@ -98,7 +98,8 @@ test('adds only the expected filter chains and rules to the baseline, which has 
         "bridge prerouting: 4",
         "bridge prerouting: 6",
         "inet forward: 1",
-        "inet prerouting: 3",
+        "inet output: 1",
+        "inet prerouting: 4",
       ],
       "task": [
         "inet forward: 1",

@@ -110,7 +110,7 @@ test('lists the nodes, and changes the settings of the cluster', async () => {
 test('lists have commands of their own, and an unknown command does nothing', async () => {
   expect(await ruche('volume ls -q')).toBe('shop_data\n');
   expect(await ruche('volume history')).toContain('PHASE');
-  expect(await ruche('backup ls')).toContain('LAST SUCCESS');
+  expect(await ruche('backup ls')).toMatch(/shop_data +node1 +no backup/);
   expect(await failure('volume snapshot ls')).toContain('no backup repository');
   expect(await failure('backup lss')).toContain("unknown command 'lss'");
   expect(await failure('service rm shop_web')).toContain('docker service rm shop_web');
