@@ -1,6 +1,6 @@
 // Tasks on different hosts append to one file, as they would on shared storage. The tests build on each other.
 
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TASK_LEASE_MS } from '../../../src/model/index.ts';
@@ -23,14 +23,17 @@ const hostOf = (service: string) =>
 
 /** Returns the writers in the order of their lines. A writer appears again if another one wrote in between. */
 async function turns(service: string): Promise<string[]> {
-  const lines = (await readFile(join(directory, service), 'utf8')).trim().split('\n');
+  const lines = (await readFile(join(directory, service, 'turns'), 'utf8')).trim().split('\n');
   return lines.filter((line, index) => line !== lines[index - 1]);
 }
 
 /** The writer ignores its stop signal, and its grace period is longer than any lease. */
 async function createWriter(name: string, host: string, ...flags: string[]): Promise<void> {
-  const script = `trap '' TERM; while :; do echo $HOSTNAME >> /shared/${name}; sleep 0.2; done`;
-  const options = ['--mount', `type=bind,src=${directory},dst=/shared`, '--stop-grace-period', '10m', ...flags];
+  // A task would wait for the writer of a removed service if they had the same host path.
+  const source = join(directory, name);
+  await mkdir(source);
+  const script = "trap '' TERM; while :; do echo $HOSTNAME >> /shared/turns; sleep 0.2; done";
+  const options = ['--mount', `type=bind,src=${source},dst=/shared`, '--stop-grace-period', '10m', ...flags];
   await docker(
     'service',
     'create',
