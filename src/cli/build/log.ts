@@ -34,7 +34,7 @@ export class BuildLog {
       this.#screen.write(CLEAR_LINE + printable(latest).slice(0, this.#screen.columns - 1));
   }
 
-  /** Prints the buffered output. Later output is printed at once. */
+  /** Prints the buffered output. Later output is printed immediately. */
   flush(): void {
     if (this.#buffered === undefined) return;
     clearTimeout(this.#timer);

@@ -76,7 +76,7 @@ export async function restoreCluster(
     await send(false);
   }
   const { SavedAt, IsStarted, MissingImages, Warnings } = await requireSameRestore(target, request);
-  if (target.hasCluster) report(name, `its restore has already begun, with the backups of ${formatUtcTime(SavedAt)}`);
+  if (target.hasCluster) report(name, `its restore has already started, with the backups of ${formatUtcTime(SavedAt)}`);
   if (flags.dryRun) return;
 
   const problems = await restoreImages(

@@ -101,7 +101,7 @@ function formatService(change: ServiceChange): string[] {
 
 /** Shows what a new service runs, how it is reached, what it mounts, and which privileges it has. */
 function summarizeService(change: ServiceChange): string[] {
-  const facts = change.Fields.flatMap(({ Field, After }) => {
+  const details = change.Fields.flatMap(({ Field, After }) => {
     if (After === undefined) return [];
     if (Field === 'image') return shortenDigests(After);
     if (/labels\.ruche\.http\.([^.]+\.)?host$/.test(Field)) return `host ${After}`;
@@ -112,7 +112,7 @@ function summarizeService(change: ServiceChange): string[] {
     )?.[1];
     return setting === undefined ? [] : `${setting} ${After}`;
   });
-  return [formatHeading(change), `    ${printable(facts.join('; '))}`];
+  return [formatHeading(change), `    ${printable(details.join('; '))}`];
 }
 
 function formatFields(fields: readonly FieldChange[]): string[] {

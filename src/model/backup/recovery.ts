@@ -8,7 +8,7 @@ import type { BackupSnapshot } from './kinds.ts';
 
 export const CLUSTER_RESTORE_ID = 'cluster-restore';
 
-/** Says that this cluster was restored from a repository on new machines. It stays until the next such restore. */
+/** Records that this cluster was restored from a repository on new machines. It stays until the next such restore. */
 export interface ClusterRestore extends Meta {
   readonly ID: string;
   readonly Spec: {

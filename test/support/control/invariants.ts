@@ -26,7 +26,7 @@ import type { Commit, View } from '../../../src/store/index.ts';
  * Asserts the invariants that must hold after every Raft log entry, checking only what the entry changed.
  *
  * @param startFirstServices Collects the services that have ever used start-first, because a policy change does not
- *   undo an overlap that has already begun.
+ *   undo an overlap that has already started.
  */
 export function assertInvariants(view: View, commit: Commit, startFirstServices: Set<ServiceId>): void {
   const slots = new Map<string, Task>();

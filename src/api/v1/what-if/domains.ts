@@ -45,13 +45,13 @@ export class DomainAnalysis {
 
   /** Returns one entry for each host name. A drain has no effect on the way in, because a drained node keeps its proxy. */
   predict(lost: readonly NodeId[], { services }: Pick<Prediction, 'services'>): DomainForecast[] {
-    const wayIn = this.#wayIn(lost);
+    const ingress = this.#ingressVerdict(lost);
     const replicasAfter = new Map(services.map(({ service, after }) => [service.ID, after]));
     const forecasts = this.#routes.flatMap(({ service, hosts, running }) => {
       const isDown = (replicasAfter.get(service.ID) ?? running) === 0;
       const verdict: Verdict = isDown
         ? { Outcome: 'unreachable', Reason: `no task of ${nameOf('service', service)} runs` }
-        : wayIn;
+        : ingress;
       return hosts.map((Host) => ({ Host, ...verdict }));
     });
     return worstPerHost(forecasts);
@@ -59,12 +59,12 @@ export class DomainAnalysis {
 
   /** Returns a risk if the lost nodes are the only way in. Services that go down have their own risks. */
   risks(lost: readonly NodeId[]): Risk[] {
-    const { Outcome, Reason } = this.#wayIn(lost);
+    const { Outcome, Reason } = this.#ingressVerdict(lost);
     if (Outcome !== 'unreachable' || this.#routes.length === 0 || this.#entries.length === 0) return [];
     return [{ Kind: 'ingress', Critical: true, Message: `no domain is reachable: ${Reason}`, Fix: INGRESS_FIX }];
   }
 
-  #wayIn(lost: readonly NodeId[]): Verdict {
+  #ingressVerdict(lost: readonly NodeId[]): Verdict {
     const remaining = this.#entries.filter((id) => !lost.includes(id)).length;
     if (this.#address !== undefined)
       return remaining === 0

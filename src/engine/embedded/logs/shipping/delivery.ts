@@ -102,7 +102,7 @@ export class Delivery {
     throw embeddedError('log-shipping-failed', { reason });
   }
 
-  /** Returns how the collector ends an empty connection. Rejects if it is down, or if a proxy closes the connection at once. */
+  /** Returns how the collector ends an empty connection. Rejects if it is down, or if a proxy closes the connection immediately. */
   async probe(): Promise<CloseKind | 'timeout'> {
     const connection = await this.#connect();
     await sleep(this.#context.clock, REJECTION_MS, this.#closed.signal);
