@@ -3,7 +3,8 @@ import { type CodeOf, defineErrors } from '../base/index.ts';
 export const labError = defineErrors({
   'lab-not-root': {
     kind: 'forbidden',
-    message: () => 'a lab requires root to create network namespaces and run daemons; run the command with sudo',
+    message: () =>
+      'a lab requires root to create network namespaces and run daemons; run the command with sudo, as in: sudo npm start',
   },
   'lab-tools-missing': {
     kind: 'unavailable',
