@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { globalAgent } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { engineVersion } from '../../../src/api/index.ts';
+import { serverVersion } from '../../../src/api/index.ts';
 import { findHelperProcesses } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { waitFor } from '../../support/command.ts';
@@ -71,7 +71,7 @@ describe.each(engineKinds)('the %s engine', (engine) => {
       const steps = [
         { end: () => daemon.stop(), program: undefined, version: Version },
         { end: () => daemon.kill(), program: undefined, version: Version },
-        { end: () => daemon.stop(), program: next, version: engineVersion(NEXT_VERSION) },
+        { end: () => daemon.stop(), program: next, version: serverVersion(NEXT_VERSION) },
       ];
       for (const { end, program, version } of steps) {
         // Idle connections end with the daemon, and a request could reuse one before the relay has closed it.
@@ -103,10 +103,10 @@ describe.each(engineKinds)('the %s engine', (engine) => {
         const id = await task();
         return id !== '' && id !== oldTask && id;
       });
-      expect(await versionAt(await pidOf(replacement), '/docker.sock')).toBe(engineVersion(NEXT_VERSION));
+      expect(await versionAt(await pidOf(replacement), '/docker.sock')).toBe(serverVersion(NEXT_VERSION));
       if (restarts) {
         await waitFor('the container has restarted', async () => ![oldPid, '0'].includes(await pidOf('always')));
-        expect(await versionAt(await pidOf('always'), '/s')).toBe(engineVersion(NEXT_VERSION));
+        expect(await versionAt(await pidOf('always'), '/s')).toBe(serverVersion(NEXT_VERSION));
       }
       await expect.poll(() => daemon.output).toMatch(/tool.*restart the container/);
       expect(await pidOf('tool')).toBe(toolPid);
