@@ -77,6 +77,8 @@ export interface AgentOptions {
   readonly hostPathExists?: (path: string) => Promise<boolean>;
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
+  /** The limit on the processes and threads of a task whose spec has none. */
+  readonly defaultPidsLimit?: number;
   readonly fetchImage?: FetchImage;
   readonly findCredentials?: FindCredentials;
   readonly onImagePulled?: OnImagePulled;
@@ -185,6 +187,7 @@ class NodeAgent implements Agent {
     });
     const payloads = new PayloadCache();
     this.#runner = new StepRunner({
+      defaultPidsLimit: options.defaultPidsLimit,
       files,
       payloads,
       log,

@@ -184,6 +184,7 @@ export interface ImagesPort {
     diffId: string,
     chunks: AsyncIterable<Buffer>,
     signal: AbortSignal,
+    limit?: { readonly view: View; readonly maxBytes: number },
   ): Promise<void>;
   /** Stores the images with these configurations, if the stack has all of their layers on this manager. */
   addImages(stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress>;

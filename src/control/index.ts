@@ -28,6 +28,7 @@ export {
   describeOverlaps,
   missingIngressAddress,
   NEARLY_FULL,
+  networksOfService,
   networkUsage,
   newOverlaps,
   standaloneAttachments,

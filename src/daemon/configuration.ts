@@ -4,6 +4,7 @@ import { messageOf, RucheError } from '../base/index.ts';
 import {
   LOG_DRIVERS,
   logOptionsProblem,
+  MAX_PIDS,
   nearestName,
   parseAddress,
   parseDuration,
@@ -128,6 +129,11 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     accepts: (value) => Array.isArray(value) && value.every(isServerOrSubnet),
   },
   preferLocalImages: flag(),
+  taskPidsLimit: {
+    default: 0,
+    expected: "a number of processes, 0 for a quarter of the kernel's limit, or -1 for no limit",
+    accepts: (value) => typeof value === 'number' && Number.isInteger(value) && value >= -1 && value <= MAX_PIDS,
+  },
   diskPressurePercent: {
     default: 10,
     expected: 'a percentage from 0 to 50, where 0 turns off disk pressure detection',

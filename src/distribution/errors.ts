@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes } from '../base/index.ts';
 
 export const distributionError = defineErrors({
   'image-not-assigned': {
@@ -21,6 +21,11 @@ export const distributionError = defineErrors({
   'image-uploads-unfinished': {
     kind: 'conflict',
     message: () => 'this stack has too many layers of unfinished uploads on this manager; they expire after an hour',
+  },
+  'image-upload-limit': {
+    kind: 'forbidden',
+    message: ({ stack, usedBytes, maxBytes }: { stack: string; usedBytes: number; maxBytes: number }) =>
+      `the images of stack ${stack} take ${formatBytes(usedBytes)}, and this layer would exceed the limit of ${formatBytes(maxBytes)}; remove unused images with "ruche image rm", or ask an administrator to run: ruche cluster update --label-add ruche.limits.stack-uploads=SIZE`,
   },
   'credential-helper-failed': {
     kind: 'unavailable',

@@ -338,3 +338,12 @@ test('keeps the layers of an unfinished upload for an hour', async () => {
   await sweepUntil(() => readdir(blobs)).toEqual([]);
   expect(clock.now()).toBeGreaterThanOrEqual(UNFINISHED_UPLOAD_MS);
 });
+
+test('the limit on uploads counts the uncompressed layers of each stack', async () => {
+  const limit = { view: store, maxBytes: base.length + top1.length - 1 };
+  const add = (stack: string, layer: Buffer) =>
+    managers.a.uploads.addLayer(stack, computeDigest(layer), inChunks(gzipSync(layer)), signal, limit);
+  await add('shop', base);
+  await expect(add('shop', top1)).rejects.toThrow('ruche.limits.stack-uploads');
+  await add('blog', top1);
+});

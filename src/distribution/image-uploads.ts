@@ -16,6 +16,12 @@ const MAX_CONCURRENT_LAYERS = 4;
 /** A client can send a layer as slowly as it likes, so one stack must not be able to occupy all slots. */
 const MAX_CONCURRENT_LAYERS_PER_STACK = 2;
 
+/** The size that the images and unfinished uploads of a stack may reach. A layer counts once. */
+interface UploadLimit {
+  readonly view: View;
+  readonly maxBytes: number;
+}
+
 /**
  * Receives images from clients.
  *
@@ -51,6 +57,7 @@ export class ImageUploads {
     diffId: string,
     chunks: AsyncIterable<Buffer>,
     signal: AbortSignal,
+    limit?: UploadLimit,
   ): Promise<void> {
     const digest = parseDigest(diffId, 'the request');
     if ((this.#unfinished.get(stack)?.size ?? 0) >= MAX_UNFINISHED_LAYERS)
@@ -58,19 +65,22 @@ export class ImageUploads {
     const store = await this.#replicas.store();
     const share = this.#stackSlots.get(stack) ?? { slots: new Semaphore(MAX_CONCURRENT_LAYERS_PER_STACK), requests: 0 };
     this.#stackSlots.set(stack, share);
+    const receive = async () => {
+      await store.addLayer(digest, chunks, signal, await this.#sizeCheck(stack, limit));
+      // This precedes the release of the slot, so that the stack's next request counts this layer.
+      this.#hold(stack, digest);
+    };
     share.requests++;
     try {
-      await share.slots.run(() => this.#receiving.run(() => store.addLayer(digest, chunks, signal), signal), signal);
+      await share.slots.run(() => this.#receiving.run(receive, signal), signal);
     } finally {
       share.requests--;
       if (share.requests === 0) this.#stackSlots.delete(stack);
     }
-    this.#hold(stack, digest);
   }
 
   /** Stores the images with these configurations if all of their layers are present, or else lists the missing layers. */
   async addImages(view: View, stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress> {
-    const ownImages = stack === undefined ? [] : imagesOfStack(view, stack);
     const parsed = configs.map(parseImageConfig);
     // Nodes choose an image by its architecture, so two variants of one architecture cannot share a name.
     const platforms = parsed.map((config) => platformOf(config).split('/', 2).join('/'));
@@ -78,9 +88,8 @@ export class ImageUploads {
     if (duplicate !== undefined) throw distributionError('image-platform-repeated', { platform: duplicate });
 
     const store = await this.#replicas.store();
-    const ownLayers = new Set<string>(this.#unfinished.get(stack)?.keys());
-    for (const id of ownImages) for (const digest of (await store.layersOf(id)) ?? []) ownLayers.add(digest);
-    const isPresent = (digest: string) => store.hasBlob(digest) && (stack === undefined || ownLayers.has(digest));
+    const ownLayers = stack === undefined ? undefined : await this.#layersOfStack(view, stack);
+    const isPresent = (digest: string) => store.hasBlob(digest) && (ownLayers === undefined || ownLayers.has(digest));
     const layers = [...new Set(parsed.flatMap(({ diffIds }) => diffIds))];
     for (const digest of layers.filter(isPresent)) this.#hold(stack, digest);
     const missing = layers.filter((digest) => !isPresent(digest));
@@ -96,6 +105,27 @@ export class ImageUploads {
     }
     for (const digest of layers) this.#unfinished.get(stack)?.delete(digest);
     return { images };
+  }
+
+  async #layersOfStack(view: View, stack: string): Promise<Set<string>> {
+    const store = await this.#replicas.store();
+    const layers = new Set<string>(this.#unfinished.get(stack)?.keys());
+    for (const id of imagesOfStack(view, stack))
+      for (const digest of (await store.layersOf(id)) ?? []) layers.add(digest);
+    return layers;
+  }
+
+  /** Returns a function that throws if a new layer of some size would exceed the limit. */
+  async #sizeCheck(stack: string | undefined, limit: UploadLimit | undefined) {
+    if (stack === undefined || limit === undefined) return undefined;
+    const { view, maxBytes } = limit;
+    const store = await this.#replicas.store();
+    let usedBytes = 0;
+    for (const digest of await this.#layersOfStack(view, stack)) usedBytes += store.sizeOf(digest);
+    return (sizeBytes: number) => {
+      if (usedBytes + sizeBytes > maxBytes)
+        throw distributionError('image-upload-limit', { stack, usedBytes, maxBytes });
+    };
   }
 
   #hold(stack: string | undefined, digest: string): void {

@@ -238,6 +238,7 @@ export {
   publishAddressesOf,
 } from './labels/container.ts';
 export { type ContainerCommand, HOOK_LABELS } from './labels/lifecycle-labels.ts';
+export { MAX_PIDS } from './labels/limit-labels.ts';
 export { labelInGroup, labelValue } from './labels/lookup.ts';
 export {
   CDI_KIND,

@@ -132,6 +132,8 @@ describe("the API representation matches Docker's recorded response", () => {
     };
     const [expected] = recorded('/tasks?filters={"service":["fails"]}') as readonly unknown[];
     expect(text(present('task', task, 41, { template: restart }))).toBe(text(expected));
+    const hostile = { ...task, Status: { ...task.Status, Err: '\x1b]0;marker\x07' } };
+    expect(present('task', hostile, 42, { template })).toHaveProperty('Status.Err', ' ]0;marker ');
     expect(present('task', task, 42, { template })).toHaveProperty('Volumes', null);
     expect(text(present('task', task, 42, { template }))).not.toContain('private');
   });

@@ -31,6 +31,8 @@ export interface NodeConfig {
   /** Loopback, link-local and other restricted servers (`host:port`) and CIDR ranges that registry requests may reach. */
   readonly registryAllowedAddresses: readonly string[];
   readonly preferLocalImages: boolean;
+  /** The argument of `defaultPidsLimit`. */
+  readonly taskPidsLimit: number;
   /** The node is under disk pressure while its free space is below both limits. A limit of 0 turns this off. */
   readonly diskPressurePercent: number;
   readonly diskPressureBytes: number;

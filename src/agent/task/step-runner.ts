@@ -81,6 +81,7 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly addDevices?: AddDevices | undefined;
   /** Undefined if the node has no volumes. */
   readonly checkVolume?: CheckVolume | undefined;
+  readonly defaultPidsLimit?: number | undefined;
   readonly projectMounts?: ProjectMounts | undefined;
   /** Checks that a bind mount's source exists on the node. If undefined, the check is left to the engine. */
   readonly hostPathExists: ((path: string) => Promise<boolean>) | undefined;
@@ -272,11 +273,16 @@ export class StepRunner {
       const bound = withPorts(withHostGateway(mounted, sandbox?.hostAddress), sandbox?.ports ?? hostPorts(template));
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;
-      const withDevices = this.#withDevices(target.task, this.#withStartup(template, create));
+      const withDevices = this.#withDevices(target.task, this.#withStartup(template, this.#withPidsLimit(create)));
       const container = await this.#createInSandbox(target, plan.name, withDevices, sandbox, signal);
       await this.#checkNewVolumes(container, newVolumes, signal);
       return container;
     });
+  }
+
+  #withPidsLimit(create: ContainerCreate): ContainerCreate {
+    const PidsLimit = create.HostConfig?.PidsLimit ?? this.#options.defaultPidsLimit;
+    return PidsLimit === undefined ? create : { ...create, HostConfig: { ...create.HostConfig, PidsLimit } };
   }
 
   #withStartup({ ServiceLabels }: TaskTemplate, create: ContainerCreate): ContainerCreate {

@@ -2,6 +2,7 @@
  * The rules for stacks. A rule checks only the role. The specs that a request would write are known once it has been
  * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
  */
+
 import { formatList } from '../../base/index.ts';
 import {
   type Candidate,
@@ -24,6 +25,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
 import { denied, invalid } from '../http/errors.ts';
+import { checkStackLimits } from '../manager/stack-limits.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
@@ -99,6 +101,8 @@ export function authorizeCandidate(
   }
   for (const { Spec } of droppedNetworks(view, candidate, fallback))
     check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
+  const specsOf = (services: Iterable<Pick<Service, 'Spec'>>) => Array.from(services, ({ Spec }) => Spec);
+  checkStackLimits(candidate.view, specsOf(live.values()), specsOf(content.Services));
   authorizeRollback(view, permissions, stack, fallback);
   checkPreviousSpecs(authorityOf(view, permissions), live, content);
 }

@@ -5,7 +5,7 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { baseError, type ErrorKind, messageOf, RucheError } from '../../base/index.ts';
+import { baseError, type ErrorKind, messageOf, RucheError, sanitizeText } from '../../base/index.ts';
 import { apiError } from '../errors.ts';
 import type { ApiLog } from '../log.ts';
 import { denialOf } from './errors.ts';
@@ -146,10 +146,13 @@ export const statusByKind: Readonly<Record<ErrorKind, number>> = {
 /** Converts an error to Docker's `{"message"}` response. Logs an unexpected error unless the client has left. */
 function errorResponse(error: unknown, exchange: Exchange, log: ApiLog): ApiResponse {
   if (error instanceof RucheError)
-    return json({ message: error.message }, error.code === 'login-rate-limited' ? 429 : statusByKind[error.kind]);
+    return json(
+      { message: sanitizeText(error.message) },
+      error.code === 'login-rate-limited' ? 429 : statusByKind[error.kind],
+    );
   const { method, url } = exchange.request;
   if (!exchange.isClosed) log.error({ where: `${method} ${url}`, error }, 'API handler failed');
-  return json({ message: messageOf(error) }, 500);
+  return json({ message: sanitizeText(messageOf(error)) }, 500);
 }
 
 /** Returns middleware that measures the latency of bounded routes, up to the last byte of the response. */

@@ -405,3 +405,23 @@ describe('a new leader', () => {
     }
   }
 });
+
+test('tasks that no node can run leave most addresses of the ingress network, and start once a node can', () => {
+  const world = new World();
+  const node = world.addNode();
+  world.createNetwork({ Name: 'ingress', Ingress: true });
+  const TaskTemplate = { Placement: { Constraints: ['node.labels.large==true'] } };
+  const stuck = world.createService(web(200, { Name: 'stuck', TaskTemplate, ...publish([80]) }));
+  world.run(5);
+  world.changeLeader();
+  world.run(5);
+  expect(addressesOf(world.tasks(stuck.ID)).length).toBeLessThan(64);
+  const other = world.createService(web(150, publish([80])));
+  world.run(5);
+  expect(world.running(other.ID)).toHaveLength(150);
+
+  world.removeService(other.ID);
+  world.changeNode(node.ID, (each) => ({ ...each, Spec: { ...each.Spec, Labels: { large: 'true' } } }));
+  world.run(30 + ADDRESS_COOLDOWN_MS / 1_000);
+  expect(world.running(stuck.ID)).toHaveLength(200);
+});

@@ -22,6 +22,7 @@ import { allocateNode } from './node-attachments.ts';
 import { NodeReserve } from './node-reserve.ts';
 import { allocationChanged } from './task-addresses.ts';
 import { attachTask, markAllocated, markWaiting, staticAddressKey } from './tasks.ts';
+import { UnassignedLimit, versionKey } from './unassigned-limit.ts';
 import { expireVxlanCooldowns } from './vxlan-cooldown.ts';
 import { Waiters } from './waiters.ts';
 
@@ -49,6 +50,7 @@ class Allocator implements Loop {
   readonly #vxlanCooldowns = new Worklist<typeof CLUSTER>('allocate');
   readonly #waitingTasks = new Waiters((id) => this.#tasks.mark(id));
   readonly #reserve = new NodeReserve();
+  readonly #unassigned = new UnassignedLimit();
   readonly #waitingNetworks = new Set<NetworkId>();
   readonly #waitingServices = new Map<ServiceId, NonNullable<EndpointDecision['waiting']>>();
   /** Nodes that are waiting for an address, by network. */
@@ -111,6 +113,7 @@ class Allocator implements Loop {
     for (const waiting of [this.#waitingTasks, this.#waitingNetworks, this.#waitingServices, this.#waitingNodes])
       waiting.clear();
     this.#reserve.clear();
+    this.#unassigned.clear();
   }
 
   #isAnyWaiting(): boolean {
@@ -159,14 +162,16 @@ class Allocator implements Loop {
   }
 
   #onTaskChange(before: Task | undefined, after: Task | undefined): void {
-    const id = (after ?? before)?.ID;
-    if (id === undefined) return;
+    const task = after ?? before;
+    if (task === undefined) return;
+    const id = task.ID;
     if (after?.Status.State === 'new' && isLive(after)) this.#tasks.mark(id);
     else this.#waitingTasks.delete(id);
     for (const { Network } of this.#reserve.onTaskChange(id, after)) {
       this.#waitingTasks.wakeFirst(Network);
       for (const waiter of this.#waitingTasks.waitingFor(staticAddressKey(Network))) this.#tasks.mark(waiter);
     }
+    if (this.#unassigned.onTaskChange(task, after === undefined)) this.#waitingTasks.wakeFirst(versionKey(task));
     if (allocationChanged(before, after)) this.#ipam.markTask(id);
   }
 
@@ -243,7 +248,12 @@ class Allocator implements Loop {
     const reuse = findReusableAddresses(view, task, context.now);
     const result =
       serviceWait === undefined
-        ? attachTask(view, task, { addresses, ingress, reserve: this.#reserve }, reuse.addresses)
+        ? attachTask(
+            view,
+            task,
+            { addresses, ingress, reserve: this.#reserve, unassigned: this.#unassigned },
+            reuse.addresses,
+          )
         : { reason: serviceWait.reason, key: task.ServiceID as string };
     if ('reason' in result) {
       this.#waitingTasks.add(result.key, id);
@@ -252,6 +262,7 @@ class Allocator implements Loop {
     this.#waitingTasks.delete(id);
     addresses.recordOwner(id, result.attachments);
     this.#reserve.setAttachments(id, result.attachments);
+    if (result.attachments.length > 0) this.#unassigned.add(task);
     return { transactions: [markAllocated(task, result.attachments, reuse, context)] };
   }
 

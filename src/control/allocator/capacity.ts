@@ -57,8 +57,8 @@ export function missingIngressAddress(view: View, { Internal }: Node): string | 
 
 /** Returns a warning for each network that a new or changed service would leave nearly full. */
 export function serviceAddressWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {
-  const previousNetworks = previous === undefined ? [] : networksOf(view, previous);
-  return networksOf(view, spec).flatMap((network) => {
+  const previousNetworks = previous === undefined ? [] : networksOfService(view, previous);
+  return networksOfService(view, spec).flatMap((network) => {
     const usage = addressUsage(view, network);
     if (usage === undefined) return [];
     const before = previousNetworks.includes(network) ? previous : undefined;
@@ -77,7 +77,8 @@ function unattachedNodes(view: View, { ID }: Network): number {
   return view.count('node') - view.addressOwners(ID).nodes;
 }
 
-function networksOf(view: View, spec: ServiceSpec): readonly Network[] {
+/** Returns the networks of a stored spec, including the ingress network if its tasks join that. */
+export function networksOfService(view: View, spec: ServiceSpec): readonly Network[] {
   const named = taskNetworks(spec).flatMap(({ Target = '' }) => view.get('network', Target) ?? []);
   return [...new Set([...(joinsIngress(spec, spec.Labels) ? view.find('network', 'role', INGRESS) : []), ...named])];
 }

@@ -16,6 +16,7 @@ export {
   addressWarning,
   missingIngressAddress,
   NEARLY_FULL,
+  networksOfService,
   serviceAddressWarnings,
 } from './capacity.ts';
 export { networkExhaustedReason, WAITING_MESSAGE } from './messages.ts';

@@ -14,6 +14,7 @@ import { type AddressReuse, transferAddresses } from './address-reuse.ts';
 import type { AddressState } from './address-state.ts';
 import { networkExhaustedReason, networkUnallocatedReason, WAITING_MESSAGE } from './messages.ts';
 import type { NodeReserve } from './node-reserve.ts';
+import { type UnassignedLimit, versionKey } from './unassigned-limit.ts';
 
 /** Status message of an allocated task, as in SwarmKit. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -23,7 +24,7 @@ const attached = { State: 'running', Message: 'attached' } as const;
 /** The reason why a task cannot be allocated, and the object that it waits for. */
 export interface Blocker {
   readonly reason: string;
-  /** The wait key: a network ID, a service ID, or `ingress`. */
+  /** The wait key: a network ID, a service ID, a `versionKey`, or `ingress`. */
   readonly key: string;
 }
 
@@ -31,13 +32,14 @@ interface TaskAllocationState {
   readonly addresses: AddressState;
   readonly ingress: NetworkId | undefined;
   readonly reserve: NodeReserve;
+  readonly unassigned: UnassignedLimit;
 }
 
 /** Allocates a task's addresses in all its networks, or allocates nothing and returns the first blocker. */
 export function attachTask(
   view: View,
   task: Task,
-  { addresses, ingress, reserve }: TaskAllocationState,
+  { addresses, ingress, reserve, unassigned }: TaskAllocationState,
   reusable: readonly string[],
 ): { readonly attachments: readonly NetworkAttachment[] } | Blocker {
   const { Attachment } = task.Internal;
@@ -48,6 +50,9 @@ export function attachTask(
   const networks = needs.ingress && ingress !== undefined ? [ingress, ...needs.networks] : needs.networks;
   const missing = networks.find((id) => !addresses.isAllocated(id));
   if (missing !== undefined) return { reason: networkUnallocatedReason(view, missing), key: missing };
+  const isLimited = (id: NetworkId) => !unassigned.allows(view, task, id, addresses.freeCount(id));
+  if (reusable.length === 0 && networks.some(isLimited))
+    return { reason: 'earlier tasks of this service must get a node first', key: versionKey(task) };
   const attachments: NetworkAttachment[] = [];
   for (const id of networks) {
     // Reusing an address does not consume a free one, so the node reserve does not apply.

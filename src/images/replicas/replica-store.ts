@@ -56,6 +56,11 @@ export class ReplicaStore {
     return this.#blobs.list().length === 0;
   }
 
+  /** Returns the size of a blob in bytes, or 0 if it is missing. */
+  sizeOf(digest: string): number {
+    return isDigest(digest) ? (this.#blobs.sizeOf(digest) ?? 0) : 0;
+  }
+
   hasBlob(digest: string): boolean {
     return isDigest(digest) && this.#blobs.sizeOf(digest) !== undefined;
   }
@@ -168,11 +173,24 @@ export class ReplicaStore {
   /**
    * Stores a layer, which may be compressed. `diffId` is the digest of its uncompressed content.
    *
+   * @param checkSize Receives the number of uncompressed bytes so far, and throws to reject the layer.
    * @throws {RucheError} `image-archive-invalid` if the content could pass as an image configuration.
    */
-  async addLayer(diffId: Digest, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
-    const content = rejectingText(decompress(chunks));
-    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, content, signal);
+  async addLayer(
+    diffId: Digest,
+    chunks: AsyncIterable<Buffer>,
+    signal: AbortSignal,
+    checkSize?: (sizeBytes: number) => void,
+  ): Promise<void> {
+    async function* content(): AsyncGenerator<Buffer> {
+      let sizeBytes = 0;
+      for await (const chunk of rejectingText(decompress(chunks))) {
+        sizeBytes += chunk.length;
+        checkSize?.(sizeBytes);
+        yield chunk;
+      }
+    }
+    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, content(), signal);
   }
 
   /** Stores an image configuration, and returns the image ID. */

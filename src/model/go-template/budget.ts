@@ -14,7 +14,11 @@ const CHARACTERS_PER_WORD = 100;
  * not bound the work for thousands of templates.
  */
 export class TemplateBudget {
-  #remaining = BUDGET_CHARACTERS;
+  #remaining: number;
+
+  constructor(characters = BUDGET_CHARACTERS) {
+    this.#remaining = characters;
+  }
 
   get isExhausted(): boolean {
     return this.#remaining < 0;

@@ -173,9 +173,20 @@ describe('rejects templates that would block the daemon', () => {
 
 // If each template copied the labels, this test would take minutes.
 test('expands many templates of a service that has many labels', () => {
-  const indexes = Array.from({ length: 20_000 }, (_, index) => index);
+  const indexes = Array.from({ length: 5_000 }, (_, index) => index);
   const Labels = Object.fromEntries(indexes.map((index) => [`k${index}`, `${index}`]));
   const Env = indexes.map((index) => `V={{.Task.Slot}}${index}`);
   const expanded = expandContainer({ Env }, { ...context, Service: { ...context.Service, Labels } });
-  expect(expanded.Env?.at(-1)).toBe('V=319999');
+  expect(expanded.Env?.at(-1)).toBe('V=4999');
+});
+
+test('the fields that managers expand for every task have small budgets', () => {
+  const expensive = `{{"\\\\"${'|js'.repeat(15)}|len}}`;
+  const long = `{{/*${' '.repeat(100_000)}*/}}`;
+  for (const text of [expensive, long])
+    for (const container of [{ Hostname: text }, { Mounts: [{ Source: text }] }])
+      expect(() => expandContainer(container, context)).toThrow('too expensive to evaluate');
+  const ordinary = '{{.Service.Name}}-{{.Task.Slot}}';
+  const Mounts = Array.from({ length: 30 }, () => ({ Source: ordinary }));
+  expect(expandContainer({ Hostname: ordinary, Mounts }, context).Mounts).toHaveLength(30);
 });

@@ -1,6 +1,10 @@
 import type { TSchema } from 'typebox';
+import { sanitizeText } from '../../base/index.ts';
 import { zeroTimestamp } from '../timestamp.ts';
 import { fieldsOf, type GoTypeInfo, goTypeInfo } from './schema.ts';
+
+/** The fields with text for people. It can quote a spec, and the docker CLI prints it as it is. */
+const MESSAGE_FIELDS: ReadonlySet<string> = new Set(['Err', 'Message']);
 
 /** The API representation of an object. */
 export type ApiObject = Readonly<Record<string, unknown>>;
@@ -47,7 +51,8 @@ function encodeStruct(info: GoTypeInfo, value: unknown, apiMinor: number): ApiOb
   for (const [name, field] of fieldsOf(info)) {
     if ((field.since ?? 0) > apiMinor) continue;
     const result = encodeField(field, fields[name], apiMinor);
-    if (result !== undefined) encoded[name] = result;
+    if (result === undefined) continue;
+    encoded[name] = typeof result === 'string' && MESSAGE_FIELDS.has(name) ? sanitizeText(result) : result;
   }
   return encoded;
 }

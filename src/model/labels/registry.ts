@@ -5,6 +5,7 @@ import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
 import { lifecycleLabels } from './lifecycle-labels.ts';
+import { limitLabels } from './limit-labels.ts';
 import { probeLabels } from './probe-labels.ts';
 import { projectLabels } from './project-labels.ts';
 import type { LabelRule } from './rule.ts';
@@ -274,6 +275,7 @@ export const labelRegistry = {
   ...probeLabels,
   ...lifecycleLabels,
   ...projectLabels,
+  ...limitLabels,
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

@@ -63,6 +63,8 @@ function checkListSizes(spec: ServiceSpec): void {
     platforms: Platforms,
     'generic resources': Resources?.Reservations?.GenericResources ?? [],
     networks: taskNetworks(spec),
+    'network aliases': [...new Set(taskNetworks(spec).flatMap(({ Aliases = [] }) => Aliases))],
+    'name servers': spec.TaskTemplate?.ContainerSpec?.DNSConfig?.Nameservers ?? [],
   };
   for (const [what, { length }] of Object.entries(lists)) {
     if (length > MAX_LIST_ENTRIES) rejectSpec(`a service may have at most ${MAX_LIST_ENTRIES} ${what}, not ${length}`);
@@ -87,7 +89,7 @@ function checkResources({ Limits = {}, Reservations = {} }: ResourceRequirements
   const { MemoryBytes = MIN_MEMORY_LIMIT_BYTES, NanoCPUs = MIN_CPU_LIMIT_NANOS } = Limits;
   if (MemoryBytes < MIN_MEMORY_LIMIT_BYTES) rejectSpec('TaskSpec: a memory limit must be at least 6MiB');
   if (NanoCPUs < MIN_CPU_LIMIT_NANOS) rejectSpec('TaskSpec: a CPU limit must be at least 0.01');
-  if ((Limits.Pids ?? 0) < -1) rejectSpec(`TaskSpec: invalid pids limit ${Limits.Pids}: use 0 or -1 for no limit`);
+  if ((Limits.Pids ?? 0) < -1) rejectSpec(`TaskSpec: invalid pids limit ${Limits.Pids}: use -1 for no limit`);
   for (const { NamedResourceSpec, DiscreteResourceSpec } of Reservations.GenericResources ?? []) {
     if (NamedResourceSpec === undefined && DiscreteResourceSpec === undefined) {
       rejectSpec('TaskSpec: a generic resource must be named or discrete');

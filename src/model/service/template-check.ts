@@ -4,6 +4,14 @@ import { TemplateBudget } from '../go-template/budget.ts';
 import { expandTemplate, type TemplateContext } from '../go-template/expand.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 
+/**
+ * The work that the templates of one task may take, in the characters of a `TemplateBudget`. Every manager expands the hostname
+ * and the mounts for all tasks of a service in one step, whereas only a task's node expands its environment.
+ */
+const HOSTNAME_BUDGET = 8 * 1024;
+const MOUNTS_BUDGET = 32 * 1024;
+const ENV_BUDGET = 2 * 1024 * 1024;
+
 /** A placeholder for the future task. It has no labels, so templates must use `index` to read a label. */
 const placeholderContext: TemplateContext = {
   Service: { ID: 'serviceid', Name: 'servicename' },
@@ -21,14 +29,25 @@ export function checkTemplates(container: ContainerSpec): void {
  * the value that failed.
  */
 export function expandContainer(container: ContainerSpec, context: TemplateContext): ContainerSpec {
-  const budget = new TemplateBudget();
-  const expand = (text: string) => expandTemplate(text, context, {}, budget);
   const { Mounts, Env, Hostname } = container;
+  const inMounts = expander(context, MOUNTS_BUDGET);
+  const inEnv = expander(context, ENV_BUDGET);
+  const inHostname = expander(context, HOSTNAME_BUDGET);
   return {
     ...container,
-    ...(Mounts && { Mounts: withSectionContext('mounts', () => Mounts.map((mount) => expandMount(mount, expand))) }),
-    ...(Env && { Env: withSectionContext('env', () => Env.map((entry) => expandEntry(entry, expand))) }),
-    ...(Hostname !== undefined && { Hostname: withSectionContext('hostname', () => expand(Hostname)) }),
+    ...(Mounts && { Mounts: withSectionContext('mounts', () => Mounts.map((mount) => expandMount(mount, inMounts))) }),
+    ...(Env && { Env: withSectionContext('env', () => Env.map((entry) => expandEntry(entry, inEnv))) }),
+    ...(Hostname !== undefined && { Hostname: withSectionContext('hostname', () => inHostname(Hostname)) }),
+  };
+}
+
+/** Returns a function that expands templates, all of which share one budget. */
+function expander(context: TemplateContext, characters: number): (text: string) => string {
+  const budget = new TemplateBudget(characters);
+  return (text) => {
+    if (!text.includes('{{')) return text;
+    budget.spend(text.length);
+    return expandTemplate(text, context, {}, budget);
   };
 }
 

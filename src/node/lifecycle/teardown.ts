@@ -12,6 +12,7 @@ import type { MemberContext } from '../member-context.ts';
 import { secretsDirectory } from '../runtime/embedded/embedded.ts';
 import { stopIngressProxy } from '../runtime/ingress.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
+import { defaultPidsLimit } from '../runtime/pids-limit.ts';
 import { TmpfsFiles } from '../runtime/tmpfs-files.ts';
 import { type Member, readMember, readNodeId } from './member-file.ts';
 import { resignViaPeers } from './role-requests.ts';
@@ -34,6 +35,7 @@ export async function commonAgentOptions(
     files: await TmpfsFiles.open(secretsDirectory(configuration)),
     network: node.network,
     prefersLocalImages: configuration.preferLocalImages,
+    defaultPidsLimit: await defaultPidsLimit(configuration.taskPidsLimit),
   };
 }
 

@@ -130,6 +130,13 @@ describe.each(engineKinds)('task options on the %s engine', (engine) => {
     }
   });
 
+  test("a task without a limit cannot take most of its node's process IDs", async () => {
+    const id = await start('default-pids', {});
+    const limit = Number(await inside(id, 'cd /sys/fs/cgroup; cat pids/pids.max || cat pids.max'));
+    expect(limit).toBeGreaterThanOrEqual(1_024);
+    expect(limit).toBeLessThanOrEqual(Number(await readFile('/proc/sys/kernel/pid_max', 'utf8')) / 4);
+  });
+
   test('labels the container and its volume', async () => {
     const Mounts: Mount[] = [
       {

@@ -1,3 +1,4 @@
+import { sanitizeText } from '../../../base/index.ts';
 import { addressWarning } from '../../../control/index.ts';
 import { present } from '../../../model/index.ts';
 import { evictionPauseWarnings } from '../../../status/index.ts';
@@ -44,7 +45,7 @@ async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   return json({
     ...engine,
     Swarm: { ...Swarm, ...(Managers !== undefined && { Managers }) },
-    Warnings: warnings.length > 0 ? warnings : null,
+    Warnings: warnings.length > 0 ? warnings.map(sanitizeText) : null,
   });
 }
 

@@ -10,6 +10,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { bodyChunks } from '../../http/raw-body.ts';
 import { json } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
+import { uploadLimitBytes } from '../../manager/stack-limits.ts';
 import type { ApiPorts, ImagesPort } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 
@@ -21,7 +22,10 @@ export function imageHandlers(ports: ApiPorts) {
     'PUT /layers/{id}': async (exchange) => {
       const images = await requireUploads(ports, exchange);
       const chunks = bodyChunks(ports.clock, exchange.request);
-      await images.addLayer(requestedStack(exchange), exchange.param('id'), chunks, exchange.signal);
+      const view = requireManager(ports.swarm).view();
+      const maxBytes = uploadLimitBytes(view, exchange.identity?.permissions);
+      const limit = maxBytes === undefined ? undefined : { view, maxBytes };
+      await images.addLayer(requestedStack(exchange), exchange.param('id'), chunks, exchange.signal, limit);
       return json({});
     },
     'DELETE /images': async (exchange) => {

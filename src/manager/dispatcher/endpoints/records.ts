@@ -9,7 +9,7 @@ import {
   dataPathAddressOf,
   type EndpointRecord,
   equalCanonical,
-  expandTemplate,
+  expandContainer,
   failsReadiness,
   forwardsPackets,
   hasComposeStartup,
@@ -234,7 +234,7 @@ function hostnameOf(view: View, task: Task, NodeID: NodeId): string | undefined 
     view.get('node', NodeID)?.Description ?? {},
   );
   try {
-    const hostname = expandTemplate(text, context);
+    const hostname = expandContainer({ Hostname: text }, context).Hostname ?? '';
     return hostname === '' || hostname.length > MAX_HOSTNAME_LENGTH ? undefined : hostname;
   } catch (error) {
     // The agent reports the same error on the task.

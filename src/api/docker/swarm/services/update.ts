@@ -1,3 +1,4 @@
+import { sanitizeText } from '../../../../base/index.ts';
 import { needsResolution, serviceRollback, serviceUpdate } from '../../../../control/index.ts';
 import { acceptServiceSpec, type PullCredentials, type Service } from '../../../../model/index.ts';
 import { checkKeptUpload } from '../../../access/image-rules.ts';
@@ -45,7 +46,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
         checkKeptUpload(view, service, change.object.Spec, { resolvesTag: needsResolution(service, spec) });
     return write;
   });
-  return json({ Warnings: warnings.length === 0 ? null : warnings });
+  return json({ Warnings: warnings.length === 0 ? null : warnings.map(sanitizeText) });
 }
 
 /** Returns the client's registry credentials if it sent any, and otherwise those that `registryAuthFrom` selects. */

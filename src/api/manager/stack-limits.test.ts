@@ -1,0 +1,67 @@
+import type { RequestOptions } from 'node:https';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
+
+let api: AccessApi;
+let operator: RequestOptions;
+beforeEach(async () => {
+  api = await startAccessApi();
+  operator = await api.user('olga', { Role: 'operator', Stack: 'shop' });
+});
+afterEach(() => api.stop());
+
+const nowhere = { Placement: { Constraints: ['node.hostname==nowhere'] } };
+const service = (name: string, Replicas: number, container = {}, task = {}) => ({
+  ...stackService(name, container, { ...nowhere, ...task }),
+  Mode: { Replicated: { Replicas } },
+});
+const create = (spec: object) => api.send(operator, 'POST', '/services/create', spec);
+
+async function limitTasks(count: number): Promise<void> {
+  const { Spec, Version } = await api.root('GET', '/swarm');
+  const Labels = { 'ruche.limits.stack-tasks': `${count}` };
+  await api.root('POST', `/swarm/update?version=${Version.Index}`, { ...Spec, Labels });
+}
+
+const autoscaled = service('shop_x', 1, {}, { Resources: { Reservations: { NanoCPUs: 1e8 } } });
+const autoscaleLabels = { 'ruche.autoscale.max': '1000', 'ruche.autoscale.cpu': '50' };
+
+test.for([
+  ['replicas', 'stack-tasks', service('shop_x', 1_001)],
+  ['completions', 'stack-tasks', { ...service('shop_x', 1), Mode: { ReplicatedJob: { TotalCompletions: 5_000 } } }],
+  ['autoscaling', 'stack-tasks', { ...autoscaled, Labels: { ...autoscaled.Labels, ...autoscaleLabels } }],
+  ['a large spec', 'stack-tasks', service('shop_x', 200, { Env: [`A=${'a'.repeat(100_000)}`] })],
+  ['addresses', 'stack-addresses', { ...service('shop_x', 300), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }],
+  ['unlimited processes', 'task-pids', service('shop_x', 1, {}, { Resources: { Limits: { Pids: -1 } } })],
+] as const)('an operator cannot exceed a default limit with %s', async ([, limit, spec]) => {
+  expect((await create(spec)).raw).toContain(`ruche.limits.${limit}`);
+});
+
+test('a deployment is checked as a whole', async () => {
+  const Services = ['shop_a', 'shop_b'].map((name) => ({ Spec: service(name, 600) }));
+  const { raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/deploy?dry-run=true', { Services });
+  expect(raw).toContain('1200 tasks');
+});
+
+test('concurrent requests and one-off tasks share the limit', async () => {
+  await limitTasks(7);
+  const responses = await Promise.all([...'abcdef'].map((name) => create(service(`shop_${name}`, 3))));
+  expect(responses.filter(({ status }) => status === 201)).toHaveLength(2);
+  expect((await api.send(operator, 'POST', '/ruche/v1/services/shop_web/run', {})).raw).toContain('8 tasks');
+});
+
+test('a stack above the limit can be updated and scaled down, but not scaled up', async () => {
+  await limitTasks(3);
+  await api.root('POST', '/services/create', service('shop_large', 6));
+  const scale = async (replicas: number) => {
+    const { Version } = await api.root('GET', '/services/shop_large');
+    const path = `/services/shop_large/update?version=${Version.Index}`;
+    return (await api.send(operator, 'POST', path, service('shop_large', replicas))).status;
+  };
+  expect([await scale(6), await scale(5), await scale(6)]).toEqual([200, 200, 403]);
+});
+
+test('an error has no control characters from the request', async () => {
+  const { body } = await create(service('shop_x', 1, { Dir: '\x1b]0;marker\x07' }));
+  expect(body.message).toContain(' ]0;marker ');
+});

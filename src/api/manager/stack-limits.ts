@@ -1,0 +1,125 @@
+/**
+ * The limits on what an operator's stack takes from the resources that all stacks share.
+ *
+ * Only a change that increases the usage is refused. A stack that is above a limit, because of an upgrade or an
+ * administrator, can therefore still be deployed and scaled down.
+ */
+import { addressUsage, networksOfService, stackOf } from '../../control/index.ts';
+import {
+  autoscalePolicy,
+  desiredReplicas,
+  encodeJson,
+  isJob,
+  labelValue,
+  maxConcurrent,
+  type Network,
+  type Permissions,
+  type ServiceSpec,
+  serviceModeKind,
+  taskNetworks,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { denied } from '../http/errors.ts';
+
+/** Managers and nodes process a spec for each of its tasks, and a task for each of its networks. */
+const SPEC_BYTES_PER_TASK = 16 * 1024;
+const NETWORKS_PER_TASK = 4;
+
+const advice = (label: string) =>
+  `an administrator can raise the limit with: ruche cluster update --label-add ${label}=VALUE`;
+
+/** Like `checkStackLimits`, for a write that creates or replaces one service. */
+export function checkServiceLimits(view: View, Spec: ServiceSpec): void {
+  const stack = stackOf({ Spec });
+  const current = stack === undefined ? view.byName('service', Spec.Name ?? '') : view.find('service', 'stack', stack);
+  const before = Array.from(current, (service) => service.Spec);
+  checkStackLimits(view, before, [...before.filter(({ Name }) => Name !== Spec.Name), Spec]);
+}
+
+/**
+ * Checks a change of the services of one stack. The specs are in their stored form.
+ *
+ * @throws {RucheError} `access-denied`, which names the limit.
+ */
+export function checkStackLimits(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
+  const settings = view.cluster()?.Spec ?? {};
+  const maxTasks = labelValue(settings, 'ruche.limits.stack-tasks');
+  const tasks = weightedTasks(view, after);
+  if (tasks > maxTasks && tasks > weightedTasks(view, before)) {
+    const large = after.find((spec) => weightOf(spec) > 1);
+    const note = large ? ` (a task of ${large.Name} counts as ${weightOf(large)} for its size or its networks)` : '';
+    throw denied(
+      `the stack could have ${tasks} tasks${note}, but the limit is ${maxTasks}; ${advice('ruche.limits.stack-tasks')}`,
+    );
+  }
+
+  const percent = labelValue(settings, 'ruche.limits.stack-addresses');
+  const addressesBefore = sharedAddresses(view, before);
+  for (const [network, count] of sharedAddresses(view, after)) {
+    const capacity = addressUsage(view, network)?.capacity ?? Number.POSITIVE_INFINITY;
+    const maxAddresses = Math.floor((capacity * percent) / 100);
+    if (count > maxAddresses && count > (addressesBefore.get(network) ?? 0))
+      throw denied(
+        `the stack could use ${count} addresses of the shared network ${network.Spec.Name}, but the limit is ${maxAddresses} (${percent}%); ${advice('ruche.limits.stack-addresses')}`,
+      );
+  }
+
+  const maxPids = labelValue(settings, 'ruche.limits.task-pids');
+  const pidsBefore = new Map(before.map((spec) => [spec.Name, pidsOf(spec)]));
+  const excessive = after.find((spec) => pidsOf(spec) > Math.max(maxPids, pidsBefore.get(spec.Name) ?? 0));
+  if (excessive !== undefined)
+    throw denied(
+      `the pids limit of service ${excessive.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids')}`,
+    );
+}
+
+/** Returns the number of bytes that the images of a stack may reach through this user's uploads, if there is a limit. */
+export function uploadLimitBytes(view: View, permissions: Permissions | undefined): number | undefined {
+  if (permissions === undefined || permissions.isAdmin) return undefined;
+  return labelValue(view.cluster()?.Spec ?? {}, 'ruche.limits.stack-uploads');
+}
+
+/** A job keeps its completed tasks, and even a service without tasks takes space on every manager. */
+function weightedTasks(view: View, specs: readonly ServiceSpec[]): number {
+  let total = 0;
+  for (const spec of specs) {
+    const completions = Number(spec.Mode?.ReplicatedJob?.TotalCompletions ?? 0);
+    total += Math.max(1, completions, concurrentTasks(view, spec)) * weightOf(spec);
+  }
+  return total;
+}
+
+/** Returns how many tasks a service can reach without a further request. */
+function concurrentTasks(view: View, spec: ServiceSpec): number {
+  if (serviceModeKind(spec).startsWith('global')) return view.count('node');
+  if (isJob(spec)) return maxConcurrent(spec);
+  return autoscalePolicy(spec)?.max ?? desiredReplicas(spec);
+}
+
+const weights = new WeakMap<ServiceSpec, number>();
+
+function weightOf(spec: ServiceSpec): number {
+  const cached = weights.get(spec);
+  if (cached !== undefined) return cached;
+  const bySize = Math.ceil(encodeJson(spec).length / SPEC_BYTES_PER_TASK);
+  const byNetworks = Math.max(1, Math.ceil(taskNetworks(spec).length / NETWORKS_PER_TASK));
+  weights.set(spec, bySize * byNetworks);
+  return bySize * byNetworks;
+}
+
+/** Counts the addresses of tasks and VIPs in each network that is not the stack's own. */
+function sharedAddresses(view: View, specs: readonly ServiceSpec[]): Map<Network, number> {
+  const counts = new Map<Network, number>();
+  for (const Spec of specs)
+    for (const network of networksOfService(view, Spec)) {
+      const isShared = network.Spec.Ingress === true || stackOf(network) !== stackOf({ Spec });
+      if (isShared) counts.set(network, (counts.get(network) ?? 0) + concurrentTasks(view, Spec) + 1);
+    }
+  return counts;
+}
+
+/** Returns 0 for a task that gets the default limit of its node. */
+function pidsOf({ TaskTemplate }: ServiceSpec): number {
+  const pids = Number(TaskTemplate?.Resources?.Limits?.Pids ?? 0);
+  return pids < 0 ? Number.POSITIVE_INFINITY : pids;
+}
