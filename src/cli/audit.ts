@@ -4,7 +4,7 @@ import { type AuditRecord, type QueryOf, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { parseTime } from './options.ts';
-import { alignColumns, formatUtcTime, printNote } from './output.ts';
+import { alignColumns, formatUtcTime, printableJson, printNote, writeOutput } from './output.ts';
 
 type AuditFlags = ConnectionOptions & QueryOf<'GET /audit'> & { readonly json?: true };
 
@@ -34,9 +34,9 @@ async function showAudit(flags: AuditFlags): Promise<void> {
   const query = { since, until, user, action, object, result, node, limit };
   const { Records, Missing } = await fetchApi(await resolveDaemon(flags), v1('GET /audit', { query }));
   const lines = flags.json
-    ? Records.map((record) => JSON.stringify(record))
+    ? Records.map((record) => printableJson(JSON.stringify(record)))
     : alignColumns([HEADER, ...Records.map(toRow)]);
-  process.stdout.write(lines.map((line) => `${line}\n`).join(''));
+  writeOutput(lines.map((line) => `${line}\n`).join(''));
   if (Records.length === Number(flags.limit))
     printNote(`For older records, raise --limit or add: --until ${Records[0]?.Time}`);
   for (const missing of Missing) printNote(`ruche: the records of ${missing.Node} are missing (${missing.Error})`);

@@ -10,7 +10,7 @@ import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { quietOption } from './options.ts';
-import { formatUtcTime } from './output.ts';
+import { formatUtcTime, writeOutput } from './output.ts';
 import { version } from './version.ts';
 import { backUpEverything, listBackups } from './volume/backup.ts';
 import { usageError } from './volume/errors.ts';
@@ -50,7 +50,7 @@ export function registerBackup(program: Command): void {
       const daemon = await resolveDaemon(options);
       const Passphrase = options.passphraseFile && (await readPassphrase(options));
       await downloadTo(file, daemon, '/ruche/backup', { Passphrase });
-      process.stdout.write(`Backup written to ${file}. ${verifyInstructions(file, daemon, options)}\n`);
+      writeOutput(`Backup written to ${file}. ${verifyInstructions(file, daemon, options)}\n`);
     });
   withConnection(backup.command('verify [file]'))
     .description('Read all data in the backup repository, or check a backup file and summarize its contents')
@@ -64,7 +64,7 @@ export function registerBackup(program: Command): void {
       if (options.repair || options.cancel) throw usageError('--repair and --cancel apply only to the repository');
       await requireReadable('backup', file);
       const summary = await readBackup(file, await readPassphrase(options));
-      process.stdout.write(`${file} is valid: ${formatSummary(summary)}\n`);
+      writeOutput(`${file} is valid: ${formatSummary(summary)}\n`);
     });
   registerRepository(backup);
 }
@@ -98,7 +98,7 @@ export function registerRestore(program: Command): void {
       const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
       const passphrase = await readPassphrase(options);
       const content = await restoreOnHost({ file, passphrase, configuration, version, addresses, isForced });
-      process.stdout.write(`Restored: ${formatSummary(content)}. Start the daemon now.\n`);
+      writeOutput(`Restored: ${formatSummary(content)}. Start the daemon now.\n`);
     });
 }
 

@@ -18,7 +18,7 @@ import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
 import { collect, parseTime, quietOption } from './options.ts';
-import { printable } from './output.ts';
+import { printable, writeError, writeOutput } from './output.ts';
 import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
 import { recoverNode } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
@@ -163,7 +163,7 @@ async function create(targets: string[], { managers, ingress, ...flags }: Create
     const machines = await createCluster(session, targets, options);
     await logIn(machines);
     if (ingress) await enableIngress(machines[0].daemon);
-    else process.stdout.write('To serve your services on domains, run: ruche ingress enable\n');
+    else writeOutput('To serve your services on domains, run: ruche ingress enable\n');
   });
 }
 
@@ -201,9 +201,8 @@ async function restore(location: string, targets: string[], { managers, ...flags
 /** Prints an operation's progress with the elapsed time, and closes its connections however it ends. */
 async function withSession(operation: (session: SshSession) => Promise<void>): Promise<void> {
   if (process.platform === 'win32') throw cliError('ssh-setup-on-windows');
-  const { stderr } = process;
   const elapsed = () => `[${process.uptime().toFixed(0).padStart(3)} s]`;
-  const session = new SshSession((name, message) => stderr.write(`${elapsed()} ${printable(`${name}: ${message}`)}\n`));
+  const session = new SshSession((name, message) => writeError(`${elapsed()} ${printable(`${name}: ${message}`)}\n`));
   const interrupted = Promise.withResolvers<never>();
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.once(signal, () => interrupted.reject(cliError('cluster-command-interrupted')));

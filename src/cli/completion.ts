@@ -1,5 +1,6 @@
 import { Argument, type Command, type Option } from 'commander';
 import { type NameKind, nameKinds, objectNames } from './object-names.ts';
+import { writeOutput } from './output.ts';
 import { localProject } from './project.ts';
 import { currentSpelling } from './spellings.ts';
 
@@ -34,9 +35,9 @@ export function registerCompletion(program: Command): void {
     .command('completion')
     .description('Print a script for bash, zsh or fish that completes commands, options and names')
     .addArgument(new Argument('<shell>').choices(Object.keys(completionScripts)))
-    .action((shell: string) => void process.stdout.write(`${completionScripts[shell]}\n`));
+    .action((shell: string) => writeOutput(`${completionScripts[shell]}\n`));
   program.command('__complete [words...]', { hidden: true }).action(async (words: string[]) => {
-    process.stdout.write((await complete(program, words)).map((word) => `${word}\n`).join(''));
+    writeOutput((await complete(program, words)).map((word) => `${word}\n`).join(''));
   });
 }
 

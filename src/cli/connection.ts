@@ -5,7 +5,7 @@ import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, dockerAddress, tokenAddress, withFailover } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { cliError } from './errors.ts';
-import { printable } from './output.ts';
+import { printable, writeError } from './output.ts';
 
 export interface ConnectionOptions {
   readonly host?: string;
@@ -53,7 +53,7 @@ export function loginAsDefault(): void {
   };
 }
 
-let showNotice = (notice: string): void => void process.stderr.write(`${notice}\n`);
+let showNotice = (notice: string): void => writeError(`${notice}\n`);
 
 /** Lets a command that controls the screen show the notices about a change of manager. Returns a function that undoes this. */
 export function redirectNotices(show: (notice: string) => void): () => void {

@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { formatMs, messageOf } from '../base/index.ts';
@@ -8,10 +7,20 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
 import { type ListFlags, quietOption } from './options.ts';
-import { alignColumns, formatZonedTime, paint, print, printable, printJson, printPlain } from './output.ts';
+import {
+  alignColumns,
+  formatZonedTime,
+  paint,
+  print,
+  printable,
+  printJson,
+  printPlain,
+  writeError,
+  writeLog,
+} from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
-const report = (line: string) => void process.stderr.write(`${line}\n`);
+const report = (line: string) => writeError(`${line}\n`);
 
 export function registerCron(program: Command): void {
   const cron = program.command('cron').description('Inspect, start and cancel the runs of scheduled jobs');
@@ -100,7 +109,7 @@ async function printLogs(daemon: DaemonAddress, { TaskIDs, UnlistedTasks }: RunI
       const path = `/tasks/${encodeURIComponent(id)}/logs?stdout=1&stderr=1`;
       const { chunks, contentType } = await streamTransport(daemon).open(path, new AbortController().signal);
       for await (const { stream, bytes } of demultiplex(chunks, contentType?.includes('multiplexed') !== true))
-        if (!process[stream].write(bytes)) await once(process[stream], 'drain');
+        await writeLog(stream, bytes);
     } catch (error) {
       isComplete = false;
       report(`The log of task ${printable(id)} is incomplete: ${printable(messageOf(error))}`);

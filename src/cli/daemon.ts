@@ -4,6 +4,7 @@ import { prepareIngressForShutdown, stopEmbeddedContainers } from '../node/index
 import { systemClock } from '../os/index.ts';
 import { tearDown } from '../provision/index.ts';
 import { shellAlias } from './executable.ts';
+import { writeOutput } from './output.ts';
 import { version } from './version.ts';
 
 /** Flags that override a configuration key. Their values are validated like those in the configuration file. */
@@ -58,7 +59,7 @@ export function registerDaemon(program: Command): void {
       .command('start')
       .description('Run the daemon interactively: print how to connect, and log only warnings and errors'),
   ).action((_, command: Command) =>
-    start(command, { logLevel: 'warn', onReady: (report) => process.stdout.write(formatStartupMessage(report)) }),
+    start(command, { logLevel: 'warn', onReady: (report) => writeOutput(formatStartupMessage(report)) }),
   );
   // The packages run this command when they are removed.
   program

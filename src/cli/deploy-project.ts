@@ -15,7 +15,8 @@ import type { Plan } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
-import { alignColumns, paint } from './output.ts';
+import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
+import { findOutsideFiles, type OutsideFile } from './outside-files.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 import type { LocalNotes } from './stack/format-plan.ts';
 
@@ -31,7 +32,7 @@ export interface ProjectFlags {
 
 /** Prints what a project would become on a cluster. */
 export function printTranslation(stack: Stack, flags: ProjectFlags): void {
-  process.stdout.write(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
+  writeOutput(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
 }
 
 /**
@@ -43,11 +44,19 @@ export async function readStack(
   flags: ProjectFlags,
   keys: readonly string[] = [],
   listVolumes?: () => Promise<ReadonlySet<string>>,
-): Promise<PackedStack & { readonly existingVolumes: ReadonlySet<string> }> {
+): Promise<
+  PackedStack & { readonly existingVolumes: ReadonlySet<string>; readonly outsideFiles: readonly OutsideFile[] }
+> {
   const workingDirectory = projectPath(process.cwd());
-  const files = flags.file?.includes('-')
+  const source = flags.file?.includes('-')
     ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
     : localFiles;
+  const filesRead = new Set<string>();
+  const read = (path: string) => {
+    filesRead.add(path);
+    return source.read(path);
+  };
+  const files = { ...source, read };
   const project = loadProject({
     files,
     variables: new Map(Object.entries(process.env).map(([name, value = '']) => [name, value])),
@@ -65,7 +74,11 @@ export async function readStack(
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
   const selected = keys.length === 0 ? stack : selectServices(stack, keys);
-  return { ...(await attachDirectories(selected, project.directory)), existingVolumes };
+  // The user has chosen these files, and not the project.
+  for (const path of [...(flags.file ?? []), ...(flags.envFile ?? [])])
+    filesRead.delete(posix.resolve(workingDirectory, projectPath(path)));
+  const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
+  return { ...(await attachDirectories(selected, project.directory)), existingVolumes, outsideFiles };
 }
 
 /**
@@ -91,7 +104,7 @@ function formatJson(stack: Stack): string {
   function withoutContent(this: Record<string, unknown>, key: string, value: unknown): unknown {
     return this[key] instanceof Uint8Array ? undefined : value;
   }
-  return JSON.stringify(stack, withoutContent, 2);
+  return printableJson(JSON.stringify(stack, withoutContent, 2));
 }
 
 function formatStack(stack: Stack): string[] {

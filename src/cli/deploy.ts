@@ -5,6 +5,7 @@ import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
 import type { LocalDataFlags } from './directories/transfer.ts';
 import { collect } from './options.ts';
+import { printNote } from './output.ts';
 import { composeOption } from './spellings.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
@@ -63,12 +64,18 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const { notesForPlan, printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
   const timeout = timeoutField(flags);
-  if (flags.offline) return printTranslation((await readStack(flags, services)).stack, flags);
+  if (flags.offline) {
+    const { stack, outsideFiles } = await readStack(flags, services);
+    for (const { message } of outsideFiles) printNote(message);
+    return printTranslation(stack, flags);
+  }
+  const { confirmOutsideFiles } = await import('./outside-files.ts');
   const { chooseLocalData, copyLocalData, listVolumeNames, uploadDirectories } = await import(
     './directories/transfer.ts'
   );
   const project = await readStack(flags, services, async () => listVolumeNames(await resolveDaemon(flags)));
-  const { stack, directories, existingVolumes } = project;
+  const { stack, directories, existingVolumes, outsideFiles } = project;
+  if (!flags.yes) await confirmOutsideFiles(outsideFiles);
   const daemon = await resolveDaemon(flags);
   const localData = await chooseLocalData(directories, existingVolumes, flags);
 
@@ -86,7 +93,10 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const notesFor = (plan: Plan) => {
     const notes = notesForPlan(stack, plan, flags);
-    return { ...notes, warnings: [...(notes.warnings ?? []), ...localData.warnings] };
+    return {
+      ...notes,
+      warnings: [...(notes.warnings ?? []), ...localData.warnings, ...outsideFiles.map(({ message }) => message)],
+    };
   };
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
   await planAndApply(

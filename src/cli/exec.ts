@@ -5,6 +5,7 @@ import { connectStandardStreams } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
+import { writeError } from './output.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { pickContainer } from './tasks.ts';
 
@@ -26,7 +27,7 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
   if (command[0]?.startsWith('-')) throw cliError('exec-option-misplaced', { option: command[0] });
   const daemon = await resolveDaemon(flags);
   const container = await pickContainer(daemon, name);
-  if (tty && stderr.isTTY && container !== name) stderr.write(`Using task ${container}\n`);
+  if (tty && stderr.isTTY && container !== name) writeError(`Using task ${container}\n`);
   const terminal = { Tty: tty, ...(tty && stdout.isTTY && { ConsoleSize: [stdout.rows, stdout.columns] }) };
   const body = {
     ...terminal,

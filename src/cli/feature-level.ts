@@ -3,6 +3,7 @@ import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import { type Cluster, HOLD_LABEL, isFeatureLevelHeld, LEVEL_0_2, releaseOfLevel } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { writeOutput } from './output.ts';
 
 /** Registers the subcommands of `ruche cluster` that hold and release the feature level. */
 export function registerFeatureLevel(cluster: Command): void {
@@ -17,13 +18,13 @@ export function registerFeatureLevel(cluster: Command): void {
       const release = releases[level];
       const consequence =
         release === undefined ? '' : ` Nodes can return to Ruche ${release}, but not to an older version.`;
-      process.stdout.write(`The feature level is held at ${level}.${consequence}\n`);
+      writeOutput(`The feature level is held at ${level}.${consequence}\n`);
     });
   withConnection(cluster.command('release'))
     .description('End the hold on the feature level. A completed upgrade can then no longer be undone')
     .action(async (flags: ConnectionOptions) => {
       await setHold(await resolveDaemon(flags), false);
-      process.stdout.write('The feature level is not held. It rises as soon as all nodes support a newer one.\n');
+      writeOutput('The feature level is not held. It rises as soon as all nodes support a newer one.\n');
     });
 }
 

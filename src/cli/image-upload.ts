@@ -5,6 +5,7 @@ import { type DaemonAddress, fetchApi, putBytes } from '../client/index.ts';
 import { type CatalogImage, type UploadRequest, v1 } from '../contract/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../images/index.ts';
 import { cliError } from './errors.ts';
+import { printNote, replaceLine } from './output.ts';
 
 /** The first request finds the missing layers. Others are needed only if the manager fails, or loses a layer. */
 const MAX_ROUNDS = 3;
@@ -95,6 +96,6 @@ export function compressFor(daemon: DaemonAddress, chunks: AsyncIterable<Buffer>
 export function showLayerProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {
   const isComplete = readBytes === sizeBytes;
   const line = `Layer ${shortId(diffId)}: ${formatBytes(readBytes)} of ${formatBytes(sizeBytes)}`;
-  if (process.stderr.isTTY) process.stderr.write(`\r${line}\x1b[K${isComplete ? '\n' : ''}`);
-  else if (isComplete) process.stderr.write(`${line}\n`);
+  if (process.stderr.isTTY) replaceLine(isComplete ? '' : line);
+  if (isComplete) printNote(line);
 }

@@ -6,19 +6,12 @@ import type { Command } from 'commander';
 import { formatBytes, formatList, plural } from '../base/index.ts';
 import { fetchApi, uploadTo } from '../client/index.ts';
 import { type CatalogImage, v1 } from '../contract/index.ts';
-import {
-  packImages,
-  type SavedImage,
-  type SavedLayer,
-  shortId,
-  withSavedImages,
-  writeArchive,
-} from '../images/index.ts';
+import { packImages, type SavedImage, shortId, withSavedImages, writeArchive } from '../images/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { uploadImage } from './image-upload.ts';
+import { showLayerProgress, uploadImage } from './image-upload.ts';
 import { collect, type ListFlags, quietOption } from './options.ts';
-import { alignColumns, printable, printJson, printPlain } from './output.ts';
+import { alignColumns, printable, printJson, printPlain, writeError, writeOutput } from './output.ts';
 
 interface StackFlags extends ConnectionOptions {
   readonly stack?: string;
@@ -86,7 +79,7 @@ async function pack(folder: string, flags: PackFlags): Promise<void> {
   const archive = writeArchive(await packImages({ folder, destination, programs, searchPath }, [{ names, changes }]));
   if (output === undefined) {
     const daemon = await resolveDaemon(flags);
-    process.stdout.write(await uploadTo(daemon, '/images/load?quiet=1', archive));
+    writeOutput(await uploadTo(daemon, '/images/load?quiet=1', archive));
   } else await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output));
 }
 
@@ -100,13 +93,19 @@ async function upload(file: string | undefined, flags: StackFlags & { readonly t
   process.once('SIGINT', () => interrupted.abort(cliError('upload-interrupted')));
   await withSavedImages(addAbortSignal(signal, archive), signal, async (saved) => {
     for (const [name, images] of groupByName(saved, flags.tag)) {
-      const result = await uploadImage(daemon, { name, stack: flags.stack, images, signal, onProgress: showProgress });
+      const result = await uploadImage(daemon, {
+        name,
+        stack: flags.stack,
+        images,
+        signal,
+        onProgress: showLayerProgress,
+      });
       const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
       const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       const sent = `sent ${result.sentLayers.length} of ${plural(layerCount, 'layer')} (${formatBytes(sentBytes)})`;
-      process.stdout.write(`Uploaded ${name}: ${sent}\n`);
-      for (const { ID, Platform } of result.images) process.stdout.write(`  ${Platform} ${ID}\n`);
-      for (const line of failureLines(result.images)) process.stderr.write(`Warning: ${line}\n`);
+      writeOutput(`Uploaded ${name}: ${sent}\n`);
+      for (const { ID, Platform } of result.images) writeOutput(`  ${Platform} ${ID}\n`);
+      for (const line of failureLines(result.images)) writeError(`Warning: ${line}\n`);
     }
   });
 }
@@ -119,14 +118,6 @@ function groupByName(images: readonly SavedImage[], tag: string | undefined): Ma
     for (const name of names) groups.set(name, [...(groups.get(name) ?? []), image]);
   }
   return groups;
-}
-
-/** Prints one line for each layer. On a terminal, that line also shows the progress. */
-function showProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {
-  const isComplete = readBytes === sizeBytes;
-  const line = `Layer ${shortId(diffId)}: ${formatBytes(readBytes)} of ${formatBytes(sizeBytes)}`;
-  if (process.stderr.isTTY) process.stderr.write(`\r${line}\x1b[K${isComplete ? '\n' : ''}`);
-  else if (isComplete) process.stderr.write(`${line}\n`);
 }
 
 function failureLines(images: readonly CatalogImage[]): string[] {
@@ -149,11 +140,11 @@ async function list(flags: ConnectionOptions & ListFlags): Promise<void> {
     formatList(image.Services),
   ]);
   const header = ['NAME', 'STACK', 'IMAGE ID', 'PLATFORM', 'SIZE', 'COPIES', 'SERVICES'];
-  process.stdout.write(`${[...alignColumns([header, ...rows]), ...failureLines(images)].join('\n')}\n`);
+  writeOutput(`${[...alignColumns([header, ...rows]), ...failureLines(images)].join('\n')}\n`);
 }
 
 async function remove(name: string, flags: StackFlags): Promise<void> {
   const query = { name, stack: flags.stack };
   await fetchApi(await resolveDaemon(flags), v1('DELETE /images', { query }));
-  process.stdout.write(`Removed ${name}\n`);
+  writeOutput(`Removed ${name}\n`);
 }

@@ -16,7 +16,7 @@ import {
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
-import { alignColumns, formatUtcTime, paint, printable, printResult } from './output.ts';
+import { alignColumns, formatUtcTime, paint, printable, printResult, writeError, writeOutput } from './output.ts';
 
 const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
@@ -78,7 +78,7 @@ export function registerIngress(program: Command): void {
     .description('Stop the HTTP proxy on all nodes. Routes and settings are kept')
     .action(async (flags: ConnectionOptions) => {
       await setLabels(await resolveDaemon(flags), { enabled: false });
-      process.stdout.write('The ingress is disabled.\n');
+      writeOutput('The ingress is disabled.\n');
     });
   withConnection(ingress.command('status'))
     .summary('Show the ingress nodes and the routes')
@@ -101,7 +101,7 @@ export function registerIngress(program: Command): void {
     .action(async (flags: ConnectionOptions) => {
       const { CACertificate } = await readStatus(await resolveDaemon(flags));
       if (CACertificate === undefined) throw cliError('ingress-ca-missing');
-      process.stdout.write(`${CACertificate.trimEnd()}\n`);
+      writeOutput(`${CACertificate.trimEnd()}\n`);
     });
 }
 
@@ -132,17 +132,17 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
   const status = await waitForProxies(daemon);
   const { Nodes, HTTPPort, HTTPSPort } = status;
   const running = Nodes.filter(({ State }) => State === 'running');
-  process.stdout.write(
+  writeOutput(
     `The ingress serves ports ${HTTPPort} and ${HTTPSPort} on ${running.length} of ${plural(Nodes.length, 'node')}.\n` +
       `Load balancers can check ${HEALTH_PATH} on port ${HTTPPort}.\n` +
       `${describeDefaultTls(status)}${status.DefaultTLS === 'acme' ? '. Ordering one accepts the terms of that CA' : ''}.\n`,
   );
-  for (const warning of trustWarnings(status)) process.stderr.write(`Warning: ${printable(warning)}\n`);
+  for (const warning of trustWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
   if (status.FloatingAddress !== undefined) await waitForHolder(daemon);
 }
 
 async function waitForHolder(daemon: DaemonAddress): Promise<void> {
-  process.stderr.write('Waiting for a node to take the floating address.\n');
+  writeError('Waiting for a node to take the floating address.\n');
   const startedAt = performance.now();
   let lastProblemAt = startedAt;
   for (;;) {
@@ -153,7 +153,7 @@ async function waitForHolder(daemon: DaemonAddress): Promise<void> {
     if (lastProblemAt - startedAt > START_TIMEOUT_MS)
       throw cliError('floating-address-failing', { reasons: Problems.map(printable) });
     if (performance.now() - lastProblemAt > HOLDER_STABLE_MS) {
-      process.stdout.write(`${printable(`${Holders[0]} holds ${Address}`)}. Point your DNS records to this address.\n`);
+      writeOutput(`${printable(`${Holders[0]} holds ${Address}`)}. Point your DNS records to this address.\n`);
       return;
     }
     await delay(POLL_MS);
@@ -180,9 +180,7 @@ async function renewCertificate(daemon: DaemonAddress, host: string): Promise<vo
   const failure = (reason: string) => cliError('ingress-renewal-failed', { host, reason: printable(reason) });
   if (!(await readStatus(daemon)).Enabled) throw failure('the ingress is disabled; run "ruche ingress enable"');
   await fetchApi(daemon, v1('POST /ingress/certificates/{id}/renew', { id: host }));
-  process.stderr.write(
-    `Waiting for the certificate of ${host}. The cluster continues if you interrupt this command.\n`,
-  );
+  writeError(`Waiting for the certificate of ${host}. The cluster continues if you interrupt this command.\n`);
   const deadline = performance.now() + RENEWAL_TIMEOUT_MS;
   while (performance.now() < deadline) {
     const { Routes } = await readStatus(daemon);
@@ -190,7 +188,7 @@ async function renewCertificate(daemon: DaemonAddress, host: string): Promise<vo
     if (certificate === undefined) throw failure('its route was removed');
     if (certificate.State === 'failing') throw failure(certificate.Problem ?? '');
     if (certificate.State === 'valid') {
-      process.stdout.write(`${host} has a new ${describeCertificate(certificate)}.\n`);
+      writeOutput(`${host} has a new ${describeCertificate(certificate)}.\n`);
       return;
     }
     await delay(RENEWAL_POLL_MS);

@@ -1,12 +1,12 @@
 import { messageOf } from '../base/index.ts';
 import { INTERRUPTED_STATUS } from './exit-status.ts';
-import { printable } from './output.ts';
+import { printable, writeError } from './output.ts';
 
 /** Makes Ctrl-C print a message and end this process. Returns the function that undoes this. */
 export function detachOnInterrupt(finish: () => string): () => void {
   const detach = () => {
     const message = finish();
-    process.stderr.write(`\n${message}\n`);
+    writeError(`\n${message}\n`);
     process.exit(INTERRUPTED_STATUS);
   };
   process.once('SIGINT', detach);
@@ -20,7 +20,7 @@ export async function cancelOnInterrupt<T>(cancel: () => Promise<string>, follow
     exiting = cancel()
       .catch(messageOf)
       .then((message) => {
-        process.stderr.write(`\n${printable(message)}\n`);
+        writeError(`\n${printable(message)}\n`);
         process.exit(INTERRUPTED_STATUS);
       });
   };

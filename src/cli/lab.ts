@@ -41,7 +41,7 @@ import { spawn } from '../os/index.ts';
 import { selfCommand, shellAlias } from './executable.ts';
 import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress, summarizeLab } from './lab-output.ts';
 import { type ListFlags, quietOption } from './options.ts';
-import { printJson, printPlain } from './output.ts';
+import { printJson, printPlain, writeError, writeOutput } from './output.ts';
 import { confirm } from './prompt.ts';
 import { version } from './version.ts';
 
@@ -142,7 +142,7 @@ export function registerLab(program: Command): void {
     .action(async (names: string[], flags: LabFlag) => {
       const selected = await selectLab(flags);
       await killHosts(selected, selectHosts(selected, names));
-      process.stderr.write(`killed: ${names.join(', ')}\n`);
+      writeError(`killed: ${names.join(', ')}\n`);
     });
   lab
     .command('wipe <hosts...>')
@@ -154,7 +154,7 @@ export function registerLab(program: Command): void {
       const hosts = selectHosts(selected, names);
       if (!flags.yes) await confirm(`This deletes all data of ${names.join(', ')}. Continue?`);
       await wipeHosts(selected, hosts);
-      process.stderr.write(`wiped: ${names.join(', ')}\n`);
+      writeError(`wiped: ${names.join(', ')}\n`);
     });
   lab
     .command('start [hosts...]')
@@ -219,32 +219,32 @@ async function up(flags: UpFlags): Promise<void> {
   progress.finish();
   const output =
     flags.run === undefined ? '' : await runCommand(lab, flags.run, { signal: stop.signal, isNew: !wasUp });
-  process.stdout.write(formatLabInstructions(lab, shellAlias()) + output);
+  writeOutput(formatLabInstructions(lab, shellAlias()) + output);
   if (flags.attach !== true) return;
   if (wasUp) {
-    process.stdout.write('The lab was already running and will stay up. To remove it, run `ruche lab down`.\n');
-    if (lab.isSwarm) process.stdout.write('To open its dashboard, run `ruche lab dashboard`.\n');
+    writeOutput('The lab was already running and will stay up. To remove it, run `ruche lab down`.\n');
+    if (lab.isSwarm) writeOutput('To open its dashboard, run `ruche lab dashboard`.\n');
     return;
   }
   const waitForStop = await watchLab(lab);
   // The lab is usable without its dashboard, and Ctrl-C must still remove it.
   if (lab.isSwarm)
     await openDashboard(lab, stop.signal).catch((error: unknown) =>
-      process.stderr.write(`${messageOf(error)}\nTo start the dashboard again, run \`ruche lab dashboard\`.\n`),
+      writeError(`${messageOf(error)}\nTo start the dashboard again, run \`ruche lab dashboard\`.\n`),
     );
-  process.stdout.write('Press Ctrl-C to remove the lab.\n');
+  writeOutput('Press Ctrl-C to remove the lab.\n');
   if (!(await waitForStop(stop.signal))) {
     stop.abort();
-    process.stderr.write('\nthe lab was removed by another process\n');
+    writeError('\nthe lab was removed by another process\n');
     return;
   }
-  process.stderr.write('\nremoving the lab\n');
+  writeError('\nremoving the lab\n');
   await removeLab(lab);
 }
 
 async function openDashboard(lab: Lab, signal: AbortSignal): Promise<void> {
   const link = await serveDashboard(lab, await daemonLaunchOptions(), signal);
-  process.stdout.write(`Open the dashboard. This link logs you in once:\n\n  ${link}\n\n`);
+  writeOutput(`Open the dashboard. This link logs you in once:\n\n  ${link}\n\n`);
 }
 
 /** Runs one process of simulated workers for `lab up`. */
@@ -253,7 +253,7 @@ async function simulateWorkers(directory: string): Promise<void> {
     await runPool(directory, { ...systemEnvironment(), log: createLog('warn'), version });
   } catch (error) {
     // The workers that have already started would keep the process alive.
-    process.stderr.write(`${messageOf(error)}\n`);
+    writeError(`${messageOf(error)}\n`);
     process.exit(1);
   }
 }
@@ -307,7 +307,7 @@ async function list(flags: ListFlags): Promise<void> {
   );
   if (flags.json) return printJson(found.map(({ lab, states }) => summarizeLab(lab, states)));
   const texts = found.map(({ lab, states, pools }) => formatLab(lab, states, pools));
-  process.stdout.write(texts.length === 0 ? 'No labs found. To create one, run: ruche lab up\n' : texts.join('\n'));
+  writeOutput(texts.length === 0 ? 'No labs found. To create one, run: ruche lab up\n' : texts.join('\n'));
 }
 
 async function execute(name: string, command: string[], flags: LabFlag): Promise<void> {
@@ -327,9 +327,7 @@ async function execute(name: string, command: string[], flags: LabFlag): Promise
 async function start(names: string[], flags: LabFlag): Promise<void> {
   const lab = await selectLab(flags);
   const started = await restartHosts(lab, selectHosts(lab, names), await daemonLaunchOptions());
-  process.stderr.write(
-    `started: ${started.map(({ name }) => name).join(', ') || 'none (all hosts were already running)'}\n`,
-  );
+  writeError(`started: ${started.map(({ name }) => name).join(', ') || 'none (all hosts were already running)'}\n`);
 }
 
 /** Returns the named hosts, or all hosts if `names` is empty. */
@@ -343,7 +341,7 @@ async function down(flags: LabFlag & { readonly all?: true }): Promise<void> {
   for (const lab of labs) {
     requireNoBuilder(lab);
     await removeLab(lab);
-    process.stderr.write(`lab "${lab.name}" removed\n`);
+    writeError(`lab "${lab.name}" removed\n`);
   }
 }
 

@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
 import type { Command } from 'commander';
@@ -12,7 +11,7 @@ import { PROBLEM_STATUS } from './exit-status.ts';
 import { pickServices, readInventory } from './inventory.ts';
 import { LogCursor } from './log-cursor.ts';
 import { parseTime } from './options.ts';
-import { paint, printNote } from './output.ts';
+import { paint, printableJson, printNote, writeLog } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { requireStack, type StackFlag, StackOption } from './project.ts';
 import { composeOption } from './spellings.ts';
@@ -154,7 +153,7 @@ async function openSearch(daemon: DaemonAddress, query: QueryOf<'GET /logs'>): P
 }
 
 function lineFormatter({ json, raw }: LogsFlags): (line: FoundLine) => string {
-  if (json) return ({ Type: _, ...line }) => JSON.stringify(line);
+  if (json) return ({ Type: _, ...line }) => printableJson(JSON.stringify(line));
   if (raw) return ({ Text }) => Text;
   const [dimStart, dimEnd] = paint('dim', '\0').split('\0');
   return ({ Time, Task, TaskID, Node, Text }) => {
@@ -164,7 +163,7 @@ function lineFormatter({ json, raw }: LogsFlags): (line: FoundLine) => string {
 }
 
 async function write(text: string): Promise<void> {
-  if (text !== '' && !process.stdout.write(text)) await once(process.stdout, 'drain');
+  if (text !== '') await writeLog('stdout', text);
 }
 
 function note(text: string): void {

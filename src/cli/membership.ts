@@ -8,7 +8,7 @@ import { type JoinTokens, readJoinTokens } from '../provision/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect, parseWholeNumber } from './options.ts';
-import { printResult } from './output.ts';
+import { printResult, replaceLine } from './output.ts';
 
 interface CommonFlags extends ConnectionOptions {
   readonly json?: true;
@@ -120,12 +120,12 @@ async function join(managers: string[], flags: NodeFlags & { token?: string; tok
 async function change(daemon: DaemonAddress, activity: string, path: string, body: object): Promise<void> {
   const { stderr } = process;
   let seconds = 0;
-  const timer = stderr.isTTY ? setInterval(() => stderr.write(`\r${activity}... ${++seconds} s`), 1000) : undefined;
+  const timer = stderr.isTTY ? setInterval(() => replaceLine(`${activity}... ${++seconds} s`), 1000) : undefined;
   try {
     await fetchApi(daemon, path, { body, timeoutMs: 0 });
   } finally {
     clearInterval(timer);
-    if (seconds > 0) stderr.write('\r\x1b[K');
+    if (seconds > 0) replaceLine('');
   }
 }
 

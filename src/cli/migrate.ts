@@ -19,7 +19,7 @@ import { readPassphrase, requireReadable } from './backup.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
-import { paint, printable, printJson } from './output.ts';
+import { paint, printable, printJson, writeOutput } from './output.ts';
 import { prompt } from './prompt.ts';
 
 interface ExportFlags extends ConnectionOptions {
@@ -134,7 +134,7 @@ function report(inventory: Inventory): void {
   );
   progress(`The Swarm has ${counts.join(', ')} and ${plural(stacks.size, 'stack')}.`);
   for (const { level, kind, name, message } of findings)
-    process.stdout.write(
+    writeOutput(
       `${paint(level === 'error' ? 'red' : 'dim', level.padEnd(5))} ${printable(`${kind} ${name}: ${message}`)}\n`,
     );
   const errors = findings.filter(({ level }) => level === 'error').length;
@@ -146,7 +146,7 @@ function report(inventory: Inventory): void {
 }
 
 function progress(line: string): void {
-  process.stdout.write(`${printable(line)}\n`);
+  writeOutput(`${printable(line)}\n`);
 }
 
 function dockerDaemon(flags: ConnectionOptions): DaemonAddress {

@@ -5,7 +5,7 @@ import { open } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { skipUnless } from '../../test/support/skip.ts';
-import { formatZonedTime } from './output.ts';
+import { formatZonedTime, printableJson, terminalText } from './output.ts';
 
 async function printTwice(output: 'pipe' | number): Promise<[unknown, string]> {
   const script = `import { handleOutputErrors, print, printNote } from '${new URL('output.ts', import.meta.url)}';
@@ -42,4 +42,16 @@ test.each([
   ['America/St_Johns', '2030-07-31T20:30:00-02:30'],
 ])('formats a time in %s', (zone, expected) => {
   expect(formatZonedTime('2030-07-31T23:00:00.123Z', zone)).toBe(expected);
+});
+
+test('text for a terminal keeps only its styles and its lines', () => {
+  const styled = '\x1b[31mred\x1b[39m\tand plain\n';
+  expect(terminalText(styled)).toBe(styled);
+  const attacks = ['\x1b]52;c;bWFya2Vy\x07', '\x1b[2J', '\x1b[8m', '\x9b1A', '\r', '\b', '\u202e', '\x1b\x1b[0K[2J'];
+  for (const attack of attacks) expect(terminalText(`a${attack}b`)).toMatch(/^[ -~]*$/);
+});
+
+test('printed JSON keeps its values', () => {
+  const value = 'é\x1b[2J\x9b1A\u202e\u2028';
+  expect(JSON.parse(terminalText(printableJson(JSON.stringify(value))))).toBe(value);
 });

@@ -1,8 +1,12 @@
+import { once } from 'node:events';
 import { stripVTControlCharacters, styleText } from 'node:util';
-import { formatTimestamp } from '../base/index.ts';
+import { formatTimestamp, sanitizeLine, sanitizeText } from '../base/index.ts';
 import { errorCode } from '../os/index.ts';
 
 export type Style = 'bold' | 'dim' | 'inverse' | 'red' | 'green' | 'yellow';
+
+const ESCAPE = '\x1b';
+const STYLE_SEQUENCE = new RegExp(`(${ESCAPE}\\[(?:[0127]|2[27]|3[1239])m)`);
 
 /** Styles text if the standard output is a terminal. `NO_COLOR` and `FORCE_COLOR` override that. */
 export function paint(style: Style, text: string): string {
@@ -11,7 +15,7 @@ export function paint(style: Style, text: string): string {
 
 /** Makes text from a container or another node safe to print on one line of a terminal. */
 export function printable(text: string): string {
-  return stripVTControlCharacters(text).replaceAll(/\p{Cc}+/gu, ' ');
+  return sanitizeLine(stripVTControlCharacters(text).replaceAll(/\p{Cc}+/gu, ' '));
 }
 
 /** Like `printable`, but keeps the line breaks. */
@@ -32,9 +36,43 @@ export function alignColumns(rows: readonly (readonly string[])[]): string[] {
   );
 }
 
-/** Prints lines that may be styled. The caller must have made all text from the cluster printable. */
+/** Removes all control characters except for tabs, line endings and the styles of `paint`, none of which can hide text. */
+export function terminalText(text: string): string {
+  // The pattern has a group, so the styles are at the odd positions.
+  const parts = text.split(STYLE_SEQUENCE);
+  return parts.map((part, at) => (at % 2 === 1 ? part : sanitizeText(stripVTControlCharacters(part)))).join('');
+}
+
+/** Escapes the control characters that JSON allows in strings, so that printing it does not change its values. */
+export function printableJson(json: string): string {
+  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return json.replaceAll(/[\x7f-\x9f\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, escaped);
+}
+
+/** Writes to the standard output. All text passes through here, because neither a project nor a cluster is trusted. */
+export function writeOutput(text: string): void {
+  process.stdout.write(terminalText(text));
+}
+
+/** Like `writeOutput`, for the standard error. */
+export function writeError(text: string, onWritten?: () => void): void {
+  process.stderr.write(terminalText(text), onWritten);
+}
+
+/** Writes the log of a container, and waits for a slow reader. A file or a pipe receives the exact bytes. */
+export async function writeLog(name: 'stdout' | 'stderr', data: string | Uint8Array): Promise<void> {
+  const stream = process[name];
+  if (!stream.write(stream.isTTY ? terminalText(Buffer.from(data).toString()) : data)) await once(stream, 'drain');
+}
+
+/** Replaces the current line of the standard error, which must be a terminal. */
+export function replaceLine(text: string): void {
+  process.stderr.write(`\r${printable(text)}\x1b[K`);
+}
+
+/** Prints lines that may be styled. Untrusted text that must stay on one line needs `printable` too. */
 export function print(...lines: readonly string[]): void {
-  process.stdout.write(lines.map((line) => `${line}\n`).join(''));
+  writeOutput(lines.map((line) => `${line}\n`).join(''));
 }
 
 /** Prints lines without styles or other control characters. */
@@ -48,11 +86,11 @@ export function printTable(header: readonly string[], rows: readonly (readonly s
 
 /** Prints a line to the standard error, without styles or other control characters. */
 export function printNote(text: string): void {
-  process.stderr.write(`${printable(text)}\n`);
+  writeError(`${printable(text)}\n`);
 }
 
 export function printJson(document: unknown): void {
-  print(JSON.stringify(document, undefined, 2));
+  print(printableJson(JSON.stringify(document, undefined, 2)));
 }
 
 /** Prints the result of a command: as JSON with `--json`, or else as `lines`. */

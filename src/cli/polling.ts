@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, RucheError } from '../base/index.ts';
 import { cliError } from './errors.ts';
-import { printable } from './output.ts';
+import { printable, writeError } from './output.ts';
 
 /** How often a command asks for the progress of an operation that the cluster runs, in milliseconds. */
 export const POLL_MS = 1_000;
@@ -22,7 +22,7 @@ export async function retryDuringOutage<T>(operation: string, read: () => Promis
     } catch (error) {
       if (!isOutage(error)) throw error;
       if (Date.now() > giveUpAt) throw cliError('watch-failed', { operation, cause: error });
-      if (attempt === 1) process.stderr.write(`Waiting for the manager: ${printable(messageOf(error))}\n`);
+      if (attempt === 1) writeError(`Waiting for the manager: ${printable(messageOf(error))}\n`);
       await sleep(POLL_MS);
     }
   }

@@ -6,7 +6,7 @@ import { messageOf } from '../base/index.ts';
 import { fetchApi, upgradeApi } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { printable } from './output.ts';
+import { printable, writeError, writeOutput } from './output.ts';
 import { pickContainer } from './tasks.ts';
 
 interface ForwardFlags extends ConnectionOptions {
@@ -46,7 +46,7 @@ async function forwardPorts(name: string, words: readonly string[], flags: Forwa
     return open(port).catch(async (error: unknown) => {
       const next = await pickContainer(daemon, name);
       if (next === tried) throw error;
-      if (next !== container) process.stderr.write(`Now forwarding to ${next}\n`);
+      if (next !== container) writeError(`Now forwarding to ${next}\n`);
       container = next;
       return open(port);
     });
@@ -64,15 +64,15 @@ async function forwardPorts(name: string, words: readonly string[], flags: Forwa
     const line = flags.json
       ? JSON.stringify({ Address: address, LocalPort: port, Task: container, RemotePort: remote })
       : `Forwarding ${family === 'IPv6' ? `[${address}]` : address}:${port} to port ${remote} of ${container}`;
-    process.stdout.write(`${line}\n`);
+    writeOutput(`${line}\n`);
   }
-  if (process.stderr.isTTY) process.stderr.write('Press Ctrl-C to stop.\n');
+  if (process.stderr.isTTY) writeError('Press Ctrl-C to stop.\n');
 }
 
 /** Serves one connection. A failure is printed and resets only that connection. */
 async function relay(client: Socket, connecting: Promise<Duplex>): Promise<void> {
   const fail = (error: unknown) => {
-    process.stderr.write(`ruche: ${printable(messageOf(error))}\n`);
+    writeError(`ruche: ${printable(messageOf(error))}\n`);
     if (!client.destroyed) client.resetAndDestroy();
   };
   // A reset is a normal way for a client to leave.

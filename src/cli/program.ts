@@ -18,6 +18,7 @@ import { registerLogs } from './logs.ts';
 import { registerMembership } from './membership.ts';
 import { type NodeCommands, nodeCommandPlaceholders, nodeCommands } from './node-commands.ts';
 import { registerNotify } from './notify.ts';
+import { writeOutput } from './output.ts';
 import { registerPortForward } from './port-forward.ts';
 import { acceptShortServiceNames } from './project.ts';
 import { registerRebalance } from './rebalance.ts';
@@ -106,7 +107,7 @@ function buildProgram(node: NodeCommands): Command {
     .command('version')
     .description('Print the Ruche, API and Node.js versions')
     .action(() => {
-      process.stdout.write(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
+      writeOutput(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
     });
   program.helpCommand(true);
 

@@ -4,18 +4,19 @@ import { Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { cliError } from './errors.ts';
 import { INTERRUPTED_STATUS } from './exit-status.ts';
+import { writeError } from './output.ts';
 
 /** Prompts for a line on the terminal. Without a terminal, it throws an error that recommends `option`. */
 export async function prompt(question: string, option: string, { isHidden = false } = {}): Promise<string> {
   if (!process.stdin.isTTY) throw cliError('prompt-needs-terminal', { option });
   const output = isHidden ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr;
   const terminal = createInterface({ input: process.stdin, output, terminal: true });
-  if (isHidden) process.stderr.write(question);
+  if (isHidden) writeError(question);
   try {
     return await terminal.question(question);
   } finally {
     terminal.close();
-    if (isHidden) process.stderr.write('\n');
+    if (isHidden) writeError('\n');
   }
 }
 
@@ -34,7 +35,7 @@ export async function readNewPassword(file: string | undefined): Promise<string>
 
 /** Asks a yes-or-no question on the terminal, and throws `change-declined` unless the answer is yes. */
 export async function confirm(question: string): Promise<void> {
-  if (!process.stdin.isTTY) process.stderr.write(`${question}\n`);
+  if (!process.stdin.isTTY) writeError(`${question}\n`);
   const answer = await prompt(`${question} [y/N] `, '--yes').catch(exitIfInterrupted);
   if (!/^y(es)?$/i.test(answer.trim())) throw cliError('change-declined');
 }
@@ -50,6 +51,6 @@ export async function choose(question: string, choices: readonly string[]): Prom
 /** At a prompt, Ctrl-C and Ctrl-D reject the question instead of sending a signal. */
 function exitIfInterrupted(error: unknown): never {
   if (!(error instanceof Error) || error.name !== 'AbortError') throw error;
-  process.stderr.write('\nNothing was changed.\n');
+  writeError('\nNothing was changed.\n');
   process.exit(INTERRUPTED_STATUS);
 }

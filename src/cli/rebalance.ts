@@ -4,7 +4,7 @@ import { formatList, messageOf, plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import { type RebalancePlan, type RebalanceStatus, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
-import { alignColumns, paint, print, printable, printResult } from './output.ts';
+import { alignColumns, paint, print, printable, printResult, writeError } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { confirm } from './prompt.ts';
 
@@ -42,7 +42,7 @@ async function rebalance(daemon: DaemonAddress, names: readonly string[], option
   const coversRequest = names.length === 0 || plan.Skipped.length === 0;
   if (options.dryRun || options.json || plan.Services.length === 0) return coversRequest;
   if (!options.yes) {
-    process.stderr.write('\n');
+    writeError('\n');
     await confirm('Move these tasks?');
   }
 

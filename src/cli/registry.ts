@@ -5,7 +5,7 @@ import { parseRegistryHost } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { type ListFlags, quietOption } from './options.ts';
-import { print, printable, printJson, printPlain, printTable } from './output.ts';
+import { print, printable, printJson, printPlain, printTable, writeOutput } from './output.ts';
 import { prompt, readSecret } from './prompt.ts';
 
 interface StackFlags extends ConnectionOptions {
@@ -62,7 +62,7 @@ async function login(address: string | undefined, flags: LoginFlags): Promise<vo
     Verify: flags.verify,
   };
   const { Registry, Stack } = await fetchApi(daemon, v1('POST /registries', { body }), { since: '0.3' });
-  process.stdout.write(`Stored the credentials of ${describeScope(Stack)} for ${Registry}.\n`);
+  writeOutput(`Stored the credentials of ${describeScope(Stack)} for ${Registry}.\n`);
 }
 
 async function readAccount(flags: LoginFlags): Promise<{ Username: string; Password: string }> {
@@ -94,5 +94,5 @@ async function logout(address: string | undefined, flags: StackFlags): Promise<v
     await resolveDaemon(flags),
     v1('DELETE /registries/{id}', { id: host, query: { stack: flags.stack } }),
   );
-  process.stdout.write(`Removed the credentials of ${describeScope(flags.stack)} for ${host}.\n`);
+  writeOutput(`Removed the credentials of ${describeScope(flags.stack)} for ${host}.\n`);
 }

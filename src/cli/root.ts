@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { hintFor } from './hints.ts';
-import { printableLines } from './output.ts';
+import { printableLines, writeError } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 import { checkFileOptions, currentSpelling } from './spellings.ts';
 import { version } from './version.ts';
@@ -33,5 +33,5 @@ export async function exitWithError(error: unknown, command: Command, status: nu
   process.exitCode = status;
   const message = await messageWithSuggestion(error, serviceArguments(command), command.opts());
   // Exit explicitly, because handles left open by a failed start would keep the process alive.
-  process.stderr.write(`ruche: ${printableLines(message)}\n`, () => process.exit());
+  writeError(`ruche: ${printableLines(message)}\n`, () => process.exit());
 }

@@ -18,7 +18,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
 import { parseWholeNumber } from './options.ts';
-import { printable } from './output.ts';
+import { printable, writeError } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { exitWithError } from './root.ts';
@@ -140,7 +140,7 @@ class Run {
       })
       .catch((error: unknown) => {
         const outlook = `the cluster removes it about ${formatMs(RUN_LEASE_MS)} from now`;
-        process.stderr.write(`Could not remove ${this.#name} (${printable(messageOf(error))}); ${outlook}.\n`);
+        writeError(`Could not remove ${this.#name} (${printable(messageOf(error))}); ${outlook}.\n`);
       });
     return this.#removal;
   }
@@ -148,7 +148,7 @@ class Run {
   async #execute(hasTerminal: boolean, hasInput: boolean): Promise<number> {
     const daemon = this.#daemon;
     const { TaskID = '', Container, Node = '' } = await this.#waitUntilReady();
-    if (process.stderr.isTTY) process.stderr.write(`Running ${this.#name} on ${printable(Node)}\n`);
+    if (process.stderr.isTTY) writeError(`Running ${this.#name} on ${printable(Node)}\n`);
     const path = `/containers/${Container}`;
     // The container starts only after both requests, so no output is missed. An attached stream has no end marker, but the
     // daemon responds to the second request only after it has delivered the whole stream.
@@ -162,8 +162,7 @@ class Run {
     await Promise.all([delivery, this.#start(TaskID, hasTerminal ? path : undefined)]);
     // Only the task shows whether the command ended on its own. It may have exited with 0 after a stop signal.
     const { ExitCode = NO_RESULT_STATUS, Message = '' } = await this.#poll(({ State }) => State === 'exited');
-    if (errorReasonOf({ Err: Message }) === 'exit-out-of-memory')
-      process.stderr.write('The command ran out of memory.\n');
+    if (errorReasonOf({ Err: Message }) === 'exit-out-of-memory') writeError('The command ran out of memory.\n');
     return ExitCode;
   }
 
@@ -192,7 +191,7 @@ class Run {
       const activity = State === 'pending' ? 'Waiting for a node' : `Preparing the container on ${Node}`;
       const line = printable(Message === undefined ? activity : `${activity}: ${Message}`);
       if (waitedMs < QUIET_MS || line === lastLine) return false;
-      process.stderr.write(`${line}\n`);
+      writeError(`${line}\n`);
       lastLine = line;
       return false;
     });

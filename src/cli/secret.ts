@@ -8,7 +8,7 @@ import type { PayloadKind } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
-import { paint, print, printable } from './output.ts';
+import { paint, print, printable, writeError } from './output.ts';
 import { retryDuringOutage } from './polling.ts';
 import { followRollout } from './rollout.ts';
 
@@ -34,7 +34,7 @@ export function registerRotation(program: Command): void {
 
 async function rotate(kind: PayloadKind, name: string, file: string, flags: RotateFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  if (file === '-' && process.stdin.isTTY) process.stderr.write('Enter the new content, and end it with Ctrl-D.\n');
+  if (file === '-' && process.stdin.isTTY) writeError('Enter the new content, and end it with Ctrl-D.\n');
   const content = await (file === '-' ? buffer(process.stdin) : readFile(file));
   const body = { Data: content.toString('base64') };
   const result = await fetchApi(daemon, v1(`POST /${kind}s/{id}/rotate`, { id: name, body })).catch(
@@ -44,7 +44,7 @@ async function rotate(kind: PayloadKind, name: string, file: string, flags: Rota
     },
   );
   print(printable(`The ${kind} ${result.Name} has the new content.`));
-  for (const warning of result.Warnings) process.stderr.write(`Warning: ${printable(warning)}\n`);
+  for (const warning of result.Warnings) writeError(`Warning: ${printable(warning)}\n`);
   if (result.Services.length === 0) print('No service uses it.');
 
   const stopListening = detachOnInterrupt(() => 'Detached. The cluster continues the updates.');

@@ -12,7 +12,7 @@ import {
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { collect } from './options.ts';
-import { alignColumns, paint, printable, printResult } from './output.ts';
+import { alignColumns, paint, printable, printResult, writeError } from './output.ts';
 
 interface WhatIfOptions extends ConnectionOptions {
   readonly lose?: readonly string[];
@@ -39,7 +39,7 @@ export function registerWhatIf(program: Command): void {
     .action(async (options: WhatIfOptions) => {
       const daemon = await resolveDaemon(options);
       const note = setTimeout(
-        () => process.stderr.write('The manager is still analyzing the cluster. Press Ctrl-C to cancel.\n'),
+        () => writeError('The manager is still analyzing the cluster. Press Ctrl-C to cancel.\n'),
         NOTE_AFTER_MS,
       );
       const result = await fetchApi(daemon, analysisOf(options), { timeoutMs: 0 }).finally(() => clearTimeout(note));

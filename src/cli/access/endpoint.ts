@@ -6,7 +6,7 @@ import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, parseSeconds } from '../options.ts';
-import { alignColumns, formatUtcTime, printResult } from '../output.ts';
+import { alignColumns, formatUtcTime, printResult, writeError } from '../output.ts';
 import { readSecret } from '../prompt.ts';
 import {
   addGrants,
@@ -68,7 +68,7 @@ export function registerEndpoint(program: Command): void {
       const info = await fetchApi(await resolveDaemon(flags), v1('POST /endpoint/rotate-ca', { body }), {
         since: '0.3',
       });
-      process.stderr.write(
+      writeError(
         'The CA was replaced, and the contexts from "ruche login" no longer work. Send the new login command to all users.\n' +
           'Tokens remain valid, but programs that use one must trust the new CA.\n\n',
       );

@@ -5,6 +5,7 @@ import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type LoginRequest, v1 } from '../../contract/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
+import { writeOutput } from '../output.ts';
 import { readSecret } from '../prompt.ts';
 import { saveLogin } from './login.ts';
 
@@ -50,9 +51,9 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     await waitUntilClear({ failure, advice: `open ${Port}/tcp on the managers for this machine`, timeoutMs }, () =>
       fetchApi({ url, tls: { ca } }, v1('GET /login'), { timeoutMs }).then(() => undefined),
     );
-    process.stdout.write(`\n${heading}\n\n  Dashboard:  https://${url.host}/ui/\n  User:       ${username}\n`);
+    writeOutput(`\n${heading}\n\n  Dashboard:  https://${url.host}/ui/\n  User:       ${username}\n`);
     const proof = await ensureUser(manager, username, password);
-    process.stdout.write('\n');
+    writeOutput('\n');
     await saveLogin(new LoginContext(name, url.href), url, ca, proof);
   };
   return { checkContext, logIn };
@@ -62,7 +63,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
 async function ensureUser(manager: Machine, Username: string, supplied: string | undefined): Promise<LoginRequest> {
   const exists = (await manager.call(v1('GET /users'))).some(({ Name }) => Name === Username);
   if (exists && supplied === undefined) {
-    process.stdout.write(`  Password:   unchanged; to set a new one, run: ruche user passwd ${Username}\n`);
+    writeOutput(`  Password:   unchanged; to set a new one, run: ruche user passwd ${Username}\n`);
     const request = { Name: `setup-${Date.now()}`, User: Username, TTLSeconds: TOKEN_TTL_SECONDS };
     const { Token = '' } = await manager.call(v1('POST /credentials', { body: request }));
     return { Token };
@@ -70,6 +71,6 @@ async function ensureUser(manager: Machine, Username: string, supplied: string |
   const Password = supplied ?? randomBytes(18).toString('base64url');
   if (!exists)
     await manager.call(v1('POST /users', { body: { Name: Username, Grants: [{ Role: 'admin' }], Password } }));
-  if (supplied === undefined) process.stdout.write(`  Password:   ${Password} (shown only once)\n`);
+  if (supplied === undefined) writeOutput(`  Password:   ${Password} (shown only once)\n`);
   return { Username, Password };
 }

@@ -16,7 +16,7 @@ import {
 import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
 import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { formatUtcTime, printable, printResult } from '../output.ts';
+import { formatUtcTime, printable, printResult, writeError, writeOutput } from '../output.ts';
 import { prompt, readSecret } from '../prompt.ts';
 import { apiCommand, type CommonFlags, formatGrants } from './flags.ts';
 
@@ -81,7 +81,7 @@ export async function saveLogin(
   assert(session.Certificate !== undefined, 'a login with a signing request returns a certificate');
   const managers = session.URLs?.flatMap((text) => parseEndpoint(text) ?? []);
   context.save({ ca, cert: session.Certificate, key }, managers);
-  process.stdout.write(`${describeSession(session)}\nTo use the cluster, run: docker context use ${context.name}\n`);
+  writeOutput(`${describeSession(session)}\nTo use the cluster, run: docker context use ${context.name}\n`);
 }
 
 /** Returns the CA that verifies the endpoint before it receives a credential, or `undefined` for the public CAs. */
@@ -102,7 +102,7 @@ async function chooseCa(
   const advice = 'an administrator can print the correct one with: ruche endpoint status';
   if (fingerprint !== undefined) throw cliError('login-fingerprint-differs', { advice });
   if (known !== undefined) throw cliError('login-ca-changed', { context: context.name });
-  process.stderr.write(`The endpoint has the fingerprint ${actual}; ${advice}\n`);
+  writeError(`The endpoint has the fingerprint ${actual}; ${advice}\n`);
   if (/^y(es)?$/i.test(await prompt('Trust it? [y/N] ', '--fingerprint'))) return ca;
   throw cliError('login-canceled');
 }
@@ -154,7 +154,7 @@ async function signOn(daemon: DaemonAddress): Promise<LoginRequest> {
   });
   await once(server.listen(Number(CALLBACK.port), CALLBACK.hostname), 'listening');
   const timer = setTimeout(() => reject(cliError('login-browser-timeout')), SSO_TIMEOUT_MS);
-  process.stderr.write(`To log in, open this address in a browser on this machine:\n\n    ${printable(start.URL)}\n\n`);
+  writeError(`To log in, open this address in a browser on this machine:\n\n    ${printable(start.URL)}\n\n`);
   try {
     return { Sso: { CallbackURL: await promise, State, CodeVerifier } };
   } finally {

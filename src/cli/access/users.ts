@@ -5,7 +5,7 @@ import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
-import { alignColumns, formatUtcTime, printable, printPlain, printResult } from '../output.ts';
+import { alignColumns, formatUtcTime, printable, printPlain, printResult, writeError } from '../output.ts';
 import { prompt, readNewPassword } from '../prompt.ts';
 import {
   addGrants,
@@ -139,7 +139,7 @@ async function updateUser(
   const body = { ...change(user), Version: user.Version };
   const updated = await fetchApi(daemon, v1('POST /users/{id}', { id: user.ID, body }));
   printUsers(flags, updated);
-  for (const line of describeLostPrivileges(user.Grants, updated.Grants)) process.stderr.write(`${printable(line)}\n`);
+  for (const line of describeLostPrivileges(user.Grants, updated.Grants)) writeError(`${printable(line)}\n`);
 }
 
 function printUsers(flags: CommonFlags, result: UserInfo | UserInfo[]): void {

@@ -15,7 +15,7 @@ import type { SavedImage, SavedLayer } from '../../images/index.ts';
 import { imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
-import { printable } from '../output.ts';
+import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
@@ -247,5 +247,5 @@ function withTag(service: StackService, tag: string | undefined): StackService {
 }
 
 function report(line: string): void {
-  process.stderr.write(`${line}\n`);
+  writeError(`${line}\n`);
 }

@@ -5,7 +5,7 @@ import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, dockerAddress, fetchApi, formatAddress, singleManager } from '../../client/index.ts';
 import { exec, execOutput } from '../../os/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
-import { printable } from '../output.ts';
+import { printable, writeError } from '../output.ts';
 import { deployBuildError } from './errors.ts';
 
 /** Docker Desktop takes several seconds to wake up from its resource saver mode. */
@@ -80,7 +80,7 @@ export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags,
 
 async function findOwnDocker(cluster: DaemonAddress, env: Environment): Promise<Builder | undefined> {
   if (!(await canRun(['--version'], env))) {
-    process.stderr.write('This machine has no docker CLI, so the cluster builds the images.\n');
+    writeError('This machine has no docker CLI, so the cluster builds the images.\n');
     return undefined;
   }
   const contexts = await listContexts(env);
@@ -97,12 +97,12 @@ async function findOwnDocker(cluster: DaemonAddress, env: Environment): Promise<
     const version = await versionOf(candidate).catch((error: unknown) => {
       // A socket that does not exist is the normal state of a machine without Docker.
       const isAbsent = error instanceof Error && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
-      if (!isAbsent) process.stderr.write(`Warning: cannot build with ${address}: ${printable(messageOf(error))}\n`);
+      if (!isAbsent) writeError(`Warning: cannot build with ${address}: ${printable(messageOf(error))}\n`);
       return undefined;
     });
     if (version?.Os === 'linux' && !hasComponent(version, 'Ruche')) return describeBuilder(candidate, version, false);
   }
-  process.stderr.write('This machine has no running Docker Engine, so the cluster builds the images.\n');
+  writeError('This machine has no running Docker Engine, so the cluster builds the images.\n');
   return undefined;
 }
 

@@ -1,4 +1,4 @@
-import { printable } from '../output.ts';
+import { printable, terminalText } from '../output.ts';
 
 /** A build that takes longer than this prints its output, even if it turns out to be unchanged. */
 const MAX_BUFFER_MS = 10_000;
@@ -25,7 +25,7 @@ export class BuildLog {
 
   write(text: string): void {
     if (this.#buffered === undefined) {
-      this.#screen.write(text);
+      this.#screen.write(terminalText(text));
       return;
     }
     this.#buffered.push(text);
@@ -38,7 +38,7 @@ export class BuildLog {
   flush(): void {
     if (this.#buffered === undefined) return;
     clearTimeout(this.#timer);
-    this.#screen.write((this.#screen.isTTY ? CLEAR_LINE : '') + this.#buffered.join(''));
+    this.#screen.write((this.#screen.isTTY ? CLEAR_LINE : '') + terminalText(this.#buffered.join('')));
     this.#buffered = undefined;
   }
 

@@ -13,7 +13,7 @@ import { isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
-import { alignColumns, printable, printJson, printPlain, printResult } from '../output.ts';
+import { alignColumns, printable, printJson, printPlain, printResult, writeOutput } from '../output.ts';
 import { requireStack } from '../project.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
@@ -78,7 +78,7 @@ export function registerStack(program: Command): void {
       const canceled = await fetchApi(daemon, v1('POST /stacks/{name}/cancel', { name }));
       const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;
       const { Revision } = status;
-      process.stdout.write(`\n${describeResult(name, status).join('\n')}\n`);
+      writeOutput(`\n${describeResult(name, status).join('\n')}\n`);
       // The command has done its job if the stack is back, or if there was nothing to return to.
       if (Revision.State !== 'rolled-back' && Revision.RollbackTo !== undefined) process.exitCode = 1;
     });

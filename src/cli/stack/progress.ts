@@ -1,7 +1,7 @@
 /** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
 import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
-import { paint, printable, type Style } from '../output.ts';
+import { paint, printable, type Style, terminalText } from '../output.ts';
 
 type Entry = DeploymentStatus['Services'][number];
 
@@ -58,7 +58,9 @@ export function progressDisplay(screen: Screen, env = process.env): ProgressDisp
         renderer.close();
         renderer = open();
         const cause = Revision.Failure?.Service === undefined ? '' : `, because ${Revision.Failure.Service} failed`;
-        screen.write(`\n${paint('yellow', printable(`Rolling back to revision ${Revision.RollbackTo}${cause}.`))}\n`);
+        screen.write(
+          terminalText(`\n${paint('yellow', printable(`Rolling back to revision ${Revision.RollbackTo}${cause}.`))}\n`),
+        );
       }
       if (hasRollback)
         renderer.show(
@@ -125,12 +127,12 @@ class AppendedLines implements Renderer {
       this.#printed.set(row.name, content);
     }
     const text = notice.join('\n');
-    if (text !== '' && text !== this.#notice) this.#screen.write(`\n${text}\n\n`);
+    if (text !== '' && text !== this.#notice) this.#screen.write(terminalText(`\n${text}\n\n`));
     this.#notice = text;
   }
 
   announce(line: string): void {
-    this.#screen.write(`[${formatElapsed(this.#startedAt)}] ${line}\n`);
+    this.#screen.write(terminalText(`[${formatElapsed(this.#startedAt)}] ${line}\n`));
     this.#heartbeat.refresh();
   }
 
@@ -176,7 +178,7 @@ class LiveTable implements Renderer {
 
   announce(line: string): void {
     this.#replace([]);
-    this.#screen.write(`${line}\n`);
+    this.#screen.write(terminalText(`${line}\n`));
     this.#draw();
   }
 
@@ -224,7 +226,9 @@ class LiveTable implements Renderer {
   /** Wrapping is off during the write, so that wide characters cannot add lines. The cursor stays visible after a kill. */
   #replace(lines: readonly string[]): void {
     const up = this.#height === 0 ? '' : `\x1b[${this.#height}A`;
-    this.#screen.write(`\r${up}\x1b[?7l${lines.map((line) => `\x1b[2K${line}\n`).join('')}\x1b[?7h\x1b[J`);
+    this.#screen.write(
+      `\r${up}\x1b[?7l${lines.map((line) => `\x1b[2K${terminalText(line)}\n`).join('')}\x1b[?7h\x1b[J`,
+    );
     this.#height = lines.length;
   }
 }

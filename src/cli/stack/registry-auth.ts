@@ -3,6 +3,7 @@ import { readDockerConfig } from '../../client/index.ts';
 import { registryOf, type StackRequest } from '../../model/index.ts';
 import { exec } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
+import { writeError } from '../output.ts';
 
 /** The name under which the docker CLI stores the login for Docker Hub. */
 const DOCKER_HUB = 'https://index.docker.io/v1/';
@@ -53,7 +54,7 @@ export async function registryConfigHeader(env = process.env): Promise<string> {
       const login = await findLogin(serveraddress, env);
       if (login !== undefined) logins.set(serveraddress, { ...login, serveraddress });
     } catch (error) {
-      process.stderr.write(`Warning: ${messageOf(error)}\n`);
+      writeError(`Warning: ${messageOf(error)}\n`);
     }
   }
   return encodeHeader(Object.fromEntries(logins));

@@ -4,7 +4,7 @@ import { v1 } from '../../contract/index.ts';
 import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
-import { printable } from '../output.ts';
+import { printable, writeOutput } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { describeResult, followDeployment } from './wait.ts';
 
@@ -27,10 +27,10 @@ export async function removeStack(daemon: DaemonAddress, name: string, { volumes
   const deleted = volumes ? await deleteVolumes(daemon, name) : 0;
   if (!exists && deleted === 0) throw responseError({ status: 404, message: `stack ${name} not found` });
   if (volumes) await runRemoval(daemon, name, true);
-  process.stdout.write(`The stack ${name} is removed.\n`);
+  writeOutput(`The stack ${name} is removed.\n`);
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
   for (const { Name, Hostname } of rest.ok ? rest.body.Volumes : [])
-    process.stdout.write(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
+    writeOutput(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
 }
 
 /** Returns false if there is no such stack. */
@@ -43,7 +43,7 @@ async function runRemoval(daemon: DaemonAddress, name: string, forgetsVolumes: b
   // A stack without volumes is deleted at the end, so there may be no final status.
   const status = await followDeployment(daemon, name, Revision);
   if (status !== undefined && status.Revision.State !== 'succeeded') {
-    process.stdout.write(`${describeResult(name, status).join('\n')}\n`);
+    writeOutput(`${describeResult(name, status).join('\n')}\n`);
     process.exitCode = 1;
   }
   return true;
@@ -66,7 +66,7 @@ async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<numb
         problems.push(printable(`${Name} on ${hostname}: ${problem}`));
         continue;
       }
-      process.stdout.write(`Deleted the volume ${printable(Name)} on ${hostname}.\n`);
+      writeOutput(`Deleted the volume ${printable(Name)} on ${hostname}.\n`);
       deleted++;
     }
   }

@@ -6,7 +6,7 @@ import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
 import { parseSeconds } from '../options.ts';
-import { printable, printJson } from '../output.ts';
+import { printable, printJson, terminalText, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { reportResult, screenOf, watchDeployment } from './wait.ts';
@@ -58,7 +58,7 @@ export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSecond
  */
 export async function planAndApply(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
   const { name } = request;
-  const print = (...lines: readonly string[]) => screenOf(flags).write(`${lines.join('\n')}\n`);
+  const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
   const plan = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
   // A manager of version 0.3 takes the selected services for the whole stack.
@@ -90,7 +90,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
 /** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */
 async function confirmPlan(plan: Plan): Promise<void> {
   if (process.stdin.isTTY) {
-    process.stderr.write('\n');
+    writeError('\n');
     return confirm('Apply this plan?');
   }
   const risks = planRisks(plan);
@@ -114,7 +114,7 @@ async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: P
 async function send(daemon: DaemonAddress, change: StackChange, query: PlanQuery): Promise<Plan> {
   const isDeploy = change.action === 'deploy';
   const waiting = isDeploy ? 'Waiting for the manager, which is resolving the image tags.' : 'Waiting for the manager.';
-  const notice = setTimeout(() => process.stderr.write(`${waiting}\n`), SLOW_REQUEST_MS);
+  const notice = setTimeout(() => writeError(`${waiting}\n`), SLOW_REQUEST_MS);
   const isRepeatable = query['dry-run'] === true;
   // The status 404 of a rollback means that the stack or the revision is unknown.
   const options = { isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };

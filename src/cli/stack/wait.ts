@@ -6,7 +6,7 @@ import { isInProgress } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
-import { paint, printable } from '../output.ts';
+import { paint, printable, terminalText } from '../output.ts';
 import { type ProgressDisplay, progressDisplay, type Screen } from './progress.ts';
 
 /** How long the manager may be unreachable or without a leader before the command gives up, in milliseconds. */
@@ -37,7 +37,7 @@ export async function watchDeployment(...args: Parameters<typeof followDeploymen
 
 /** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded. */
 export function reportResult(name: string, status: DeploymentStatus, flags: OutputFlags): void {
-  screenOf(flags).write(`\n${describeResult(name, status).join('\n')}\n`);
+  screenOf(flags).write(terminalText(`\n${describeResult(name, status).join('\n')}\n`));
   if (status.Revision.State !== 'succeeded') process.exitCode = 1;
 }
 

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { type ConnectionOptions, redirectNotices, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { selfCommand } from '../executable.ts';
+import { writeError } from '../output.ts';
 import { TopSession } from './session.ts';
 
 const MAX_NOTICES = 10;
@@ -20,7 +21,7 @@ export function registerTop(program: Command): void {
       redirectNotices((notice) => {
         notices = [...notices, notice].slice(-MAX_NOTICES);
       });
-      process.once('exit', () => process.stderr.write(notices.map((notice) => `${notice}\n`).join('')));
+      process.once('exit', () => writeError(notices.map((notice) => `${notice}\n`).join('')));
       await new TopSession(await resolveDaemon(options), [...selfCommand, 'exec', ...flags]).run();
     });
 }

@@ -7,6 +7,7 @@ import type { FeedObject, ServiceSummary } from '../../contract/index.ts';
 import type { Service } from '../../model/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
+import { writeOutput } from '../output.ts';
 import { type ClusterState, followCluster, readUsage } from './cluster.ts';
 import { followLog } from './logs.ts';
 import { header, keyHelp, type Line, logLines, tableLines, type View, wrap } from './screen.ts';
@@ -251,7 +252,7 @@ export class TopSession {
     const name = nameOf(this.#state, ID);
     this.#isInShell = true;
     this.#terminal.leave();
-    process.stdout.write(`Opening a shell in ${name}. Exit it to return.\n`);
+    writeOutput(`Opening a shell in ${name}. Exit it to return.\n`);
     const child = spawn(program, [...args, ID], { stdio: ['inherit', 'inherit', 'pipe'] });
     const stop = () => void child.kill();
     process.on('exit', stop);

@@ -14,7 +14,7 @@ import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
-import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
+import { formatUtcTime, printable, printJson, printNote, printPlain, printTable, writeError } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
 import { usersOf } from './backup.ts';
@@ -51,7 +51,7 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
 
   const [snapshot, other] = snapshots;
   if (snapshot === undefined || other !== undefined) throw usageError('--output needs exactly one snapshot');
-  process.stderr.write(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
+  writeError(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
   await downloadTo(flags.output, daemon, v1('POST /snapshots/{id}/export', { id: snapshot.ID }).path, {});
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }

@@ -1,0 +1,46 @@
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { readStack } from './deploy-project.ts';
+
+let root: string;
+beforeEach(() => {
+  root = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'ruche-outside-')));
+  for (const directory of ['home', 'app']) fs.mkdirSync(join(root, directory));
+  for (const file of ['home/key', 'app/own']) fs.writeFileSync(join(root, file), 'A=marker\n');
+  fs.symlinkSync('../home/key', join(root, 'app/logo.png'));
+  fs.symlinkSync('../home', join(root, 'app/assets'));
+});
+afterEach(() => fs.rmSync(root, { recursive: true }));
+
+async function outsideFiles(service: object) {
+  const file = join(root, 'app/compose.yaml');
+  const payloads = { logo: { file: './logo.png' } };
+  const services = { web: { image: 'web', ...service } };
+  fs.writeFileSync(file, JSON.stringify({ services, secrets: payloads, configs: payloads }));
+  return (await readStack({ name: 'shop', file: [file] })).outsideFiles;
+}
+
+test.for([
+  { secrets: ['logo'] },
+  { configs: ['logo'] },
+  { env_file: '../home/key' },
+  { volumes: ['./logo.png:/logo.png:ro'] },
+  { volumes: ['./assets:/assets:ro'] },
+  { volumes: ['./assets/key:/key:ro'] },
+  { volumes: ['../home:/data'] },
+  { build: './assets' },
+  { build: { context: '.', dockerfile: 'logo.png' } },
+  { build: { context: '.', secrets: ['logo'] } },
+  { build: { context: '.', additional_contexts: { more: '../home' } } },
+])('names the real path for %j', async (service) => {
+  const message = expect.stringContaining(join(root, 'home'));
+  expect(await outsideFiles(service)).toEqual([{ message, isInRepository: false }]);
+});
+
+test("ignores the project's own files, and recognizes those of its repository", async () => {
+  expect(await outsideFiles({ build: '.', env_file: 'own' })).toEqual([]);
+  fs.mkdirSync(join(root, '.git'));
+  expect(await outsideFiles({ build: '..' })).toMatchObject([{ isInRepository: true }]);
+});
