@@ -56,7 +56,8 @@ export function writeOutput(text: string): void {
 
 /** Like `writeOutput`, for the standard error. */
 export function writeError(text: string, onWritten?: () => void): void {
-  process.stderr.write(terminalText(text), onWritten);
+  process.stderr.write(terminalText(text));
+  if (onWritten !== undefined) process.stderr.write('', onWritten);
 }
 
 /** Writes the log of a container, and waits for a slow reader. A file or a pipe receives the exact bytes. */

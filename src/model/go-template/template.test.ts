@@ -173,11 +173,11 @@ describe('rejects templates that would block the daemon', () => {
 
 // If each template copied the labels, this test would take minutes.
 test('expands many templates of a service that has many labels', () => {
-  const indexes = Array.from({ length: 5_000 }, (_, index) => index);
+  const indexes = Array.from({ length: 80_000 }, (_, index) => index);
   const Labels = Object.fromEntries(indexes.map((index) => [`k${index}`, `${index}`]));
-  const Env = indexes.map((index) => `V={{.Task.Slot}}${index}`);
+  const Env = indexes.slice(0, 5_000).map((index) => `V={{.Task.Slot}}${index}`);
   const expanded = expandContainer({ Env }, { ...context, Service: { ...context.Service, Labels } });
-  expect(expanded.Env?.at(-1)).toBe('V=4999');
+  expect(expanded.Env?.at(-1)).toBe('V=34999');
 });
 
 test('the fields that managers expand for every task have small budgets', () => {
