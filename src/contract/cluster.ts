@@ -133,6 +133,8 @@ const taskSummary = named('TaskSummary', {
   Error: optional(text()),
   ExitCode: optional(integer()),
   Probes: optional(list(text(), 'The last reported result of each probe.')),
+  // Only a running task with a primary probe has a role.
+  Role: optional(oneOf('primary', 'standby')),
   Unready: optional(flag('Set if the task is running, but fails its readiness probe.')),
   CreatedAt: time(),
   Since: time('When the task entered its state.'),

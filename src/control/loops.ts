@@ -9,6 +9,7 @@ import { globalLoop } from './global/index.ts';
 import { holdLoop } from './holds/index.ts';
 import { globalJobLoop, replicatedJobLoop } from './jobs/index.ts';
 import { orphanLoop } from './orphan/index.ts';
+import { primaryLoop } from './primary/index.ts';
 import { reapLoop } from './reaper/index.ts';
 import { rebalanceLoop } from './rebalance/index.ts';
 import { recoveryLoop } from './recovery/index.ts';
@@ -27,12 +28,13 @@ import { volumeLocationLoop, volumeRecordLoop } from './volumes/index.ts';
  * Creates the leader's control loops in execution order.
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
- * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation, the feature level, the
+ * advances rolling updates, and then allocates and schedules the new tasks. Primaries, root CA rotation, the feature level, the
  * deployments of stacks, the transfers of routes, recoveries and the expiry of one-off tasks have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [
     pipeline('services', pipelineLoops),
+    primaryLoop(),
     rootRotationLoop(),
     featureLevelLoop(),
     stackLoop(),

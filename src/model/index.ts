@@ -649,6 +649,7 @@ export {
   closedPortProblem,
   describeProbes,
   failsReadiness,
+  hasPrimaryProbe,
   isReady,
   MAX_PROBE_MESSAGE,
   type Probe,

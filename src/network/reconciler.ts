@@ -24,6 +24,7 @@ import { isEncrypted } from './plan/wireguard.ts';
 import { planWithoutNft, relayWithHostPorts } from './plan/without-nft.ts';
 import { IngressPorts } from './ports/ingress-ports.ts';
 import { ReconcileLoop } from './reconcile-loop.ts';
+import { resetFormerPrimaries } from './resets/former-primaries.ts';
 import { type LostTaskOptions, LostTaskResets } from './resets/lost-tasks.ts';
 import type { TunnelKeys } from './wireguard/keys.ts';
 
@@ -345,6 +346,7 @@ export class NetworkReconciler {
     else watch.close();
     await kernel.reconcile(plan);
     await this.#resets.setNetworks(desired.networks);
+    await resetFormerPrimaries(this.#options, this.#applied?.networks ?? [], desired.networks);
     await kernel.runAll(flushStaleConnections(this.#applied, desired));
     this.#applied = desired;
     if (!this.#loop.isClosed) this.#peers.setPeers(probePaths(onHost));

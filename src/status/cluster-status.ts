@@ -31,6 +31,7 @@ import { recordingWarnings } from './recording-warnings.ts';
 import { registryProblems } from './registries.ts';
 import { runtimeWarnings } from './runtime-warnings.ts';
 import { imageProblems } from './services/image-problems.ts';
+import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { stackProblems } from './stacks.ts';
 import { statusProblems } from './status-problems.ts';
@@ -187,6 +188,8 @@ function unconverged(
 ): ClusterStatus['Services']['Unconverged'] {
   // `cronProblems` reports the runs that have ended.
   if (service.Internal.Cron !== undefined && Service.Run !== 'running') return [];
+  const [primaryProblem] = primaryProblems(view, service);
+  if (primaryProblem !== undefined) return [{ Service, Problem: primaryProblem }];
   const isShort = Service.RunningTasks < Service.DesiredTasks;
   const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
   if (loop !== undefined) return [{ Service, Problem: loop }];

@@ -20,6 +20,7 @@ export { rebalancedServices } from './rebalance.ts';
 export { describeRecoveries } from './recovery.ts';
 export { describeLogin, registryLogins } from './registries.ts';
 export { describeImage, imageProblems } from './services/image-problems.ts';
+export { primaryProblems } from './services/primary.ts';
 export { serviceProblems, taskProblems } from './services/problems.ts';
 export { serviceStatus } from './services/task-counts.ts';
 export { summarize, summarizeRebalance, summarizeService, summarizeTask } from './summaries.ts';

@@ -8,7 +8,7 @@ import type {
   ServiceSummary,
   TaskSummary,
 } from '../contract/index.ts';
-import { stackOf, stackOfTask } from '../control/index.ts';
+import { roleOf, stackOf, stackOfTask } from '../control/index.ts';
 import { mayRunGlobal } from '../control/restart/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../control/tasks/index.ts';
 import {
@@ -170,6 +170,7 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
   const Stack = stackOfTask(view, task, template);
   const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(template?.Spec ?? {});
   const ExitCode = exitCodeOf(task);
+  const Role = roleOf(view, task);
   const error = Status.Err || probeProblem(Status);
   return {
     Kind: 'task',
@@ -187,6 +188,7 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
     ...(error && { Error: error }),
     ...(Status.Probes && { Probes: describeProbes(Status) }),
     ...(Status.State === 'running' && failsReadiness(Status) && { Unready: true }),
+    ...(Role && { Role }),
     ...(ExitCode !== undefined && { ExitCode }),
     ...(NanoCPUs + MemoryBytes > 0 && { Reserved: { NanoCPUs, MemoryBytes } }),
   };

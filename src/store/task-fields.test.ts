@@ -48,6 +48,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   RanSince: 1,
   FirstUnreadyAt: 6,
   ReadyAgainAt: 7,
+  IsPrimary: true,
   StartAt: 2,
   StartAfter: 'task0' as TaskId,
   StartBy: 3,

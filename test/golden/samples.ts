@@ -184,6 +184,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       RanSince: NOW,
       FirstUnreadyAt: NOW,
       ReadyAgainAt: NOW,
+      IsPrimary: true,
       StartAt: NOW,
       StartAfter: taskId,
       StartBy: NOW,

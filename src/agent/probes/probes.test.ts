@@ -152,3 +152,16 @@ test('a container that is started again after a reboot must become ready again',
   expect(world.running()).toHaveLength(1);
   expect([...world.agent.statuses().values()].map(isReady)).toEqual([false]);
 });
+
+test('a standby runs, and repeated failovers delay neither its role nor its readiness', async () => {
+  const PRIMARY = { 'ruche.probe.primary': 'http://:80/' };
+  const standby = (await start(PRIMARY, BUSY)).status();
+  expect([isReady(standby), probeProblem(standby)]).toEqual([true, undefined]);
+  const { status, answer } = await start({ ...PRIMARY, ...READINESS }, OK);
+  for (let failovers = 0; failovers < 10; failovers++) {
+    await answer(BUSY, 3_000);
+    expect(status().Probes).toMatchObject({ Primary: { State: 'failing' }, Readiness: { State: 'failing' } });
+    await answer(OK, 1_000);
+    expect(status().Probes).toMatchObject({ Primary: { State: 'passing' }, Readiness: { State: 'passing' } });
+  }
+});

@@ -14,7 +14,7 @@ import {
 import type { ProbeResult, Prober } from '../dependencies.ts';
 import type { ContainerInfo } from '../task/container-info.ts';
 import type { TaskMachine } from '../task/events.ts';
-import { shouldRun } from '../task/observe.ts';
+import { dueHook, shouldRun } from '../task/observe.ts';
 import { withOriginFallback } from './origin-fallback.ts';
 import { PORT_TIMEOUT_MS, type PortCheck, PortTracker } from './port-tracker.ts';
 import { ProbeTracker } from './tracker.ts';
@@ -38,13 +38,14 @@ type OnStatus = (kind: keyof ProbeStatuses, status: ProbeStatus) => void;
 /** Runs the probes and port checks of the node's tasks. Each probe has at most one request in flight. */
 export class TaskProbes {
   readonly #options: TaskProbesOptions;
-  readonly #running = new Map<TaskId, readonly Cancel[]>();
+  readonly #running = new Map<TaskId, ReadonlyMap<ProbeKind, Cancel>>();
   readonly #portChecks = new Map<TaskId, { readonly check: PortCheck; readonly cancel: Cancel }>();
   /** The origins of the running probes, which follow the routes of their tasks. */
   readonly #origins = new Map<TaskId, readonly ProbeOrigin[]>();
   readonly #counts = {
     Readiness: { success: 0, failure: 0, error: 0 },
     Liveness: { success: 0, failure: 0, error: 0 },
+    Primary: { success: 0, failure: 0, error: 0 },
   };
 
   constructor(options: TaskProbesOptions) {
@@ -59,16 +60,19 @@ export class TaskProbes {
   sync(taskId: TaskId, machine: TaskMachine, onStatus: OnStatus): void {
     const { policy, container, status, stopCause, probes: statuses } = machine;
     const isActive = shouldRun(machine) && stopCause === undefined && !isTerminal(status.State);
-    if (!isActive || container?.phase !== 'running') {
+    // A `pre_stop` hook may hand the primary's role over, and the traffic must follow while the hook runs.
+    const mayHandOver = statuses?.Primary !== undefined && dueHook(machine) === 'pre_stop';
+    if (!(isActive || mayHandOver) || container?.phase !== 'running') {
       this.stop(taskId);
       return;
     }
     if (policy.probes !== undefined) this.#origins.set(taskId, policy.portCheck?.origins ?? []);
     if (policy.probes !== undefined && !this.#running.has(taskId)) {
-      const start = (probe: Probe) => this.#start(taskId, container, probe, statuses?.[probe.kind], onStatus);
-      this.#running.set(taskId, policy.probes.map(start));
+      const start = (probe: Probe) => this.#start(taskId, container, probe, statuses, onStatus);
+      this.#running.set(taskId, new Map(policy.probes.map((probe) => [probe.kind, start(probe)])));
     }
-    const check = statuses?.Ports && policy.portCheck;
+    if (mayHandOver) for (const [kind, cancel] of this.#running.get(taskId) ?? []) if (kind !== 'Primary') cancel();
+    const check = isActive ? statuses?.Ports && policy.portCheck : undefined;
     const current = this.#portChecks.get(taskId);
     if (check === current?.check) return;
     current?.cancel();
@@ -83,7 +87,7 @@ export class TaskProbes {
 
   stop(taskId: TaskId): void {
     if (!this.#running.has(taskId) && !this.#portChecks.has(taskId)) return;
-    for (const cancel of this.#running.get(taskId) ?? []) cancel();
+    for (const cancel of this.#running.get(taskId)?.values() ?? []) cancel();
     this.#portChecks.get(taskId)?.cancel();
     this.#running.delete(taskId);
     this.#origins.delete(taskId);
@@ -137,12 +141,13 @@ export class TaskProbes {
     taskId: TaskId,
     { id, sandbox }: ContainerInfo,
     probe: Probe,
-    status: ProbeStatus | undefined,
+    statuses: ProbeStatuses | undefined,
     onStatus: OnStatus,
   ): Cancel {
     const { clock, random, prober, isPaused } = this.#options;
     const { kind, target, timeoutMs } = probe;
-    const tracker = new ProbeTracker(probe, clock.now(), status);
+    const status = statuses?.[kind];
+    const tracker = new ProbeTracker(probe, clock.now(), status, statuses?.Primary !== undefined);
     const send = withOriginFallback(prober, status);
     let isStopped = false;
     let wasPaused = false;

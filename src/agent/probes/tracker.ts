@@ -11,6 +11,8 @@ import type { ProbeResult } from '../dependencies.ts';
 
 /** A task may lose its readiness this many times before it counts as flapping. */
 const UNDAMPED_LOSSES = 2;
+/** Each failover can cost every member of a service with a primary its readiness, and a delay would prolong the next outage. */
+const UNDAMPED_MEMBER_LOSSES = 30;
 const FLAP_BACKOFF: BackoffPolicy = { initialMs: 10_000, maxMs: 120_000 };
 const MESSAGE_BACKOFF: BackoffPolicy = { initialMs: 1_000, maxMs: 120_000 };
 /** Both delays start over when the status has not changed for this long, in milliseconds. */
@@ -30,6 +32,7 @@ export function pendingStatuses(probes: readonly Probe[] = []): ProbeStatuses | 
 export class ProbeTracker {
   readonly #probe: Probe;
   readonly #startedAt: Instant;
+  readonly #undampedLosses: number;
   #status: ProbeStatus;
   #changedAt: Instant;
   /** The numbers of consecutive results. An error of the node interrupts neither successes nor failures. */
@@ -41,8 +44,12 @@ export class ProbeTracker {
   #messages = 0;
   #nextMessageAt = Number.NEGATIVE_INFINITY;
 
-  /** @param status The status that an earlier agent process reported, if any. */
-  constructor(probe: Probe, now: Instant, status = PENDING) {
+  /**
+   * @param status The status that an earlier agent process reported, if any.
+   * @param isMember Whether the task has a primary probe.
+   */
+  constructor(probe: Probe, now: Instant, status = PENDING, isMember = false) {
+    this.#undampedLosses = isMember ? UNDAMPED_MEMBER_LOSSES : UNDAMPED_LOSSES;
     this.#probe = probe;
     this.#status = status;
     this.#startedAt = now;
@@ -71,7 +78,7 @@ export class ProbeTracker {
       this.#nextMessageAt = now + backoffDelay(MESSAGE_BACKOFF, this.#messages++);
     } else if (next.State === 'failing') {
       this.#losses++;
-      const flaps = this.#losses - UNDAMPED_LOSSES;
+      const flaps = this.#losses - this.#undampedLosses;
       if (flaps > 0) this.#heldUntil = now + backoffDelay(FLAP_BACKOFF, flaps - 1);
     }
     this.#status = next;

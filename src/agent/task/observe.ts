@@ -87,7 +87,12 @@ export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instan
   if (compareStates(State, 'accepted') < 0) return transition(machine, 'accepted', { message: 'accepted', at: now });
   if (!machine.isListed) return observePreStop(machine, now) ?? syncBlockedReason(machine, now);
   if (!shouldRun(machine))
-    return observeStopping(machine, now) ?? observePreStop(machine, now) ?? syncBlockedReason(machine, now);
+    return (
+      observeStopping(machine, now) ??
+      observePreStop(machine, now) ??
+      syncProbes(machine) ??
+      syncBlockedReason(machine, now)
+    );
   if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
   if (machine.stopCause !== undefined && hasExpiredUnstarted(machine))
     return observeFatal(machine, machine.stopCause, now);

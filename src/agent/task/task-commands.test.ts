@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
 import type { ContainerBehavior } from '../../../test/support/engine/simulated/index.ts';
 import { sleep } from '../../base/index.ts';
-import type { Exec } from '../dependencies.ts';
+import type { Exec, Prober } from '../dependencies.ts';
 
 const ServiceLabels = { 'ruche.startup': 'compose', 'ruche.may-complete': 'true' };
 const hook = (kind: string, ...names: string[]) => ({
@@ -19,7 +19,11 @@ async function start(behavior: ContainerBehavior, Labels: Record<string, string>
     yield { bytes: Buffer.from('output') };
     return failing.has(name) ? 1 : 0;
   };
-  const world: AgentWorld = new AgentWorld({ behave: () => behavior, agent: { exec } });
+  const prober: Prober = {
+    probe: async () => ({ outcome: failing.has('probe') ? 'failure' : 'success', message: 'result' }),
+    release: () => undefined,
+  };
+  const world: AgentWorld = new AgentWorld({ behave: () => behavior, agent: { exec, prober } });
   Object.assign(world.engine, { kind: 'docker' });
   const spec = { Labels, EnabledLabels: Object.keys(Labels), Healthcheck: { Test: ['CMD', 'check'] } };
   const templates = [{ ...template(spec), ServiceLabels }];
@@ -96,4 +100,17 @@ test.each([
   expect(world.count('stop')).toBe(0);
   const status = await after(3);
   expect([status?.State, status?.Err]).toEqual(['shutdown', error]);
+});
+
+test('only the primary probe continues during a pre_stop hook', async () => {
+  const probes = { 'ruche.probe.primary': 'tcp://:80', 'ruche.probe.readiness': 'tcp://:80' };
+  const { failing, after, stop } = await start({}, { ...hook('pre-stop', 'hang'), ...probes });
+  await after(5);
+  stop();
+  expect((await after(5))?.Probes?.Primary?.State).toBe('passing');
+  failing.add('probe');
+  expect(await after(15)).toMatchObject({
+    State: 'running',
+    Probes: { Primary: { State: 'failing' }, Readiness: { State: 'passing' } },
+  });
 });

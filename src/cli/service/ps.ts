@@ -80,7 +80,8 @@ function statusOf({ objects }: Inventory, task: TaskSummary): string {
   const node = objects.get(task.NodeID ?? '');
   if (node?.Kind !== 'node' || node.State === 'down') return 'unknown (node down)';
   if (!shouldRun(task)) return 'stopping';
-  return task.Unready ? 'running (not ready)' : 'running';
+  if (task.Unready) return 'running (not ready)';
+  return task.Role === undefined ? 'running' : `running (${task.Role})`;
 }
 
 function rowsOf(service: ListedService): string[][] {

@@ -3,6 +3,7 @@ import {
   backupRecordId,
   CLUSTER_BACKUP,
   CLUSTER_RESTORE_ID,
+  isHostPath,
   type SavedSnapshot,
   type Service,
   STACK_LABEL,
@@ -10,6 +11,7 @@ import {
 import type { Changed, Commit, Transaction, View } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../runtime/writes.ts';
+import { needsPrimary } from '../tasks/index.ts';
 import { activeDumpRestores, isInRecovery } from '../volumes/index.ts';
 import { storedError } from './errors.ts';
 import { backupStateOf, backupSubjects, findRepository } from './state.ts';
@@ -139,7 +141,15 @@ function recordAttempt(
   const Snapshots = [...saved, ...kept].slice(0, MAX_RECORDED_SNAPSHOTS);
   const optional = { ...(Request && { Request }), ...(SucceededAt !== undefined && { SucceededAt }) };
   const update = recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now);
-  return allOf([update, ...lastBackupUpdates(view, Location, saved)]);
+  const covering = saved.map((snapshot) => withVolumesOfMembers(view, state.service, snapshot));
+  return allOf([update, ...lastBackupUpdates(view, Location, covering)]);
+}
+
+/** The dump of a primary protects the data of all members. */
+function withVolumesOfMembers(view: View, service: Service | undefined, snapshot: SavedSnapshot): SavedSnapshot {
+  if (service === undefined || snapshot.Kind !== 'dump' || !needsPrimary(service)) return snapshot;
+  const volumes = [...view.find('volumeRecord', 'service', service.ID)].filter(({ Name }) => !isHostPath(Name));
+  return { ...snapshot, VolumeIDs: volumes.map(({ ID }) => ID) };
 }
 
 /** The volumes note their backups too, because the record of a service ends when the service is renamed or removed. */

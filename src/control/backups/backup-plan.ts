@@ -1,7 +1,14 @@
-import { labelValue, type Node, nameOf, type Service, type VolumeReference } from '../../model/index.ts';
+import {
+  labelValue,
+  type Node,
+  nameOf,
+  type Service,
+  type VolumeRecord,
+  type VolumeReference,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isOutdated } from '../tasks/index.ts';
-import { dataMountsOn, findVolumeSite, type Replica, replicasOf } from '../volumes/index.ts';
+import { findPrimary, isOutdated, needsPrimary } from '../tasks/index.ts';
+import { dataMountsOn, findVolumeSite, nameOfReplica, type Replica, replicasOf } from '../volumes/index.ts';
 
 /** What to save of one replica. */
 export interface BackupTarget {
@@ -11,6 +18,13 @@ export interface BackupTarget {
   readonly volumes: readonly VolumeReference[];
   /** If it is set, the command's output is saved instead of the volumes. */
   readonly dump?: { readonly containerId: string; readonly command: string };
+  /** The volumes to which the dump belongs, if they are not those of the dumped task. */
+  readonly owners?: readonly VolumeRecord[];
+}
+
+interface BackupPlan {
+  readonly targets: readonly BackupTarget[];
+  readonly errors: readonly string[];
 }
 
 /**
@@ -19,17 +33,14 @@ export interface BackupTarget {
  *
  * @param copiesFiles Ignores the label `ruche.backup.command`.
  */
-export function planBackup(
-  view: View,
-  service: Service,
-  copiesFiles: boolean,
-): { readonly targets: readonly BackupTarget[]; readonly errors: readonly string[] } {
+export function planBackup(view: View, service: Service, copiesFiles: boolean): BackupPlan {
   const command = copiesFiles ? undefined : labelValue(service.Spec, 'ruche.backup.command');
   const targets: BackupTarget[] = [];
   const errors: string[] = [];
   /** Replicas on one node can share a volume, which is then saved once. */
   const planned = new Set<string>();
   const replicas = replicasOf(view, service).sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
+  if (command !== undefined && needsPrimary(service)) return planPrimaryDump(view, service, replicas, command);
   for (const replica of replicas) {
     const target = targetOf(view, replica, command);
     if (typeof target === 'string') {
@@ -46,6 +57,25 @@ export function planBackup(
   else if (targets.length + errors.length === 0)
     errors.push('the service has no writable, named local volume; set the label ruche.backup.command');
   return { targets, errors };
+}
+
+/**
+ * Dumps only the primary, because a standby may lag. The dump belongs to the lowest slot, whichever member it came from.
+ * Otherwise, each failover would leave an outdated dump as the latest one of a volume.
+ */
+function planPrimaryDump(view: View, service: Service, replicas: readonly Replica[], command: string): BackupPlan {
+  const primary = findPrimary(view, service.ID);
+  const source = primary && replicas.find(({ runningTask }) => runningTask?.ID === primary.ID);
+  if (source === undefined)
+    return { targets: [], errors: ['the service has no primary, so the backup command cannot run'] };
+  const target = targetOf(view, source, command);
+  if (typeof target === 'string') return { targets: [], errors: [`${nameOfReplica(source)} ${target}`] };
+  const [first = source] = replicas;
+  if (first === source) return { targets: [target], errors: [] };
+  const node = view.get('node', first.nodeId ?? '') ?? target.node;
+  const names = dataMountsOn(first, node).map(({ Source }) => Source);
+  const owners = [...view.find('volumeRecord', 'slot', first.key)].filter(({ Name }) => names.includes(Name));
+  return { targets: [{ ...target, slot: first.slot ?? 0, ...(owners.length > 0 && { owners }) }], errors: [] };
 }
 
 /** Returns the target for a replica, or a phrase that says why it has none. */

@@ -18,7 +18,7 @@ import {
   templateDifference,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isKnownReady } from '../tasks/index.ts';
+import { isKnownReady, roleOf } from '../tasks/index.ts';
 
 export interface TaskRouting {
   /** The routes of the task's version. */
@@ -82,6 +82,7 @@ export function hasOpenRoutePorts(view: View, service: Service, task: Task): boo
 export function workingTasks(view: View, service: Service, route: HttpRoute): Task[] {
   return [...view.tasksOfService(service.ID)].filter((task) => {
     if (task.DesiredState !== 'running' || !isKnownReady(view, task) || !isOnIngress(view, task)) return false;
+    if (roleOf(view, task) === 'standby') return false;
     const target = routeTarget(route, taskRouting(view, service, task)?.routes ?? [route]);
     return target !== undefined && !task.Status.Probes?.Ports?.Closed.includes(checkedPortOf(target));
   });

@@ -9,7 +9,7 @@ import {
 } from '../../model/index.ts';
 import type { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { isDirty, isLive, slotKey } from '../tasks/index.ts';
+import { isDirty, isKnownReady, isLive, isPrimary, needsPrimary, slotKey } from '../tasks/index.ts';
 import { hasVolumeRecords } from '../volumes/index.ts';
 import type { SlotReader } from './occupied-slots.ts';
 
@@ -26,11 +26,26 @@ export function chooseSurplus(
   occupied: OffsetSet,
   surplus: number,
 ): Generator<undefined, number[]> {
+  if (needsPrimary(service)) return leastUsefulMembers(reader, occupied, surplus);
   // Readiness must not decide which replica's data stays.
   const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
   return hasRequiredData(service.Spec) && hasVolumeRecords(reader.view)
     ? slotsWithNewestData(reader, service, occupied, surplus)
     : surplusSlots(reader, occupied, surplus, sparedSlots(reader, service, occupied), keepsServing);
+}
+
+/** The members of a service with a primary have the same data. Those that do not work go first, and the primary goes last. */
+function* leastUsefulMembers(reader: SlotReader, occupied: OffsetSet, surplus: number): Generator<undefined, number[]> {
+  const primary: number[] = [];
+  const ready: number[] = [];
+  const others: number[] = [];
+  yield* eachInSteps(occupied.values(), (slot) => {
+    const tasks = reader.tasksOf(slot);
+    if (tasks.some((task) => isPrimary(reader.view, task))) primary.push(slot);
+    else if (tasks.some((task) => isLive(task) && isKnownReady(reader.view, task))) ready.push(slot);
+    else others.push(slot);
+  });
+  return [...primary, ...ready, ...others].slice(-surplus);
 }
 
 /** Returns the slots of a canary. When that of a single replica has ended, returns the slot whose version remains. */

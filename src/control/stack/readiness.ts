@@ -26,6 +26,7 @@ import { finalTask, mayRunGlobal } from '../restart/index.ts';
 import {
   awaitsPreStop,
   describeLostTask,
+  describeMissingPrimary,
   isDirty,
   isInCurrentIteration,
   isKnownReady,
@@ -116,6 +117,8 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const isChanging = replicas.length > desired || isRolling(service);
   if (nodes?.size === 0 && hasHttpRoutes(service.Spec.Labels))
     return { ...counts, state: 'pending', message: 'no node is eligible, so its routes have no task' };
+  const missingPrimary = hasReached(stage, 'running') ? describeMissingPrimary(view, service) : undefined;
+  if (missingPrimary !== undefined) return { ...counts, state: 'started', message: missingPrimary };
   if (stage === 'ready' && !isChanging) {
     const isComplete = replicas.some(({ task }) => task !== undefined && hasCompleted(service.Spec, task));
     return { ...counts, state: 'ready', ...(isComplete && { message: 'it has completed, and is not restarted' }) };
@@ -169,6 +172,8 @@ export function findFaults(view: View, service: Service, now: Instant): Faults {
     const witness = newestOf(crashes) ?? task;
     failing.push(witness === undefined ? 'its last update is unfinished' : describeTask(witness).message);
   }
+  const missingPrimary = lost.length + failing.length === 0 ? describeMissingPrimary(view, service) : undefined;
+  if (missingPrimary !== undefined) failing.push(missingPrimary);
   return { lost: lost.length, failing: failing.length, message: failing[0] ?? lost[0] };
 }
 

@@ -17,6 +17,7 @@ export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, placementChanged } from './placement.ts';
 export { awaitsPreStop } from './pre-stop.ts';
+export { claimsPrimary, describeMissingPrimary, findPrimary, isPrimary, needsPrimary, roleOf } from './primary.ts';
 export {
   desiredStateChanged,
   isGlobal,

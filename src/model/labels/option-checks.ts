@@ -17,7 +17,8 @@ export function checkContainerOptions(spec: ServiceSpec, labels: Labels): void {
     ipcProblem(spec, labels) ??
     appArmorProblem(spec, labels) ??
     publishProblem(spec, labels) ??
-    probeLabelProblem(spec, labels);
+    probeLabelProblem(spec, labels) ??
+    primaryProblem(spec, labels);
   if (reason !== undefined) throw modelError('spec-unusable', { reason });
 }
 
@@ -53,7 +54,7 @@ function appArmorProblem({ TaskTemplate }: ServiceSpec, labels: Labels): string 
 }
 
 function probeLabelProblem({ TaskTemplate, Networks }: ServiceSpec, labels: Labels): string | undefined {
-  for (const probe of ['ruche.probe.readiness', 'ruche.probe.liveness']) {
+  for (const probe of ['ruche.probe.readiness', 'ruche.probe.liveness', 'ruche.probe.primary']) {
     if (labels[probe] === undefined) {
       const setting = Object.keys(labels).find((label) => label.startsWith(`${probe}.`));
       if (setting !== undefined) return `${setting} has no effect without ${probe}: add that label, or remove this one`;
@@ -62,6 +63,18 @@ function probeLabelProblem({ TaskTemplate, Networks }: ServiceSpec, labels: Labe
     }
   }
   return undefined;
+}
+
+function primaryProblem({ Mode, EndpointSpec }: ServiceSpec, labels: Labels): string | undefined {
+  const label = 'ruche.probe.primary';
+  if (labels[label] === undefined) return undefined;
+  if ((Mode?.Global ?? Mode?.GlobalJob ?? Mode?.ReplicatedJob) !== undefined)
+    return `${label} needs a replicated service: set a number of replicas, with at most one on each node`;
+  if (EndpointSpec?.Mode === 'dnsrr')
+    return `with the endpoint mode dnsrr, clients would stay with a former primary: use the mode vip with ${label}`;
+  const direct = EndpointSpec?.Ports?.find(({ PublishMode }) => PublishMode === 'host');
+  if (direct === undefined) return undefined;
+  return `port ${direct.PublishedPort ?? direct.TargetPort} would also lead to standbys, despite ${label}: publish it without mode=host and without a host address`;
 }
 
 /** This label makes a port private, so every spec in which the port would stay public is an error. */

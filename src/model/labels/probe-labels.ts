@@ -1,4 +1,4 @@
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { durationType, type LabelType, positiveDurationType } from './value-types.ts';
 
@@ -42,6 +42,7 @@ const thresholdType: LabelType<number> = {
 };
 
 const probe = { scope: 'container', level: LEVEL_0_3, privilege: 'none' } as const;
+const primaryProbe = { ...probe, level: LEVEL_0_4 } as const;
 
 /** The part of the label registry that defines probes. See docs/guides/probes.md. */
 export const probeLabels = {
@@ -73,6 +74,30 @@ export const probeLabels = {
     type: periodType,
     default: '5s',
     description: 'Sets how long a liveness probe waits for the connection, and then for the response.',
+  },
+  'ruche.probe.primary': {
+    ...primaryProbe,
+    type: targetType,
+    description:
+      "Checks whether the task is the primary of a replicated application. The service's name, ports and routes lead only to that task, and connections to a former primary are reset.",
+  },
+  'ruche.probe.primary.failure-threshold': {
+    ...primaryProbe,
+    type: thresholdType,
+    default: '2',
+    description: 'Sets how many primary probes in a row must fail before the task is no longer the primary.',
+  },
+  'ruche.probe.primary.interval': {
+    ...primaryProbe,
+    type: periodType,
+    default: '1s',
+    description: 'Sets the time from the end of one primary probe to the start of the next.',
+  },
+  'ruche.probe.primary.timeout': {
+    ...primaryProbe,
+    type: periodType,
+    default: '2s',
+    description: 'Sets how long a primary probe waits for the connection, and then for the response.',
   },
   'ruche.probe.readiness': {
     ...probe,

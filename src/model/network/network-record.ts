@@ -92,6 +92,11 @@ export interface TaskInNetwork extends BaseRecord {
   readonly Http?: TaskHttpRecord;
   /** Set if the task is still starting but already has DNS records, because of `ruche.dns.publish-unhealthy` or its port check. */
   readonly IsPublishedEarly?: true;
+  /**
+   * Set if the task has a primary probe and is to run or has started. It then has its own DNS names, even if it is not serving.
+   * A `stopping` task yields its hostname to its replacement.
+   */
+  readonly Role?: 'primary' | 'standby' | 'stopping';
   /** Set while the task is not ready, if the names of its service must lead the task to itself. */
   readonly ResolvesToSelf?: true;
   /** Set if the task has the NET_ADMIN capability, with which it manages its own routes. */

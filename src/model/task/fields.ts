@@ -47,6 +47,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   RanSince: LEVEL_0_2,
   FirstUnreadyAt: LEVEL_0_3,
   ReadyAgainAt: LEVEL_0_3,
+  IsPrimary: LEVEL_0_4,
   StartAt: LEVEL_0_2,
   StartAfter: LEVEL_0_2,
   StartBy: LEVEL_0_2,

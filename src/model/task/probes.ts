@@ -5,7 +5,12 @@ import type { ContainerSpec } from '../service/container-spec.ts';
 import { isTerminal } from './states.ts';
 import { observedAt, type ProbeKind, type ProbeStatus, type Task, type TaskInternal, type TaskStatus } from './task.ts';
 
-const probeKinds: readonly ProbeKind[] = ['Readiness', 'Liveness'];
+const probeKinds: readonly ProbeKind[] = ['Readiness', 'Liveness', 'Primary'];
+const labelOfKind = {
+  Readiness: 'ruche.probe.readiness',
+  Liveness: 'ruche.probe.liveness',
+  Primary: 'ruche.probe.primary',
+} as const;
 
 /** The limit on `ProbeStatus.Message`, in characters. */
 export const MAX_PROBE_MESSAGE = 300;
@@ -25,7 +30,7 @@ export interface Probe {
 export function probesOf(container: ContainerSpec | undefined): readonly Probe[] {
   if (container?.EnabledLabels === undefined) return [];
   return probeKinds.flatMap((kind) => {
-    const label = kind === 'Readiness' ? 'ruche.probe.readiness' : 'ruche.probe.liveness';
+    const label = labelOfKind[kind];
     const target = containerLabelValue(container, label);
     if (target === undefined) return [];
     return {
@@ -36,9 +41,13 @@ export function probesOf(container: ContainerSpec | undefined): readonly Probe[]
       failureThreshold: containerLabelValue(container, `${label}.failure-threshold`),
       successThreshold:
         kind === 'Readiness' ? containerLabelValue(container, 'ruche.probe.readiness.success-threshold') : 1,
-      startPeriodMs: containerLabelValue(container, `${label}.start-period`),
+      startPeriodMs: label === 'ruche.probe.primary' ? 0 : containerLabelValue(container, `${label}.start-period`),
     };
   });
+}
+
+export function hasPrimaryProbe(container: ContainerSpec | undefined): boolean {
+  return container?.EnabledLabels?.includes(labelOfKind.Primary) === true;
 }
 
 /** Reports whether the task has a readiness probe that does not pass, or has closed the ports of all its routes. */
@@ -72,6 +81,7 @@ export function reportedAt(task: Task, status: TaskStatus, now: Instant): TaskIn
 
 /** Describes the last reported result of a probe, as in `readiness probe failing: HTTP status 503`. */
 function describeProbe(kind: ProbeKind, { State, Message, CannotRun }: ProbeStatus): string {
+  if (kind === 'Primary' && State === 'failing' && !CannotRun) return `primary probe reports a standby: ${Message}`;
   return `${kind.toLowerCase()} probe ${CannotRun ? 'cannot run' : State}: ${Message}`;
 }
 

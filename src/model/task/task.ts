@@ -22,11 +22,11 @@ export interface ContainerStatus {
   readonly ImageWarning?: string;
 }
 
-export type ProbeKind = 'Readiness' | 'Liveness';
+export type ProbeKind = 'Readiness' | 'Liveness' | 'Primary';
 
 /** The last reported result of a probe. Nodes report only changes, at a limited rate. */
 export interface ProbeStatus {
-  /** `pending` until the probe first passes. A liveness probe can also go from `pending` to `failing`. */
+  /** `pending` until the probe first passes. Only a readiness probe never goes from `pending` to `failing`. */
   readonly State: 'pending' | 'passing' | 'failing';
   /** The result, such as `HTTP status 503`. */
   readonly Message: string;
@@ -109,6 +109,8 @@ export interface TaskInternal extends InternalMeta {
   readonly FirstUnreadyAt?: Instant;
   /** Store time at which the running task last regained its readiness. */
   readonly ReadyAgainAt?: Instant;
+  /** Set on at most one task of a service. Read it with `isPrimary`. */
+  readonly IsPrimary?: true;
   /** For a replacement whose desired state is `ready`: the earliest store time at which it may start. */
   readonly StartAt?: Instant;
   /** For such a replacement: the older task in the slot that must stop first. */

@@ -126,7 +126,7 @@ export class Zone {
     this.#deleteIfEmpty(id, service);
   }
 
-  /** Only tasks that accept connections are resolvable, unless their service publishes them early. */
+  /** Only tasks that accept connections are resolvable, unless their service publishes them early or has a primary. */
   setTask(id: TaskId, record: TaskInNetwork | undefined): void {
     const before = this.#tasks.get(id);
     if (before !== undefined) {
@@ -138,7 +138,7 @@ export class Zone {
       for (const name of before.record.Names ?? []) this.#byContainerName.delete(wireName(name), before);
       this.#deleteIfEmpty(before.record.ServiceID, service);
     }
-    if (record === undefined || !(record.IsServing || record.IsPublishedEarly)) return;
+    if (record === undefined || !(record.IsServing || record.IsPublishedEarly || record.Role)) return;
     const service = this.#getOrCreateService(record.ServiceID);
     const task: ZoneTask = { record, service, addresses: addressRecords(record.Addresses) };
     this.#tasks.set(id, task);
@@ -160,12 +160,13 @@ export class Zone {
     if (services.length + containers.length > 0) return { services, tasks: containers };
     if (name.startsWith(TASKS_PREFIX)) {
       const listed = servicesInStack(this.#byName.get(name.slice(TASKS_PREFIX.length)), stack);
-      if (listed.length > 0) return { services, tasks: listed.flatMap(({ tasks }) => [...tasks.values()]) };
+      if (listed.length > 0)
+        return { services, tasks: listed.flatMap(({ tasks }) => preferRunning([...tasks.values()])) };
     }
     const task = this.#tasks.get(name.slice(-TASK_ID_LENGTH));
     const named =
       task !== undefined && wireName(taskDnsName(task) ?? '') === name ? [task] : this.#byHostname.get(name);
-    const tasks = [...named].filter(({ service }) => isInStack(service, stack));
+    const tasks = preferRunning([...named].filter(({ service }) => isInStack(service, stack)));
     return tasks.length > 0 ? { services, tasks } : undefined;
   }
 
@@ -216,10 +217,20 @@ export function addressesOf(
     );
     if (own !== undefined) records.push(...addressRecords(own.Addresses), ...peerAddresses(service, own));
     else if (service.vips.length > 0) records.push(...service.vips);
-    else for (const { addresses } of service.tasks.values()) records.push(...addresses);
+    else for (const task of service.tasks.values()) if (hasServiceName(task)) records.push(...task.addresses);
   }
   for (const { addresses } of tasks) records.push(...addresses);
   return records;
+}
+
+function hasServiceName({ record }: ZoneTask): boolean {
+  return record.Role === undefined || record.IsServing;
+}
+
+/** A member on a dead node stays `stopping` for long, and must not share a name with its replacement. */
+function preferRunning(tasks: readonly ZoneTask[]): readonly ZoneTask[] {
+  const running = tasks.filter(({ record }) => record.Role !== 'stopping');
+  return running.length > 0 ? running : tasks;
 }
 
 /** A clustered application must find its other replicas, but the task that is being replaced must not answer a health check. */

@@ -19,6 +19,7 @@ import type {
   DefaultBridgeTask,
   DesiredNetwork,
   DesiredNetworks,
+  DesiredPrimary,
   DesiredService,
   HostPort,
   LocalAllocations,
@@ -399,6 +400,7 @@ const buildNetwork = memoize(
       const host = others.get(task.NodeID);
       if (host !== undefined) remote.push(buildRemoteTask(task, host, !task.IsServing && unreachable.has(task.NodeID)));
     }
+    const primaries = buildPrimaries(tasks);
     return {
       id,
       vxlanId,
@@ -409,11 +411,23 @@ const buildNetwork = memoize(
       tasks: local,
       remote,
       services: built.map(({ service }) => service),
+      ...(primaries.length > 0 && { primaries }),
       ...(Encrypted && { peers: nodes.filter(({ ID }) => others.has(ID)).flatMap(tunnelPeers) }),
       ...(Ingress && { published: built.flatMap(({ ports }) => ports) }),
     };
   },
 );
+
+function buildPrimaries(tasks: readonly TaskInNetwork[]): readonly DesiredPrimary[] {
+  const withRole = tasks.filter(({ Role }) => Role !== undefined);
+  return [...Map.groupBy(withRole, ({ ServiceID }) => ServiceID).values()].flatMap((members) => {
+    const [primary, second] = members.filter(({ Role }) => Role === 'primary');
+    // The two records of a change of the primary can arrive in separate messages.
+    if (primary === undefined || second !== undefined) return [];
+    const others = members.filter((member) => member !== primary);
+    return { taskId: primary.ID, standbys: others.flatMap(({ Addresses }) => Addresses.map(stripPrefixLength)) };
+  });
+}
 
 /** Returns the VXLAN destination for a node. On an encrypted network, a node whose key is unknown is unreachable. */
 function vxlanDestination({ DataPathAddr, TunnelKeys }: NodeInNetwork, isEncrypted: boolean): string | undefined {

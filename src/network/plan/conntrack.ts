@@ -24,6 +24,18 @@ export function flushStaleConnections(before: DesiredNetworks | undefined, after
   return [...inSandboxes, ...batch('sh', HOST_NAMESPACE, onHost)];
 }
 
+/**
+ * Returns the addresses of the other members of each service that has got a new primary. Without an earlier state, every primary
+ * is new, because the change may have happened while the daemon was stopped.
+ */
+export function formerPrimaries(
+  previous: DesiredNetwork | undefined,
+  { primaries = [] }: DesiredNetwork,
+): readonly string[] {
+  const known = new Set(previous?.primaries?.map(({ taskId }) => taskId));
+  return primaries.filter(({ taskId }) => !known.has(taskId)).flatMap(({ standbys }) => standbys);
+}
+
 /** The flows that are translated to an address. */
 interface Flows {
   readonly address: string;
@@ -36,6 +48,7 @@ function staleFlows(previous: DesiredNetwork, network: DesiredNetwork): readonly
   const udpOnly = [
     // `ConnectionResetter` needs the entries of TCP connections to find their clients.
     ...unreachableAddresses(after).difference(unreachableAddresses(before)),
+    ...formerPrimaries(previous, network),
     ...(network.published === undefined ? servedAddresses(after).difference(servedAddresses(before)) : []),
     ...(servedPorts(network).isSubsetOf(servedPorts(previous)) ? [] : [uplinkAddresses(network).sandbox]),
   ];

@@ -127,6 +127,12 @@ export interface TunnelPeer {
 /** The VXLAN ID of a network that exists on only one node. */
 export const NO_VXLAN = 0;
 
+export interface DesiredPrimary {
+  readonly taskId: TaskId;
+  /** The addresses of the service's other members, without prefix lengths. */
+  readonly standbys: readonly string[];
+}
+
 export interface DesiredNetwork {
   readonly id: NetworkId;
   /**
@@ -144,6 +150,8 @@ export interface DesiredNetwork {
   readonly tasks: readonly LocalTask[];
   readonly remote: readonly RemoteEndpoint[];
   readonly services: readonly DesiredService[];
+  /** Set if any service on the network has a primary now. */
+  readonly primaries?: readonly DesiredPrimary[];
   /** The published ports. Set only for the ingress network. */
   readonly published?: readonly PublishedPort[];
   /** The WireGuard keys of the other nodes. Set only for an encrypted network. */

@@ -142,7 +142,10 @@ export const taskStatus = typed<TaskStatus>(
       ),
       PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
       IsFailing: oneOf(true),
-      Probes: object({}, { Readiness: probeStatus, Liveness: probeStatus, Ports: portCheckStatus }),
+      Probes: object(
+        {},
+        { Readiness: probeStatus, Liveness: probeStatus, Primary: probeStatus, Ports: portCheckStatus },
+      ),
     },
   ),
 );
@@ -324,6 +327,7 @@ export const endpointRecord = typed<EndpointRecord>(
           { NeedsAllPorts: oneOf(true), ProbeOrigins: list(probeOrigin) },
         ),
         IsPublishedEarly: oneOf(true),
+        Role: oneOf('primary', 'standby', 'stopping'),
         ResolvesToSelf: oneOf(true),
         HasNetAdmin: oneOf(true),
         IsForwarding: oneOf(true),

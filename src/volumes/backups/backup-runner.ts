@@ -237,7 +237,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     return errors;
   }
 
-  async #backUpReplica({ node, slot, volumes, dump }: BackupTarget, run: Run): Promise<void> {
+  async #backUpReplica({ node, slot, volumes, dump, owners }: BackupTarget, run: Run): Promise<void> {
     const { clock, transport } = this.#options;
     const replica = { NodeID: node.ID, Hostname: nameOf('node', node), Slot: slot };
     const names = volumes.map(({ Name }) => Name);
@@ -248,7 +248,8 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       const source: Source = async function* (signal) {
         isUnchecked = (yield* transport.dump(node.ID, dump, signal)).hasUncheckedPipeline;
       };
-      const saved = await this.#save(run, { ...replica, ...identityOf(records), Kind: 'dump' }, names, source);
+      const origin = { ...replica, ...identityOf(owners ?? records), Kind: 'dump' } as const;
+      const saved = await this.#save(run, origin, names, source);
       run.snapshots.push(isUnchecked ? { ...saved, HasUncheckedPipeline: true } : saved);
       return;
     }

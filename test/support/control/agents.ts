@@ -2,12 +2,15 @@ import type { Cancel } from '../../../src/base/index.ts';
 import { checkedPorts } from '../../../src/control/index.ts';
 import {
   type CheckedPort,
+  type ContainerId,
   equalCanonical,
   hasHttpRoutes,
+  hasPrimaryProbe,
   type NodeId,
   observedAt,
   type PortCheckStatus,
   type ProbeStatus,
+  type ProbeStatuses,
   reportedAt,
   type ServiceId,
   type Task,
@@ -19,6 +22,8 @@ import {
 } from '../../../src/model/index.ts';
 import type { Commit } from '../../../src/store/index.ts';
 import type { World } from './world.ts';
+
+const STANDBY: ProbeStatus = { State: 'failing', Message: 'HTTP status 503' };
 
 /** Describes how the containers of an image behave. */
 export interface ImageBehavior {
@@ -93,9 +98,19 @@ export class FakeAgents {
     this.reportReadiness(task, Readiness);
   }
 
-  reportReadiness({ ID }: Task, Readiness: ProbeStatus): void {
+  reportReadiness(task: Task, Readiness: ProbeStatus): void {
+    this.#reportProbes(task, { Readiness });
+  }
+
+  /** Reports that a task passes or fails its primary probe. It fails until this is called. */
+  setPrimary(task: Task, passes: boolean): void {
+    this.#reportProbes(task, { Primary: passes ? { State: 'passing', Message: 'HTTP status 200' } : STANDBY });
+  }
+
+  #reportProbes({ ID }: Task, statuses: ProbeStatuses): void {
     const task = this.#world.view.get('task', ID) as Task;
-    const Status: TaskStatus = { ...task.Status, State: 'running', Probes: { Readiness } };
+    const { Ports: _ports, ...kept } = task.Status.Probes ?? {};
+    const Status: TaskStatus = { ...task.Status, State: 'running', Probes: { ...kept, ...statuses } };
     const object = { ...task, Status, Internal: reportedAt(task, Status, this.#world.clock.now()) };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }
@@ -178,7 +193,10 @@ export class FakeAgents {
     const now = this.#world.clock.now();
     const Ports = state === 'running' ? this.#checkPorts(task) : undefined;
     const readiness = state === 'running' ? this.#behaviorOf(task).readiness : undefined;
+    const template = this.#world.view.template(task.ServiceID, task.Internal.SpecVersion);
+    const isMember = state === 'running' && hasPrimaryProbe(template?.Spec.ContainerSpec);
     const Probes = {
+      ...(isMember && { Primary: STANDBY }),
       ...(Ports && { Ports }),
       ...(readiness && { Readiness: { State: readiness, Message: readiness } }),
     };
@@ -190,7 +208,8 @@ export class FakeAgents {
         State,
         Message: State,
         ...(State === 'complete' && this.#behaviorOf(task).completes && { Reason: 'completed' }),
-        ...((Ports || readiness) && { Probes }),
+        ...((Ports || readiness || isMember) && { Probes }),
+        ...(isMember && { ContainerStatus: { ContainerID: `container-${id}` as ContainerId } }),
       },
       Internal: observedAt(task, State, now),
     };

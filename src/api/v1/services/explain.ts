@@ -5,6 +5,7 @@ import { describeProbes, type Task } from '../../../model/index.ts';
 import {
   describeImage,
   imageProblems,
+  primaryProblems,
   serviceProblems,
   summarizeService,
   summarizeTask,
@@ -30,7 +31,11 @@ export function explainHandlers(ports: ApiPorts) {
       const view = await consistentView(ports.swarm, exchange.signal);
       const service = findObject(view, 'service', exchange.param('id'));
       const Service = summarizeService(view, service);
-      const problems = [...serviceProblems(view, service, now()), ...imageProblems(view, service)];
+      const problems = [
+        ...primaryProblems(view, service),
+        ...serviceProblems(view, service, now()),
+        ...imageProblems(view, service),
+      ];
       return json({
         Service,
         ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),

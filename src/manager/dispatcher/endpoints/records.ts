@@ -1,5 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
-import { awaitsPreStop, checkedPorts, isLoadingDump, taskRouting } from '../../../control/index.ts';
+import { awaitsPreStop, checkedPorts, isLoadingDump, isPrimary, taskRouting } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
   balancingAlgorithmOf,
@@ -14,6 +14,7 @@ import {
   forwardsPackets,
   hasComposeStartup,
   hasNetAdmin,
+  hasPrimaryProbe,
   INGRESS,
   isClusterWide,
   isEncrypted,
@@ -156,17 +157,19 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const { ID, NodeID, ServiceID, Slot, Status, NetworksAttachments = [], Internal } = task;
   if (NodeID === undefined || isTerminal(Status.State) || compareStates(Status.State, 'assigned') < 0) return [];
   const canServe = isReady(Status) && !isLoadingDump(view, task);
-  const IsServing = canServe && !isWithdrawn(view, task);
+  const Role = memberRole(view, task);
+  const IsServing = canServe && !isWithdrawn(view, task) && Role !== 'standby';
   const { ContainerID, Names } = Internal.Attachment ?? { ContainerID: Status.ContainerStatus?.ContainerID };
   if (NetworksAttachments.length === 0) return [];
   const isEarly = isPublishedEarly(view, task);
-  const hasNames = IsServing || isEarly;
+  const hasNames = IsServing || isEarly || Role !== undefined;
   const Container = hasNames && ContainerID ? ContainerID.slice(0, CONTAINER_ID_LENGTH) : undefined;
   const Hostname = hasNames ? hostnameOf(view, task, NodeID) : undefined;
   const NameServers = nameServersOf(view, task);
   const privileges = privilegesOf(view, task);
   const Http = httpOf(view, task);
-  const resolvesToSelf = !canServe && hasComposeStartup(view.get('service', ServiceID)?.Spec ?? {});
+  const resolvesToSelf =
+    !canServe && Role === undefined && hasComposeStartup(view.get('service', ServiceID)?.Spec ?? {});
   return NetworksAttachments.map(({ Network, Addresses }, Interface) => ({
     Kind: 'task',
     Network,
@@ -179,6 +182,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
     IsServing,
     ...(Http !== undefined && Network === findIngressId(view) && { Http }),
     ...privileges,
+    ...(Role !== undefined && { Role }),
     ...(resolvesToSelf && { ResolvesToSelf: true }),
     ...(isEarly && { IsPublishedEarly: true }),
     ...(Container !== undefined && { Container }),
@@ -190,6 +194,12 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
 
 function isWithdrawn(view: View, task: Task): boolean {
   return task.DesiredState !== 'running' && !awaitsPreStop(view, task);
+}
+
+function memberRole(view: View, task: Task): TaskInNetwork['Role'] {
+  if (!hasPrimaryProbe(view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec.ContainerSpec)) return undefined;
+  if (!isWithdrawn(view, task)) return isPrimary(view, task) ? 'primary' : 'standby';
+  return compareStates(task.Status.State, 'starting') >= 0 ? 'stopping' : undefined;
 }
 
 function httpOf(view: View, task: Task): TaskInNetwork['Http'] {
