@@ -53,6 +53,7 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-one-manager', randomSeeds(240)],
   ['sim-lifecycle', `--plan lifecycle --seeds ${repetitions(30)}`],
   ['sim-automation', `--plan automation --seeds ${repetitions(20)}`],
+  ['sim-budget', `--plan budget --seeds ${repetitions(10)}`],
   ['sim-single-writer', `--plan single-writer --seeds ${repetitions(20)}`],
   ['sim-stacks', `--plan stacks --seeds ${repetitions(20)}`],
   ['sim-data', `--plan data --seeds ${repetitions(40)}`],

@@ -149,6 +149,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche history --node node2 --since 2030-01-31T02:00 --until 2030-01-31T04:00',
   ],
   'ruche rollout status': ['ruche rollout status web'],
+  'ruche rollout force': ['ruche rollout force db'],
   'ruche rollout promote': ['ruche rollout promote web'],
   'ruche rollout cancel': ['ruche rollout cancel web'],
   'ruche rebalance': ['ruche rebalance --dry-run', 'ruche rebalance --yes web api', 'ruche rebalance --cancel'],

@@ -11,7 +11,7 @@ type Version = RolloutStatus['Current'];
 type Decision = 'promote' | 'abort';
 
 export function registerRollout(program: Command): void {
-  const rollout = program.command('rollout').description('Inspect, promote or cancel the canary of an update');
+  const rollout = program.command('rollout').description('Inspect an update, decide on its canary, or force it');
   withConnection(rollout.command('status'))
     .description('Show the new and the previous version of a service side by side')
     .argument('<service>')
@@ -22,6 +22,19 @@ export function registerRollout(program: Command): void {
       if (options.json) return printJson(status);
       const usage = v1('GET /services/{id}/usage', { id: status.ServiceID, query: { window: 60 } });
       print(formatRollout(status, await fetchApi(daemon, usage)));
+    });
+  withConnection(rollout.command('force'))
+    .description('Let a blocked update or drain exceed ruche.max-unavailable. This can interrupt the service')
+    .argument('<service>')
+    .action(async (service: string, options: ConnectionOptions) => {
+      const daemon = await resolveDaemon(options);
+      const { ServiceID, ServiceName, Version } = await fetchApi(
+        daemon,
+        v1('GET /services/{id}/rollout', { id: service }),
+      );
+      const request = v1('POST /services/{id}/rollout/force', { id: ServiceID, query: { version: Version } });
+      await fetchApi(daemon, request, { since: '0.4' });
+      print(`The blocked operations of ${printable(ServiceName)} no longer wait for ruche.max-unavailable.`);
     });
   const descriptions: Record<Decision, string> = {
     promote: 'Update the remaining replicas. Exits with 1 unless all of them are then ready with the new version',
@@ -69,7 +82,8 @@ export async function followRollout(
     }
     // Without a status, the leader has not seen the spec yet, or it has found nothing to replace.
     if (Rollout === undefined && Previous === undefined) return true;
-    const line = `${Current.Ready} ready with ${Current.Image}, ${Previous?.Tasks ?? 0} left to replace`;
+    const wait = Rollout?.Obstacle === undefined ? '' : `, but waiting: ${Rollout.Obstacle}`;
+    const line = `${Current.Ready} ready with ${Current.Image}, ${Previous?.Tasks ?? 0} left to replace${wait}`;
     if (line !== lastLine) print(printable(line));
     lastLine = line;
     await sleep(POLL_MS);

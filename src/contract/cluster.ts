@@ -73,6 +73,7 @@ const rollout = named('Rollout', {
   StartedAt: time(),
   CompletedAt: optional(time()),
   Canary: optional(oneOf('starting', 'waiting')),
+  Obstacle: optional(text('Why the availability budget holds the update back.')),
   UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
 });
 
@@ -87,6 +88,15 @@ const rebalanceStatusSchema = named('RebalanceStatus', {
 });
 export type RebalanceStatus = Type.Static<typeof rebalanceStatusSchema>;
 export const rebalanceListSchema = list(rebalanceStatusSchema);
+
+const budgetStatus = named('BudgetStatus', {
+  MaxUnavailable: integer(),
+  Unavailable: list(text(), 'Describes each replica that is down or not ready.'),
+  Blocked: list(
+    Type.Object({ Operation: oneOf('update', 'drain'), NodeID: optional(text('The drained node.')), Message: text() }),
+    'The operations that wait for the budget.',
+  ),
+});
 
 const serviceSummary = named('ServiceSummary', {
   Kind: oneOf('service'),
@@ -111,6 +121,7 @@ const serviceSummary = named('ServiceSummary', {
   ),
   Rollout: optional(rollout),
   Rebalance: optional(rebalanceStatusSchema),
+  Budget: optional(budgetStatus),
   // Only a scheduled job has this field. It is `running` if any run is active, and otherwise the result of the last one.
   Run: optional(oneOf('none', ...runStates)),
   // A rollback of the stack restored the spec of this job without running it.
@@ -607,6 +618,13 @@ export const clusterOperations = {
     summary: 'Continue an update that has a canary with all other replicas',
     permission: ['service', 'update'],
     requiredQuery: canaryQuery,
+    response: rolloutStatusSchema,
+  },
+  'POST /services/{id}/rollout/force': {
+    id: 'forceRollout',
+    summary: 'Let a blocked update or drain exceed the availability budget',
+    permission: ['service', 'update'],
+    requiredQuery: { version: integer("The service's version.") },
     response: rolloutStatusSchema,
   },
   'POST /services/{id}/rollout/abort': {

@@ -211,6 +211,11 @@ export const controlError = defineErrors({
     kind: 'conflict',
     message: () => 'cannot predict the outcome, because the changes conflict with each other',
   },
+  'rollout-not-blocked': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) =>
+      `no update or drain of service ${service} waits for ruche.max-unavailable; see: ruche explain ${service}`,
+  },
   'canary-absent': {
     kind: 'conflict',
     message: ({ service }: { service: string }) =>

@@ -73,6 +73,7 @@ export {
   verificationUpdate,
 } from './backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
+export { AvailabilityBudget } from './budget/index.ts';
 export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';
 export { controlError } from './errors.ts';
 export { evictionTime } from './eviction-pause/index.ts';
@@ -166,6 +167,7 @@ export {
   restoredStateChanges,
   unreadyServices,
 } from './recovery/index.ts';
+export { drainObstacle, isOnDrained } from './restart/index.ts';
 export { payloadsOf } from './rotated/index.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './run/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
@@ -243,11 +245,13 @@ export {
   toleratedConditions,
 } from './tasks/index.ts';
 export {
+  budgetOverride,
   canaryPromotion,
   isDirty,
   mayKeepPreviousSpec,
   promotionTime,
   requireCanary,
+  updateObstacle,
   updateSpec,
 } from './update/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './visibility/visible-view.ts';

@@ -475,6 +475,7 @@ export {
   withDecision,
   withScalingRecord,
 } from './service/autoscale.ts';
+export { maxUnavailable, requestsBudget } from './service/budget.ts';
 export { canarySize, desiredSlots, specVersionOfSlot } from './service/canary.ts';
 export { canonicalServiceSpec } from './service/canonical.ts';
 export type {
@@ -569,6 +570,7 @@ export {
   stopGraceMs,
   taskNetworks,
   taskSpecOf,
+  taskStartPeriodMs,
   unreachableTimeoutMs,
   updateDeadlineMs,
   updatePolicy,

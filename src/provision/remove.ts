@@ -51,7 +51,10 @@ export async function removeNode(
   await waitUntilClear({ failure: `${name} was not drained`, advice, timeoutMs: DRAIN_TIMEOUT_MS }, async () => {
     // A node that is down cannot report that its tasks have stopped.
     if ((await getNode(cluster, node.ID)).Status.State === 'down') return undefined;
-    return (await liveTasks(cluster, node)).length > 0 ? 'it still has tasks' : undefined;
+    const tasks = await liveTasks(cluster, node);
+    const error = tasks.find(({ Status }) => Status.Err)?.Status.Err;
+    if (error !== undefined) return `it still has tasks: ${error}`;
+    return tasks.length > 0 ? 'it still has tasks' : undefined;
   });
   if (isManager(node)) session.report(name, 'demoting');
   await demoteNode(cluster, node.ID);

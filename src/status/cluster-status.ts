@@ -30,6 +30,7 @@ import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
 import { registryProblems } from './registries.ts';
 import { runtimeWarnings } from './runtime-warnings.ts';
+import { budgetProblems } from './services/budget.ts';
 import { imageProblems } from './services/image-problems.ts';
 import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
@@ -188,8 +189,8 @@ function unconverged(
 ): ClusterStatus['Services']['Unconverged'] {
   // `cronProblems` reports the runs that have ended.
   if (service.Internal.Cron !== undefined && Service.Run !== 'running') return [];
-  const [primaryProblem] = primaryProblems(view, service);
-  if (primaryProblem !== undefined) return [{ Service, Problem: primaryProblem }];
+  const [memberProblem] = [...primaryProblems(view, service), ...budgetProblems(Service)];
+  if (memberProblem !== undefined) return [{ Service, Problem: memberProblem }];
   const isShort = Service.RunningTasks < Service.DesiredTasks;
   const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
   if (loop !== undefined) return [{ Service, Problem: loop }];

@@ -19,6 +19,7 @@ export { describeNoLeader } from './no-leader.ts';
 export { rebalancedServices } from './rebalance.ts';
 export { describeRecoveries } from './recovery.ts';
 export { describeLogin, registryLogins } from './registries.ts';
+export { budgetProblems } from './services/budget.ts';
 export { describeImage, imageProblems } from './services/image-problems.ts';
 export { primaryProblems } from './services/primary.ts';
 export { serviceProblems, taskProblems } from './services/problems.ts';

@@ -8,7 +8,7 @@ import type {
   ServiceSummary,
   TaskSummary,
 } from '../contract/index.ts';
-import { roleOf, stackOf, stackOfTask } from '../control/index.ts';
+import { roleOf, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
 import { mayRunGlobal } from '../control/restart/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../control/tasks/index.ts';
 import {
@@ -35,6 +35,7 @@ import {
   timestamp,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { summarizeBudget } from './services/budget.ts';
 import { serviceStatus } from './services/task-counts.ts';
 
 /** Returns the summary of an object, or `undefined` if it does not exist or is the task of a standalone container. */
@@ -82,13 +83,15 @@ export function summarizeNode(node: Node): NodeSummary {
   };
 }
 
-/** Summarizes a service. Its tasks are read only if it is global, is a job or has an unfinished rollout. */
+/** Summarizes a service. Its tasks are read only if it is global, is a job, or has a budget or an unfinished rollout. */
 export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
   const Stack = stackOf(service);
   const { Canary, Cron } = service.Internal;
   const Rebalance = summarizeRebalance(view, service);
+  const Budget = summarizeBudget(view, service);
+  const Obstacle = updateObstacle(service);
   const UnreadyTasks = view.taskTotals(ID).unready;
   const counts = serviceStatus(view, service);
   const isSkipped = Cron === undefined && service.JobStatus?.IsSkipped === true;
@@ -120,11 +123,13 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
         StartedAt: UpdateStatus.StartedAt,
         ...(UpdateStatus.CompletedAt && { CompletedAt: UpdateStatus.CompletedAt }),
         Message: UpdateStatus.Message,
+        ...(Obstacle && { Obstacle }),
         ...(Canary && { Canary: Canary.IsWaiting ? 'waiting' : 'starting' }),
         ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
       },
     }),
     ...(Rebalance && { Rebalance }),
+    ...(Budget && { Budget }),
     ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
     ...(isSkipped && { Skipped: true }),
     ...(isAutoscaled(Spec) && { Autoscaled: true }),

@@ -49,6 +49,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   FirstUnreadyAt: 6,
   ReadyAgainAt: 7,
   IsPrimary: true,
+  LastUnreadyAt: 8,
   StartAt: 2,
   StartAfter: 'task0' as TaskId,
   StartBy: 3,

@@ -61,7 +61,7 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
-  const readiness = internal.FirstUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
+  const readiness = internal.FirstUnreadyAt ?? internal.LastUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
   if (
     (deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? internal.VolumeNotice ?? internal.Volumes) !==
     undefined

@@ -80,7 +80,7 @@ async function reaches(client: RequestOptions, { method, path, resource }: Route
     const create = ['POST', `/containers/${id}/exec`, {}] as const;
     id = (await api.send(client, ...create)).body.Id ?? (await api.root(...create)).Id;
   }
-  const isUpdate = /\/(update|restart|promote|abort)$/.test(path) && stackKinds.includes(resource);
+  const isUpdate = /\/(update|restart|promote|abort|force)$/.test(path) && stackKinds.includes(resource);
   const scopedBody = scopedBodies[resource];
   let query = scopedBody === undefined ? '' : '?stack=shop';
   if (isUpdate) query = `?version=${(await api.root('GET', `/${resource}s/${id}`)).Version.Index}`;

@@ -139,6 +139,7 @@ const v1Rules: { readonly [E in V1Endpoint]?: V1Rule<E> } = {
   'POST /services/{id}/restart': write.restartService,
   'POST /services/{id}/rollout/promote': write.decideCanary,
   'POST /services/{id}/rollout/abort': write.decideCanary,
+  'POST /services/{id}/rollout/force': write.restartService,
   'POST /services/{id}/run': write.runService,
   'POST /runs/{id}/start': write.operateService,
   'POST /runs/{id}/renew': write.operateService,

@@ -109,6 +109,7 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   'POST /services/{id}/runs': () => ({ cron: 'run' }),
   'POST /services/{id}/runs/stop': () => ({ cron: 'stop' }),
   'POST /services/{id}/restart': () => ({ tasks: 'restart' }),
+  'POST /services/{id}/rollout/force': () => ({ rollout: 'force' }),
   'POST /services/{id}/rollout/promote': () => ({ canary: 'promote' }),
   'POST /services/{id}/rollout/abort': () => ({ canary: 'abort' }),
   'POST /services/{id}/rebalance': () => ({ rebalance: 'start' }),

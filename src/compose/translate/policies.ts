@@ -81,6 +81,7 @@ function conditionOf(word: string | undefined): RestartPolicy['Condition'] {
 interface RolloutInputs {
   readonly isJob: boolean;
   readonly isExclusive: boolean;
+  readonly hasBudget: boolean;
   readonly mounts: readonly Mount[];
   readonly ports: readonly PortConfig[];
   readonly usesHostNetwork: boolean;
@@ -122,6 +123,10 @@ function translateRollout(rollout: ComposeRollout): UpdateConfig {
 function defaultUpdate(facts: RolloutInputs, place: Place): UpdateConfig | undefined {
   if (facts.isExclusive) {
     place.note('An update stops the old task first, because the service has ruche.unreachable.action=stop.');
+    return undefined;
+  }
+  if (facts.hasBudget) {
+    place.note('An update stops the old task first, within the limit of ruche.max-unavailable.');
     return undefined;
   }
   const { mounts, ports, usesHostNetwork, usesDevices } = facts;

@@ -5,6 +5,7 @@ import {
   isExclusive,
   isIgnoredMount,
   recordedMounts,
+  requestsBudget,
   type ServiceSpec,
   type TaskSpec,
 } from '../../model/index.ts';
@@ -95,6 +96,7 @@ export function translateService(
     ports,
     usesHostNetwork: Networks.some(({ Target }) => Target === 'host'),
     isExclusive: isExclusive(deploy?.labels),
+    hasBudget: requestsBudget({ Labels: deploy?.labels ?? {}, TaskTemplate }),
     // The file can also set these labels by itself, as it must for `docker stack deploy`.
     usesDevices: DEVICE_LABELS.some((label) => own(TaskTemplate.ContainerSpec?.Labels, label) !== undefined),
   };

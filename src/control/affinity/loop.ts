@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import { affinityRules, affinityScope, isReady, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
+import { AvailabilityBudget } from '../budget/index.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
@@ -10,6 +11,7 @@ import {
   createTask,
   isLive,
   isNewer,
+  isPrimary,
   mayStillRun,
   placementChanged,
   put,
@@ -99,16 +101,21 @@ export function affinityLoop(): Loop {
     const scanned = related.reduce((sum, other) => sum + [...view.tasksOfService(other)].length, related.length);
     if (movable.length === 0) return { transactions: [], scanned };
     const due = movable.filter(({ task }) => now >= (watch.violatedSince.get(task.ID) ?? now) + VIOLATION_GRACE_MS);
-    const [newest] = due.sort((a, b) => (isNewer(a.task, b.task) ? -1 : 1));
+    due.sort((a, b) => (isNewer(a.task, b.task) ? -1 : 1));
+    const newest = due.find(({ task }) => !isPrimary(view, task)) ?? due[0];
     if (newest === undefined) return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
     if (!isSteady(view, relations)) return { transactions: [], scanned };
+    const budget = AvailabilityBudget.of(view, newest.service, now);
+    if (budget?.obstacle([newest.task.Slot]) !== undefined)
+      return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
     // The checks of the related services in this pass do not see this decision. Their grace period starts again, so
     // that two tasks that must be apart do not both move.
     for (const other of related) {
       const otherWatch = other === id ? undefined : watches.get(other);
       if (otherWatch !== undefined) otherWatch.violatedSince = new Map();
     }
-    return { transactions: [replace(view, newest, context)], scanned };
+    const replacement = replace(view, newest, context);
+    return { transactions: [budget?.guard(replacement) ?? replacement], scanned };
   };
 
   const loop = keyedLoop({

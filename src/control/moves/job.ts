@@ -16,6 +16,7 @@ import { allOf, unchanged } from '../runtime/writes.ts';
 import { isAssigned, isLive, replaceTask, specUnchanged } from '../tasks/index.ts';
 import { dataMountsOn, dataRelocation, type Relocation } from '../volumes/index.ts';
 import type { WriteContext } from '../writes/write.ts';
+import { budgetGuard, budgetRejection } from './budget.ts';
 import { type MovePlan, planMove } from './plan.ts';
 import { isSinceStop, recordStart, startDueAt } from './start.ts';
 import { arrivalsFrom, moveRollback, moveUpdate } from './writes.ts';
@@ -216,13 +217,17 @@ function stopTasks(view: View, move: VolumeMove, TotalBytes: number, now: Instan
   const { ID, Spec } = move;
   const plan = replan(view, move);
   if (typeof plan === 'string') return moveRollback(view, move, storedError(plan), now);
+  const obstacle = budgetRejection(view, plan.replicas, now);
+  if (obstacle !== undefined) return moveRollback(view, move, storedError(obstacle), now);
+  const guard = budgetGuard(view, plan.replicas);
   const volumes = describeVolumes(Spec.Volumes.map(({ Name }) => Name));
   const Reason = `move ${ID} to copy ${volumes} to ${Spec.Target.Hostname}`;
   const { Error: _error, ...status } = move.Status;
   const object: VolumeMove = { ...move, Status: { ...status, Phase: 'stopping', TotalBytes, StoppedAt: now } };
   return {
-    preconditions: [unchanged('volumeMove', move)],
+    preconditions: [unchanged('volumeMove', move), ...guard.preconditions],
     changes: [
+      ...guard.changes,
       // The new version separates the tasks that are created from now on from the earlier ones.
       { kind: 'put', table: 'volumeMove', object, newVersion: true },
       holdCreation(view, ID, { Slots: Spec.HeldSlots, Reason }, now),

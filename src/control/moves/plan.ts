@@ -21,6 +21,7 @@ import type { View } from '../../store/index.ts';
 import { findRejection } from '../scheduler/index.ts';
 import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../tasks/index.ts';
 import { dataMountsOn, nameOfReplica, type Replica, replicasOf, replicasWithVolumes } from '../volumes/index.ts';
+import { budgetRejection } from './budget.ts';
 import { impossible } from './errors.ts';
 
 /** Each replica is one change in the transaction that ties the tasks to the target. */
@@ -158,7 +159,8 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     volumeRejection(mounts) ??
     neighborRejection(group, { globalUsers, occupants }, source, target) ??
     group.replicas.map((replica) => replicaRejection(view, replica, source, target)).find(Boolean) ??
-    placementRejection(view, group, target);
+    placementRejection(view, group, target) ??
+    budgetRejection(view, held);
   return { spec, replicas: group.replicas, services, warnings: [...new Set(warnings)], rejection };
 }
 

@@ -10,7 +10,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { RuleGraph } from '../affinity/index.ts';
-import { isKnownReady, isLive, isOutdated, isReplicated } from '../tasks/index.ts';
+import { isKnownReady, isLive, isOutdated, isReplicated, needsPrimary } from '../tasks/index.ts';
 import { isPaused, isRolling } from '../update/index.ts';
 
 /** Why the tasks of a service must stay where they are. */
@@ -39,6 +39,7 @@ function obstacleInSpec(rules: RuleGraph, service: Service): string | undefined 
   if (labelValue(Spec, 'ruche.rebalance') === 'never') return 'it has the label ruche.rebalance=never';
   if (restartPolicy(Spec.TaskTemplate ?? {}).condition === 'none') return 'its restart condition is none';
   if (isExclusive(Spec.Labels)) return 'it has the label ruche.unreachable.action=stop';
+  if (needsPrimary(service)) return 'it has a primary';
   if (dataMounts(Spec).length > 0) return 'it has a local volume';
   const writable = (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ ReadOnly }) => ReadOnly !== true);
   // The default type of a mount is `bind`.

@@ -13,6 +13,7 @@ import {
   unmetNeeds,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
+import { AvailabilityBudget, BUDGET_POLL_MS } from '../budget/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
@@ -44,6 +45,7 @@ import {
   withObservedStatus,
   withPrecondition,
 } from '../tasks/index.ts';
+import { drainObstacle, hasDrainError, withDrainError } from './blocked-drain.ts';
 import { decideMigration, decideOptionalMigration, hasSuccessor } from './migration.ts';
 import { findCompletion, shouldRestart, taskSpec } from './policy.ts';
 
@@ -63,6 +65,10 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
   const isTerminated = isTerminal(task.Status.State);
   const lostNode = task.NodeID !== undefined && isInvalidNode(node);
+  const isDraining = !isTerminated && node?.Spec.Availability === 'drain' && node.Status.State !== 'down';
+  const budget = isDraining ? AvailabilityBudget.of(view, service, context.now) : undefined;
+  if (budget !== undefined) return drainWithinBudget(view, service, task, budget, context);
+  if (hasDrainError(task)) return { transactions: [replaceTask(task, withDrainError(task, undefined))], more: true };
   if (!isTerminated && !lostNode && isMigrating(task)) return decideOptionalMigration(view, service, task, context);
   if (!isTerminated && !lostNode) return startDelayedTask(view, service, task, context);
   const isDown = node?.Status.State === 'down';
@@ -77,6 +83,23 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
     withPrecondition(transaction, unchanged('node', node)),
   );
   return { ...decision, transactions };
+}
+
+function drainWithinBudget(
+  view: View,
+  service: Service,
+  task: Task,
+  budget: AvailabilityBudget,
+  context: LoopContext,
+): Decision {
+  // During a rebalancing, another task can stand for the slot.
+  const obstacle = budget.member(task.Slot)?.task.ID === task.ID ? drainObstacle(view, budget, task) : undefined;
+  const explained = withDrainError(task, obstacle);
+  const recheckAt = context.now + BUDGET_POLL_MS;
+  if (obstacle !== undefined)
+    return { transactions: explained === task ? [] : [replaceTask(task, explained)], recheckAt };
+  const { transactions } = decideReplacement(view, service, explained, context);
+  return { transactions: transactions.map((transaction) => budget.guard(transaction)), recheckAt };
 }
 
 /** Decides whether to replace a task that has terminated or must leave its node. */

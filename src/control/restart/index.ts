@@ -5,9 +5,11 @@
  * - A task gets at most one replacement, created in the transaction that shuts it down.
  * - All state that a decision needs, such as attempts and deadlines, is in the store.
  */
+
+export { drainObstacle, withDrainError } from './blocked-drain.ts';
 export { decideReplacement, isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
-export { hasSuccessor, startMove } from './migration.ts';
+export { hasSuccessor, isOnDrained, startMove } from './migration.ts';
 export {
   countedAttempts,
   finalTask,

@@ -1,5 +1,6 @@
 import {
   isTerminal,
+  maxUnavailable,
   type Node,
   type NodeId,
   type Service,
@@ -25,6 +26,7 @@ import {
   slotKeyOf,
   withObservedStatus,
 } from '../tasks/index.ts';
+import { hasDrainError } from './blocked-drain.ts';
 import { decideRestart, isInvalidNode } from './decide.ts';
 
 /**
@@ -59,7 +61,8 @@ export function restartLoop(): Loop {
   };
 
   const markTask = (task: Task) => {
-    if (isLive(task) && (task.DesiredState === 'ready' || isTerminal(task.Status.State))) tasks.mark(task.ID);
+    if (isLive(task) && (task.DesiredState === 'ready' || isTerminal(task.Status.State) || hasDrainError(task)))
+      tasks.mark(task.ID);
     if (!isLive(task) && task.Status.State === 'running') stopping.mark(task.ID);
     if (isFinished(task)) stopped.mark(task.ID);
   };
@@ -115,11 +118,15 @@ export function restartLoop(): Loop {
     return { transactions: orphaned, scanned };
   };
 
-  /** Decides at most one change per slot per pass, because two decisions based on the same view could conflict. */
-  const decide = (view: View, id: TaskId, context: LoopContext, decided: Set<SlotKey>): Decision => {
+  /**
+   * Decides at most one change per slot per pass, because two decisions based on the same view could conflict. With an
+   * availability budget, that applies to the whole service.
+   */
+  const decide = (view: View, id: TaskId, context: LoopContext, decided: Set<SlotKey | ServiceId>): Decision => {
     const task = view.get('task', id);
     if (task === undefined) return settled;
-    const key = slotKeyOf(task);
+    const hasBudget = maxUnavailable(view.get('service', task.ServiceID)?.Spec ?? {}) !== undefined;
+    const key = hasBudget ? task.ServiceID : slotKeyOf(task);
     if (decided.has(key)) return { transactions: [], more: true };
     const decision = decideRestart(view, task, context);
     if (decision.transactions.length > 0) decided.add(key);
@@ -156,7 +163,7 @@ export function restartLoop(): Loop {
       if (out.length > 0) return out;
       stopped.decide(context, out, (id) => wakeDependents(view, id));
       shortenedTimeouts.decide(context, out, (id) => markUnreachable(view, id));
-      const decided = new Set<SlotKey>();
+      const decided = new Set<SlotKey | ServiceId>();
       tasks.decide(context, out, (id) => decide(view, id, context, decided));
       stopping.decide(context, out, (id) => abandonPreStop(view, id, context));
       return out;

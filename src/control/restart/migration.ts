@@ -126,7 +126,7 @@ export function hasSuccessor(view: View, task: Task): boolean {
   );
 }
 
-function isOnDrained(view: View, { NodeID }: Task): boolean {
+export function isOnDrained(view: View, { NodeID }: Task): boolean {
   return view.get('node', NodeID ?? '')?.Spec.Availability === 'drain';
 }
 

@@ -1,6 +1,8 @@
 /** A release is judged by what it changes. A service that it leaves alone must only be no worse than it was before. */
 import type { Instant } from '../../base/index.ts';
 import {
+  clockOffsetMs,
+  creationTime,
   hasFeatureLevel,
   httpRoutes,
   isJob,
@@ -10,7 +12,9 @@ import {
   type ServiceProgress,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { AvailabilityBudget } from '../budget/index.ts';
 import { workingTasks } from '../ingress/index.ts';
+import { isDirty } from '../tasks/index.ts';
 import { isPaused } from '../update/index.ts';
 import type { Candidate } from './candidate.ts';
 import { matches, type ServiceChange } from './compare.ts';
@@ -65,6 +69,22 @@ export function unrelatedFault(
   const { failing, message } = findFaults(view, service, now);
   if (failing > FailingBefore) return undefined;
   return message ?? (Action === 'none' && isPaused(service) ? 'its last update is paused' : undefined);
+}
+
+/**
+ * Returns the fault of a service with an availability budget, if a rollback has nothing left to undo. The member that has blocked
+ * the update is usually still unavailable, and must not block the stack too.
+ *
+ * @param since The store time at which the failed deployment wrote the service.
+ */
+export function faultAfterRollback(view: View, service: Service, since: Instant): string | undefined {
+  const members = AvailabilityBudget.of(view, service)?.members ?? [];
+  if (members.some(({ task }) => isDirty(view, service, task))) return undefined;
+  const faulty = members.filter(({ state }) => state !== 'available');
+  const isUnrelated = faulty.every(
+    ({ state, task }) => state === 'absent' || creationTime(task, clockOffsetMs(view)) < since,
+  );
+  return isUnrelated ? faulty[0]?.description : undefined;
 }
 
 function hasDeadRoute(view: View, service: Service): boolean {

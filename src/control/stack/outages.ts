@@ -6,6 +6,7 @@ import {
   httpRoutes,
   isJob,
   isPredefinedNetwork,
+  maxUnavailable,
   portKey,
   type RouteAddress,
   routeAddresses,
@@ -99,7 +100,8 @@ function causeOfStop(view: View, change: ServingChange): string | undefined {
   const remaining = Math.min(readyTasks, replicasAfter(view, live, desired));
   if (remaining === 0) return 'it will have no replicas';
   const { order, parallelism } = updatePolicy(desired.Spec);
-  const stoppedTogether = Math.min(taskEffects(view, change).replaced, parallelism || Number.POSITIVE_INFINITY);
+  const budget = maxUnavailable(desired.Spec) ?? Number.POSITIVE_INFINITY;
+  const stoppedTogether = Math.min(taskEffects(view, change).replaced, parallelism || Number.POSITIVE_INFINITY, budget);
   if (order === 'start-first' || stoppedTogether < remaining) return undefined;
   return `a stop-first update stops ${remaining === 1 ? 'its only ready task' : 'all its tasks'} before a new one is ready`;
 }

@@ -34,7 +34,7 @@ import {
   newestOf,
   slotKeyOf,
 } from '../tasks/index.ts';
-import { awaitsStableReplica, isExpectedExit, isPaused, isRolling } from '../update/index.ts';
+import { awaitsStableReplica, isExpectedExit, isPaused, isRolling, updateObstacle } from '../update/index.ts';
 
 /**
  * A replica that is retried without a limit has failed after this many attempts. One failure is not enough, because many
@@ -101,6 +101,13 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const refusing =
     ready === 0 ? updated.find(({ task }) => keepsPortClosed(service, task, since, now))?.task : undefined;
   if (refusing !== undefined) return { ...counts, state: 'failed', ...describeTask(refusing) };
+  const obstacle = updateObstacle(service);
+  if (obstacle !== undefined)
+    return {
+      ...counts,
+      state: 'pending',
+      message: `the update waits: ${obstacle} (see "ruche explain ${service.Spec.Name}")`,
+    };
   if (Canary?.IsWaiting)
     return { ...counts, state: 'pending', message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };
   if (awaitsStableReplica(view, service)) {

@@ -16,7 +16,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { serviceRemoval, type WriteContext } from '../writes/index.ts';
-import { unrelatedFault } from './baseline.ts';
+import { faultAfterRollback, unrelatedFault } from './baseline.ts';
 import type { Batch } from './batch.ts';
 import { matches, matchesDuringDeployment } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
@@ -216,7 +216,12 @@ export class RolloutStep {
   #tolerate(entry: ServiceProgress, live: Service, { state, ready, desired }: Readiness): boolean {
     if (state === 'ready') return false;
     if (entry.Action === 'restart' && state !== 'failed' && this.#mayRecover(entry)) return false;
-    const message = unrelatedFault(this.#view, live, entry, this.#context.now);
+    const undone = this.#isRollback
+      ? this.#stack.Deployment.Services.find(({ Name }) => Name === entry.Name)
+      : undefined;
+    const message =
+      unrelatedFault(this.#view, live, entry, this.#context.now) ??
+      (undone && faultAfterRollback(this.#view, live, undone.StartedAt ?? 0));
     if (message === undefined) return false;
     this.#tolerated.add(entry.Name);
     this.#set({ ...withState(entry, 'done', { message }), Ready: Math.max(entry.Ready, ready), Desired: desired });

@@ -4,7 +4,7 @@
  * refilled from it (see `specVersionOfSlot`). The rolling update therefore runs as usual, but waits instead of completing.
  */
 
-import type { Instant } from '../../base/index.ts';
+import { type Instant, trueFirst } from '../../base/index.ts';
 import {
   type Canary,
   canarySize,
@@ -26,7 +26,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import type { Decision } from '../runtime/worklist.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
-import { isDirty, isKnownReady, isLive } from '../tasks/index.ts';
+import { findPrimary, isDirty, isKnownReady, isLive, needsPrimary } from '../tasks/index.ts';
 import { isPaused, withExplanation } from './status.ts';
 
 /**
@@ -61,10 +61,11 @@ export function chooseCanary(
     return { Slots: [...occupiedFirst].slice(0, size) };
   }
   const Slots: number[] = [];
+  const primarySlot = needsPrimary(service) ? findPrimary(view, service.ID)?.Slot : undefined;
   // The slots of an earlier canary come first, so that a second attempt replaces the first.
   for (const slot of new Set([
     ...(existing?.Slots ?? []),
-    ...[...view.slotsOfService(service.ID)].sort((a, b) => a - b),
+    ...[...view.slotsOfService(service.ID)].sort((a, b) => trueFirst(a !== primarySlot, b !== primarySlot) || a - b),
   ])) {
     if (Slots.length >= size) break;
     if (isOccupied(slot)) Slots.push(slot);

@@ -1,9 +1,11 @@
 import type { Instant } from '../../base/index.ts';
 import type { Service } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
+import { AvailabilityBudget, BUDGET_POLL_MS } from '../budget/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
 import { isDirty, isLive, parseSlotKey, tasksInSlot } from '../tasks/index.ts';
+import { chooseNextSlot, recordObstacle } from './budget.ts';
 import { awaitsStableReplica, decideCanary } from './canary.ts';
 import {
   collectFailures,
@@ -39,9 +41,13 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const hasEnded = !isRolling(service) && isSpecProcessed(service) && service.UpdateStatus !== undefined;
   if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
   const { Canary } = service.Internal;
+  const budget = AvailabilityBudget.of(view, service, context.now);
   // A canary must reach its wait again after a write that replaces no task.
   if (!hasStarted && (dirty > 0 || Canary !== undefined)) {
-    const slots = [...finishSlots(view, service, rollout), ...replaceSlots(view, service, rollout, dirty, context)];
+    const slots = [
+      ...finishSlots(view, service, rollout),
+      ...replaceSlots(view, service, rollout, { slots: dirty, budget }, context),
+    ];
     return { transactions: [startRollout(service, dirty, rollout.unassigned.size, context), ...slots] };
   }
   if (!isRolling(service))
@@ -55,14 +61,17 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   );
   if (deadlineResponse !== undefined) return { transactions: [deadlineResponse], more: true };
   const nextReleaseAt = progress.release(context.now);
+  const explanation = recordObstacle(service, budget && chooseNextSlot(view, service, rollout, budget).obstacle);
+  if (explanation !== undefined) return { transactions: [explanation], more: true };
+  const pollAt = budget && context.now + BUDGET_POLL_MS;
   const slots = service.Internal.Rollout?.Slots ?? dirty;
   const transactions = [
     ...finishSlots(view, service, rollout),
-    ...replaceSlots(view, service, rollout, slots, context),
+    ...replaceSlots(view, service, rollout, { slots, budget }, context),
   ];
   const unfinished = rollout.waiting.size + (toleratesAllFailures(service) ? 0 : rollout.unmonitored.size);
   if (transactions.length > 0 || unfinished > 0)
-    return { transactions, recheckAt: earliest(nextReleaseAt, progress.nextDeadline) };
+    return { transactions, recheckAt: earliest(nextReleaseAt, progress.nextDeadline, pollAt) };
   const completeAt = monitorEndTime(service, rollout);
   if (completeAt === undefined || context.now < completeAt)
     return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
@@ -93,7 +102,7 @@ function replaceSlots(
   view: View,
   service: Service,
   rollout: Rollout,
-  slots: number,
+  { slots, budget }: { readonly slots: number; readonly budget: AvailabilityBudget | undefined },
   context: LoopContext,
 ): Transaction[] {
   if (awaitsStableReplica(view, service)) return [];
@@ -101,15 +110,16 @@ function replaceSlots(
   const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : parallelism;
   const transactions: Transaction[] = [];
   let changes = 0;
-  for (const key of rollout.waiting) {
-    if (changes >= MAX_CHANGES_PER_PASS) break;
+  const keys = budget === undefined ? rollout.waiting : [chooseNextSlot(view, service, rollout, budget).key];
+  for (const key of keys) {
+    if (key === undefined || changes >= MAX_CHANGES_PER_PASS) break;
     if (rollout.progress.active >= allowed && !mayPassSurplus(view, service, rollout, key, allowed)) break;
     const { slotRef } = parseSlotKey(key);
     const tasks = tasksInSlot(view, service.ID, slotRef);
     // An old task without a node serves no traffic, and it would compete with its replacement for a place.
     const slotOrder = rollout.unassigned.has(key) ? 'stop-first' : order;
     const transaction = replaceSlot(view, { service, slotRef, tasks, order: slotOrder }, context);
-    transactions.push(transaction);
+    transactions.push(budget?.guard(transaction) ?? transaction);
     changes += transaction.changes.length;
     // The slot counts against the parallelism until the next pass sees the new task and reads the slot again.
     rollout.progress.activate(key);

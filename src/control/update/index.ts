@@ -8,6 +8,7 @@
  *   (`Internal.ByUpdate`).
  */
 export { isDirty } from '../tasks/index.ts';
+export { budgetOverride, updateObstacle } from './budget.ts';
 export { awaitsStableReplica, canaryPromotion, promotionTime, requireCanary } from './canary.ts';
 export { isExpectedExit } from './deployment.ts';
 export { updateLoop } from './loop.ts';

@@ -12,6 +12,7 @@ import type { LabelRule } from './rule.ts';
 import {
   balancingAlgorithms,
   booleanType,
+  budgetType,
   canarySizeType,
   choiceType,
   durationType,
@@ -158,6 +159,15 @@ export const labelRegistry = {
     default: 'round-robin',
     description:
       'Selects the load-balancing algorithm. With round-robin, tasks receive connections in rotation. With random, each connection goes to a random task. With source, a client always reaches the same task as long as the set of tasks does not change.',
+  },
+  'ruche.max-unavailable': {
+    scope: 'service',
+    type: budgetType,
+    level: LEVEL_0_4,
+    privilege: 'none',
+    defaultText: '1 with ruche.probe.primary, and otherwise unlimited',
+    description:
+      'Keeps updates, drains and moves from stopping a ready task if more than this many replicas would then be unavailable. Replicas that are already down or not ready count too.',
   },
   'ruche.mesh': {
     scope: 'service',

@@ -113,6 +113,12 @@ export function wholeNumberType(name: 'count' | 'percentage', max: number): Labe
   };
 }
 
+export const budgetType: LabelType<number | 'unlimited'> = {
+  name: 'count or unlimited',
+  expected: 'a number from 1 to 100, or unlimited',
+  parse: (text) => (text === 'unlimited' ? text : wholeNumberType('count', 100).parse(text)),
+};
+
 export const pathListType: LabelType<readonly string[]> = {
   name: 'paths',
   expected: 'absolute paths that are separated by commas',

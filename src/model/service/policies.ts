@@ -157,6 +157,11 @@ export function healthStartPeriodMs(spec: ServiceSpec): number {
   return nanosToMs(spec.TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0);
 }
 
+/** Returns how long a task may take to become ready, according to its readiness probe and its health check. */
+export function taskStartPeriodMs(spec: ServiceSpec): number {
+  return Math.max(readinessProbeOf(spec)?.startPeriodMs ?? 0, healthStartPeriodMs(spec));
+}
+
 function readinessProbeOf(spec: ServiceSpec) {
   return probesOf(spec.TaskTemplate?.ContainerSpec).find(({ kind }) => kind === 'Readiness');
 }

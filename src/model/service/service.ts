@@ -101,6 +101,8 @@ export interface Rollout {
   readonly Slots: number;
   /** The number of slots of a replicated service that had no task on any node when the rollout started, if any. */
   readonly Surplus?: number;
+  /** Set if a user has exempted this rollout from the availability budget. */
+  readonly IsForced?: true;
   /** The tasks of this rollout that terminated before or during the monitor period. */
   readonly Failed: readonly TaskId[];
 }

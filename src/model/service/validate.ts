@@ -8,6 +8,7 @@ import { parseConstraints } from '../node/constraint.ts';
 import { checkCronLabels } from '../schedule/scheduled-job.ts';
 import { affinityRules } from './affinity.ts';
 import { checkAutoscaleLabels } from './autoscale.ts';
+import { checkBudget } from './budget.ts';
 import { checkCanaryLabels } from './canary.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
@@ -75,6 +76,7 @@ function checkServiceSpec(spec: ServiceSpec): void {
   checkCronLabels(spec);
   checkAutoscaleLabels(spec);
   checkExclusiveSpec(spec);
+  checkBudget(spec);
   const isGlobal = spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined;
   if (isGlobal && affinityRules(spec).length > 0) throw modelError('affinity-global');
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))

@@ -46,6 +46,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   AppliedAt: LEVEL_0_2,
   RanSince: LEVEL_0_2,
   FirstUnreadyAt: LEVEL_0_3,
+  LastUnreadyAt: LEVEL_0_4,
   ReadyAgainAt: LEVEL_0_3,
   IsPrimary: LEVEL_0_4,
   StartAt: LEVEL_0_2,

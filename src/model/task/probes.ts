@@ -69,11 +69,18 @@ export function readySince({ Status, Internal }: Task): Instant | undefined {
   return isReady(Status) ? (Internal.ReadyAgainAt ?? Internal.AppliedAt) : undefined;
 }
 
-/** Returns the task's internal fields after its agent reports `status` at store time `now`. */
-export function reportedAt(task: Task, status: TaskStatus, now: Instant): TaskInternal {
+/**
+ * Returns the task's internal fields after its agent reports `status` at store time `now`.
+ *
+ * @param hasBudget Whether the task's service has an availability budget.
+ */
+export function reportedAt(task: Task, status: TaskStatus, now: Instant, hasBudget = false): TaskInternal {
   const internal = observedAt(task, status.State, now);
   if (status.State !== 'running') return internal;
-  if (failsReadiness(status)) return { ...internal, FirstUnreadyAt: internal.FirstUnreadyAt ?? now };
+  if (failsReadiness(status)) {
+    const loss = hasBudget && isReady(task.Status) && { LastUnreadyAt: now };
+    return { ...internal, FirstUnreadyAt: internal.FirstUnreadyAt ?? now, ...loss };
+  }
   // The time in which a probe could not run does not count as time in which the task was ready.
   const isReadyAgain = task.Status.State === 'running' && probeProblem(task.Status) !== undefined;
   return isReadyAgain ? { ...internal, ReadyAgainAt: now } : internal;

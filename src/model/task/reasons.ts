@@ -44,6 +44,8 @@ export type TaskErrorReason =
   /** The node waits for the registry, for the transfer of the image, or for the managers to resolve the tag. */
   | 'image-pending'
   | 'image-unavailable'
+  /** The availability budget keeps the task on its drained node. */
+  | 'drain-blocked'
   | 'other';
 
 /** Returns the reason for a status message. It also works for statuses that were stored before Ruche 0.4. */

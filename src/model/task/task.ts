@@ -107,6 +107,8 @@ export interface TaskInternal extends InternalMeta {
   readonly RanSince?: Instant;
   /** Store time at which the running task first lost its readiness. */
   readonly FirstUnreadyAt?: Instant;
+  /** Store time at which it last did so. Only the tasks of a service with an availability budget have it. */
+  readonly LastUnreadyAt?: Instant;
   /** Store time at which the running task last regained its readiness. */
   readonly ReadyAgainAt?: Instant;
   /** Set on at most one task of a service. Read it with `isPrimary`. */

@@ -1,5 +1,6 @@
 import type { RestartPolicy, ServiceSpec, Task, TaskTemplate, UpdateConfig } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { budgetPlan } from '../plan/named-plans.ts';
 import type { Bug } from './bug.ts';
 import { mapCommits, mapReadSpecs, mapReadTemplates, mapWrittenTasks, withoutLoop } from './loop-wrappers.ts';
 
@@ -39,6 +40,15 @@ export const rolloutBugs: readonly Bug[] = [
     name: 'ignored-parallelism',
     description: 'an update replaces all slots simultaneously, ignoring its parallelism',
     seams: () => ({ loops: mapReadSpecs(withUpdateConfig({ Parallelism: 0 })) }),
+  },
+  {
+    name: 'ignored-budget',
+    description: 'updates and drains ignore ruche.max-unavailable',
+    plan: budgetPlan,
+    symptom: 'with a budget of',
+    seams: () => ({
+      loops: mapReadSpecs((spec) => ({ ...spec, Labels: { ...spec.Labels, 'ruche.max-unavailable': 'unlimited' } })),
+    }),
   },
   {
     name: 'ignored-monitor-period',

@@ -1,4 +1,5 @@
-import { compareStates, isTerminal, type NodeId, type Task } from '../../../src/model/index.ts';
+import { AvailabilityBudget, drainObstacle } from '../../../src/control/index.ts';
+import { compareStates, isTerminal, type NodeId, type Task, type TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
@@ -17,6 +18,7 @@ export const drainedNodesEmpty: Invariant = {
     'all tasks on a drained node are shut down, some after they are replaced, and no new tasks are assigned to it',
   observe: (world) => {
     const drainedSince = new Map<NodeId, Micros>();
+    const blockedAt = new Map<TaskId, Micros>();
     return {
       onCommit: ({ changes }) => {
         for (const changed of changes) {
@@ -42,10 +44,12 @@ export const drainedNodesEmpty: Invariant = {
       onTick: (view) => {
         if (view === undefined) return;
         for (const [id, first] of drainedSince) {
-          if (world.timeline.now - Math.max(first, world.faultFreeSince()) < EMPTIED_WITHIN) continue;
           for (const task of view.tasksOfNode(id)) {
             const { ID, DesiredState, Status } = task;
             if (compareStates(DesiredState, 'shutdown') >= 0 || isTerminal(Status.State)) continue;
+            if (waitsForBudget(view, task)) blockedAt.set(ID, world.timeline.now);
+            const dueSince = Math.max(first, world.faultFreeSince(), blockedAt.get(ID) ?? 0);
+            if (world.timeline.now - dueSince < EMPTIED_WITHIN) continue;
             if (!waitsForReplacement(view, task))
               world.fail('drained-nodes-empty', `task ${ID} has not been shut down on a drained node`);
           }
@@ -71,4 +75,10 @@ function waitsForReplacement(view: View, task: Task): boolean {
         view.storeTime > other.Internal.AppliedAt + EMPTIED_WITHIN / 1000,
     )
   );
+}
+
+function waitsForBudget(view: View, task: Task): boolean {
+  const service = view.get('service', task.ServiceID);
+  const budget = service && AvailabilityBudget.of(view, service, view.storeTime);
+  return budget !== undefined && drainObstacle(view, budget, task) !== undefined;
 }

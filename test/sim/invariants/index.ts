@@ -2,6 +2,7 @@ import type { Observer } from '../world/observer.ts';
 import type { World } from '../world/world.ts';
 import { acknowledgedWritesPersist } from './acknowledged-writes-persist.ts';
 import { brokenNodesContained } from './broken-nodes-contained.ts';
+import { budgetsHold } from './budgets-hold.ts';
 import { canariesStaySmall } from './canaries-stay-small.ts';
 import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
@@ -81,6 +82,7 @@ export const invariants: readonly Invariant[] = [
   nodeStatusAccurate,
   drainedNodesEmpty,
   drainKeepsReplicas,
+  budgetsHold,
   downNodesEvicted,
   noStuckTask,
   brokenNodesContained,

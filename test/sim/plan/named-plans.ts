@@ -78,6 +78,14 @@ export const stackPlan: Plan = {
   workload: { everyMs: 20_000, services: [0, 2], membershipEveryMs: 60_000, stackEveryMs: 9_000 },
 };
 
+/** Services with an availability budget and a primary, under the faults of a cluster with three managers. */
+export const budgetPlan: Plan = {
+  ...clusterPlan(3),
+  name: 'budget',
+  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_4 },
+  workload: { ...clusterPlan(3).workload, hasBudgets: true },
+};
+
 /** Scheduled jobs and autoscaled services under the faults of a cluster with three managers. */
 const automationPlan: Plan = {
   ...clusterPlan(3),
@@ -226,4 +234,5 @@ export const namedPlans: readonly Plan[] = [
     events: [faultAt(10, { kind: 'powerLoss', node: 'manager1,worker1,worker2,worker3', forMs: 45_000 })],
   },
   brokenNodePlan,
+  budgetPlan,
 ];

@@ -59,6 +59,9 @@ export const paramsSchema = Type.Object(
     autoscale: Type.Optional(Type.Boolean()),
     /** Whether the tasks have a readiness probe. */
     probe: Type.Optional(Type.Boolean()),
+    /** Whether the tasks have a primary probe. All that are ready pass it, so the role is always contested. */
+    primary: Type.Optional(Type.Boolean()),
+    maxUnavailable: Type.Optional(Type.Integer({ minimum: 1 })),
     /** The number of replicas in a canary. 0 means that updates have none. */
     canary: Type.Optional(Type.Integer({ minimum: 0 })),
     /** How long a canary must run before it is promoted. Without it, only a request promotes it. */

@@ -67,6 +67,7 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
       canaryRandom,
     );
     if (workload.isExclusive === true) return withExclusiveTasks(placed, mode);
+    if (workload.hasBudgets === true) return withBudget(placed, mode, probeRandom);
     if (workload.hasAutomation === true) return withAutomation(placed, probeRandom);
     return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
   };
@@ -113,6 +114,21 @@ function withExclusiveTasks(request: Request, mode: ServiceParams['mode'] | unde
   if (mode !== 'replicated') return request;
   const settings = { exclusive: true, order: 'stop-first', drainOrder: 'stop-first', unreachableMs: 0 } as const;
   if (request.kind === 'create') return { ...request, defaultSpec: { ...request.defaultSpec, ...settings } };
+  return request.kind === 'update' ? { ...request, defaultSpec: { ...request.defaultSpec, ...settings } } : request;
+}
+
+/** Gives a replicated service a budget. Its tasks always restart, because a replica that has ended would block it forever. */
+function withBudget(request: Request, mode: ServiceParams['mode'] | undefined, random: Random): Request {
+  if (mode !== 'replicated') return request;
+  const settings = {
+    ...({ order: 'stop-first', drainOrder: 'stop-first', condition: 'any' } as const),
+    maxAttempts: 0,
+    hostPorts: [],
+    probe: true,
+    maxUnavailable: withProbability(random, 0.7) ? 1 : 2,
+  };
+  if (request.kind === 'create')
+    return { ...request, defaultSpec: { ...request.defaultSpec, ...settings, primary: withProbability(random, 0.5) } };
   return request.kind === 'update' ? { ...request, defaultSpec: { ...request.defaultSpec, ...settings } } : request;
 }
 

@@ -6,6 +6,7 @@ import {
   equalCanonical,
   hasHttpRoutes,
   hasPrimaryProbe,
+  maxUnavailable,
   type NodeId,
   observedAt,
   type PortCheckStatus,
@@ -111,7 +112,8 @@ export class FakeAgents {
     const task = this.#world.view.get('task', ID) as Task;
     const { Ports: _ports, ...kept } = task.Status.Probes ?? {};
     const Status: TaskStatus = { ...task.Status, State: 'running', Probes: { ...kept, ...statuses } };
-    const object = { ...task, Status, Internal: reportedAt(task, Status, this.#world.clock.now()) };
+    const hasBudget = maxUnavailable(this.#world.service(task.ServiceID).Spec) !== undefined;
+    const object = { ...task, Status, Internal: reportedAt(task, Status, this.#world.clock.now(), hasBudget) };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }
 

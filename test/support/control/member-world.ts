@@ -10,7 +10,11 @@ export function database(version: number, Labels: Record<string, string> = {}, R
     Mode: { Replicated: { Replicas } },
     TaskTemplate: { Placement: { MaxReplicas: 1 } },
     container: {
-      Labels: { 'ruche.probe.primary': 'http://:8008/primary' },
+      Labels: {
+        'ruche.probe.primary': 'http://:8008/primary',
+        'ruche.probe.readiness': 'tcp://:5432',
+        'ruche.probe.readiness.start-period': '2m',
+      },
       Mounts: [{ Type: 'volume', Source: 'shop_db', Target: '/data' }],
     },
   });

@@ -3,6 +3,7 @@ import type { Explanation, Problem } from '../../../contract/index.ts';
 import { isLive } from '../../../control/tasks/index.ts';
 import { describeProbes, type Task } from '../../../model/index.ts';
 import {
+  budgetProblems,
   describeImage,
   imageProblems,
   primaryProblems,
@@ -33,6 +34,7 @@ export function explainHandlers(ports: ApiPorts) {
       const Service = summarizeService(view, service);
       const problems = [
         ...primaryProblems(view, service),
+        ...budgetProblems(Service),
         ...serviceProblems(view, service, now()),
         ...imageProblems(view, service),
       ];

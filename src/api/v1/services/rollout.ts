@@ -1,6 +1,7 @@
 import type { Instant } from '../../../base/index.ts';
 import type { RolloutStatus } from '../../../contract/index.ts';
 import {
+  budgetOverride,
   canaryPromotion,
   promotionTime,
   requireCanary,
@@ -52,6 +53,15 @@ export function rolloutHandlers(ports: ApiPorts) {
     'POST /services/{id}/rollout/promote': (exchange) => decide(exchange, (_view, service) => canaryPromotion(service)),
     'POST /services/{id}/rollout/abort': (exchange) =>
       decide(exchange, (view, service, now) => serviceRollback(view, service, now).transaction),
+    'POST /services/{id}/rollout/force': async (exchange) => {
+      const version = parseVersionParam(exchange.query, 'service');
+      await commit(swarm, exchange.signal, 'service', (view, now) => {
+        const service = findSubject(view, 'service', exchange);
+        if (service.Version.Index !== version) throw apiError('update-out-of-sequence');
+        return budgetOverride(view, service, { now, random: ports.random, clockOffsetMs: clockOffsetMs(view) });
+      });
+      return respond(exchange);
+    },
     'POST /services/{id}/restart': async (exchange) => {
       const version = parseVersionParam(exchange.query, 'service');
       await commitWrite(ports, exchange, 'the service', (view, context) => {

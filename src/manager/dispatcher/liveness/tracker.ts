@@ -1,5 +1,12 @@
 import type { Instant } from '../../../base/index.ts';
-import { equalCanonical, heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
+import {
+  equalCanonical,
+  hasFeatureLevel,
+  heartbeatPeriodMs,
+  LEVEL_0_4,
+  type Node,
+  type NodeId,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { withoutImitatedTunnelKeys } from '../../tunnel-keys.ts';
 import type { DispatcherOptions } from '../options.ts';
@@ -186,7 +193,7 @@ export class LivenessTracker {
   #desiredNode(node: Node): Node | undefined {
     const { sessions, nodeId: self, storeNow } = this.#options;
     const session = sessions.get(node.ID);
-    if (session !== undefined) return withSession(this.#options.view, node, session, self);
+    if (session !== undefined) return withSession(this.#options.view, node, session, self, storeNow());
     const absence = this.#absences.get(node.ID);
     if (absence === undefined || node.Internal.SessionOwner !== self) return undefined;
     switch (absence.reason) {
@@ -204,16 +211,18 @@ export class LivenessTracker {
   }
 }
 
-function withSession(view: View, node: Node, session: Session, SessionOwner: NodeId): Node | undefined {
+function withSession(view: View, node: Node, session: Session, SessionOwner: NodeId, now: Instant): Node | undefined {
   const Addr = session.address ?? node.Status.Addr;
   const { DownSince: _downSince, MarkedDown: _markedDown, HasLeft, ...internal } = node.Internal;
   // A node that opens another session has not left after all, for example because its disk was restored.
   const left = HasLeft && internal.SessionID === session.id && { HasLeft };
+  const wasAbsent = node.Status.State === 'down' || node.Status.State === 'disconnected';
+  const returned = wasAbsent && hasFeatureLevel(view, LEVEL_0_4) && { ReturnedAt: now };
   const desired: Node = {
     ...node,
     Description: withoutImitatedTunnelKeys(view, node.ID, session.description),
     Status: { State: 'ready', ...(Addr === undefined ? {} : { Addr }) },
-    Internal: { ...internal, ...left, SessionID: session.id, BootID: session.bootId, SessionOwner },
+    Internal: { ...internal, ...left, ...returned, SessionID: session.id, BootID: session.bootId, SessionOwner },
   };
   return equalCanonical(desired, node) ? undefined : desired;
 }

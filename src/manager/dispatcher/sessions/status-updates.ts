@@ -3,6 +3,7 @@ import {
   compareStates,
   equalCanonical,
   isTerminal,
+  maxUnavailable,
   reasonOf,
   reportedAt,
   type Task,
@@ -202,7 +203,9 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
   const task = view.get('task', taskId);
   if (task === undefined || task.NodeID !== session.nodeId || !shouldStore(task, status)) return undefined;
   if (isSuperseded(view, session)) return undefined;
-  const object: Task = { ...task, Status: status, Internal: reportedAt(task, status, now) };
+  const service = status.Probes && view.get('service', task.ServiceID);
+  const hasBudget = service !== undefined && maxUnavailable(service.Spec) !== undefined;
+  const object: Task = { ...task, Status: status, Internal: reportedAt(task, status, now, hasBudget) };
   return {
     preconditions: [{ kind: 'revision', table: 'task', id: taskId, revision: task.Internal.Revision }],
     changes: [{ kind: 'put', table: 'task', object }],
