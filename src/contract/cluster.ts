@@ -506,6 +506,23 @@ export const workloadUsageSchema = named('WorkloadUsage', {
 });
 export type WorkloadUsage = Type.Static<typeof workloadUsageSchema>;
 
+const trafficSample = named('TrafficSample', {
+  Time: time(),
+  RequestRate: Type.Number({ description: 'The finished requests per second.' }),
+  ErrorRate: Type.Number({ description: "The responses with a status of 5xx per second, including the proxy's own." }),
+  ResponseMs: optional(
+    integer(
+      "The mean time until the response headers, over each proxy's last 1,024 requests. Absent without requests.",
+    ),
+  ),
+});
+const trafficSchema = named('Traffic', {
+  StepSeconds: step,
+  Samples: list(trafficSample, 'The sum over all proxies, oldest first.'),
+  Missing: missingNodes,
+});
+export type Traffic = Type.Static<typeof trafficSchema>;
+
 const DEFAULT_WINDOW_SECONDS = (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
 /** Nodes store the means of services, but not of tasks. */
 export const maxUsageWindowSeconds = {
@@ -693,6 +710,20 @@ export const clusterOperations = {
     permission: ['service', 'read'],
     query: usageQuery(maxUsageWindowSeconds.service),
     response: workloadUsageSchema,
+  },
+  'GET /services/{id}/traffic': {
+    id: 'getServiceTraffic',
+    summary: 'Get the recent HTTP requests to the routes of a service',
+    permission: ['service', 'read'],
+    query: usageQuery(maxUsageWindowSeconds.service),
+    response: trafficSchema,
+  },
+  'GET /stacks/{name}/traffic': {
+    id: 'getStackTraffic',
+    summary: 'Get the recent HTTP requests to the routes of a stack',
+    permission: ['stack', 'read'],
+    query: usageQuery(maxUsageWindowSeconds.service),
+    response: trafficSchema,
   },
   'GET /tasks/{id}/usage': {
     id: 'getTaskUsage',

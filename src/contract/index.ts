@@ -48,6 +48,7 @@ export {
   type ServiceSummary,
   statusSchema,
   type TaskSummary,
+  type Traffic,
   type WhatIf,
   type WorkloadUsage,
   whatIfSchema,

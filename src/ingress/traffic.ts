@@ -4,6 +4,7 @@ const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx', 'other'] as const;
 
 /** The requests that one node has proxied to one service since its daemon started. */
 export interface ServiceTraffic {
+  readonly serviceId: string;
   readonly service: string;
   readonly stack: string;
   /** The number of finished requests by status class, such as `5xx`. It includes the proxy's own responses. */
@@ -52,7 +53,7 @@ export class TrafficCounters {
       const names = backends.get(ID) ?? [];
       const current = names.flatMap((name) => this.#current.get(name) ?? []);
       const counts = [...current.map(({ requests }) => requests), ...names.map((name) => this.#carried.get(name))];
-      return { service, stack, requests: sumCounts(counts), meanResponseMs: weightedMean(current) };
+      return { serviceId: ID, service, stack, requests: sumCounts(counts), meanResponseMs: weightedMean(current) };
     });
   }
 }

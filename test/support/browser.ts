@@ -5,10 +5,10 @@ import { messageOf } from '../../src/base/index.ts';
 import { succeed } from './command.ts';
 
 /** Starts the Chromium that is on the `PATH`, without a window. */
-export async function launchBrowser(): Promise<Browser> {
+export async function launchBrowser(args: readonly string[] = []): Promise<Browser> {
   const executablePath = await succeed('sh', ['-c', 'command -v chromium']);
   // Playwright would exit on Ctrl-C, before a benchmark has removed its lab.
-  return chromium.launch({ executablePath, handleSIGINT: false, args: ['--disable-gpu', '--disable-quic'] });
+  return chromium.launch({ executablePath, handleSIGINT: false, args: ['--disable-gpu', '--disable-quic', ...args] });
 }
 
 const NETWORK_CHANGED = 'net::ERR_NETWORK_CHANGED';

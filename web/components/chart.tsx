@@ -1,7 +1,6 @@
 import { useEffect, useRef } from 'react';
 import Plot from 'uplot';
-import { bytes, clock, cores, dateTime } from '../data/format.ts';
-import type { NodeSample, TaskSample } from '../data/types.ts';
+import { bytes, clock, cores, dateTime, milliseconds, perSecond } from '../data/format.ts';
 
 const HEIGHT = 140;
 /** These colors are legible in both themes, so a change of theme needs no redraw. */
@@ -14,6 +13,9 @@ const metrics = {
     minimum: 2 ** 20,
     steps: { incrs: Array.from({ length: 50 }, (_, power) => 2 ** power) },
   },
+  RequestRate: { format: perSecond, color: '#2fa66a', minimum: 0.5, steps: {} },
+  ErrorRate: { format: perSecond, color: '#e5484d', minimum: 0.5, steps: {} },
+  ResponseMs: { format: milliseconds, color: '#8e6cf0', minimum: 10, steps: {} },
 };
 
 /** Adds a third series, which is drawn in steps against an axis of its own. */
@@ -44,7 +46,7 @@ export interface Mark {
   readonly text: string;
 }
 
-type Sample = NodeSample | TaskSample;
+type Sample = { readonly Time: string } & Partial<Record<keyof typeof metrics, number>>;
 
 const secondsOf = ({ Time }: { Time: string }) => Date.parse(Time) / 1_000;
 
@@ -146,5 +148,12 @@ export default function Chart({
       plot.destroy();
     };
   }, [samples, stepSeconds, range, field, marks, replicasAt]);
-  return <div ref={box} className="chart" role="img" aria-label={`Usage in the last ${range.name}`} />;
+  return (
+    <div
+      ref={box}
+      className="chart"
+      role="img"
+      aria-label={`${field === 'NanoCPUs' || field === 'MemoryBytes' ? 'Usage' : 'Traffic'} in the last ${range.name}`}
+    />
+  );
 }

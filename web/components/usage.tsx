@@ -32,40 +32,56 @@ export function TaskUsage({ id }: { id: string }) {
 
 /** Shows the CPU and memory charts of a node or a service, with the deployments of that service or of the cluster. */
 export function Usage({ kind, id, replicasAt }: UsageProps) {
-  const serviceId = kind === 'service' ? id : undefined;
-  const [name, setName] = useParam('range');
-  const range = ranges.find((each) => each.name === name) ?? ranges[0];
-  const { marks, note } = useDeployments(range, serviceId);
+  const range = useRange();
+  const { marks, note } = useDeployments(range, kind === 'service' ? { service: id } : undefined);
   return (
     <>
-      <div className="row spread">
-        <fieldset className="row ranges" aria-label="Time range of the charts">
-          {ranges.map((each) => (
-            <button
-              key={each.name}
-              type="button"
-              className="chip"
-              aria-pressed={each === range}
-              onClick={() => setName(each === ranges[0] ? '' : each.name)}
-            >
-              {each.label}
-            </button>
-          ))}
-        </fieldset>
-        <small>{note}</small>
-      </div>
+      <RangeChoice note={note} />
       <Charts kind={kind} id={id} range={range} marks={marks} {...(replicasAt && { replicasAt })} />
     </>
   );
 }
 
-function useDeployments({ seconds }: Range, serviceId: string | undefined): { marks: Mark[]; note: string } {
+/** Returns the time range of all charts on the page. */
+export function useRange(): Range {
+  const [name] = useParam('range');
+  return ranges.find((each) => each.name === name) ?? ranges[0];
+}
+
+export function RangeChoice({ note }: { note: string }) {
+  const [, setName] = useParam('range');
+  const range = useRange();
+  return (
+    <div className="row spread">
+      <fieldset className="row ranges" aria-label="Time range of the charts">
+        {ranges.map((each) => (
+          <button
+            key={each.name}
+            type="button"
+            className="chip"
+            aria-pressed={each === range}
+            onClick={() => setName(each === ranges[0] ? '' : each.name)}
+          >
+            {each.label}
+          </button>
+        ))}
+      </fieldset>
+      <small>{note}</small>
+    </div>
+  );
+}
+
+/** Returns the deployments of a service or a stack, or those of the cluster without a filter. */
+export function useDeployments(
+  { seconds }: Range,
+  filter?: { service: string } | { stack: string },
+): { marks: Mark[]; note: string } {
   const sinceMs = Math.floor((useNow(60_000) - seconds * 1_000) / SINCE_STEP_MS) * SINCE_STEP_MS;
   const query = {
     kind: 'deployment',
     since: new Date(sinceMs).toISOString(),
     limit: '500',
-    ...(serviceId && { service: serviceId }),
+    ...filter,
   };
   const { data, error } = useApi(v1('GET /history', { query }), { everyMs: 30_000 });
   const marks = useMemo(
@@ -80,7 +96,7 @@ function useDeployments({ seconds }: Range, serviceId: string | undefined): { ma
   if (error) return { marks, note: `Deployments are not marked: ${error.message}` };
   if (marks.length === 0) return { marks, note: '' };
   const isComplete = data?.Omitted === 0 && data.Incomplete.length === 0;
-  const subject = serviceId === undefined ? 'deployments in the cluster' : 'deployments';
+  const subject = filter === undefined ? 'deployments in the cluster' : 'deployments';
   return { marks, note: `Vertical lines mark ${subject}.${isComplete ? '' : ' Some may be missing.'}` };
 }
 

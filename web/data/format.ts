@@ -37,3 +37,6 @@ export function changeFlags(name: 'env' | 'label', before: readonly string[], af
     ...after.filter((entry) => !before.includes(entry)).map((entry) => `--${name}-add ${quote(entry)}`),
   ];
 }
+
+export const perSecond = (rate: number) => `${Number(rate.toPrecision(3))}/s`;
+export const milliseconds = (ms: number) => `${ms} ms`;

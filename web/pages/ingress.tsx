@@ -13,6 +13,7 @@ import {
   useMatcher,
 } from '../components/basics.tsx';
 import { ServiceLink } from '../components/objects.tsx';
+import { RouteAddress } from '../components/traffic.tsx';
 import { send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, dateTime, quote, sentence } from '../data/format.ts';
@@ -118,7 +119,7 @@ function Details({ status }: { status: IngressStatus }) {
               : 'To add a route, give a service the labels ruche.http.host and ruche.http.port.'
           }
           columns={{
-            Address: (route) => <Address route={route} status={status} />,
+            Address: (route) => <RouteAddress route={route} status={status} />,
             Service: ({ ServiceID, Service }) => {
               const service = serviceById.get(ServiceID);
               return service ? <ServiceLink service={service} /> : Service;
@@ -161,17 +162,6 @@ function Details({ status }: { status: IngressStatus }) {
 function certificatesOf(routes: readonly Route[]) {
   const all = routes.flatMap(({ Host, Certificate }) => (Certificate ? [{ Host, ...Certificate }] : []));
   return [...new Map(all.map((certificate) => [certificate.Host, certificate])).values()];
-}
-
-function Address({ route: { Host, Path, Certificate }, status }: { route: Route; status: IngressStatus }) {
-  const [scheme, port, defaultPort] = Certificate ? ['https', status.HTTPSPort, 443] : ['http', status.HTTPPort, 80];
-  const url = `${scheme}://${Host}${port === defaultPort ? '' : `:${port}`}${Path}`;
-  if (Host.startsWith('*')) return <span className="name">{url}</span>;
-  return (
-    <a className="name" href={url} target="_blank" rel="noreferrer">
-      {url}
-    </a>
-  );
 }
 
 function CertificateNotice({

@@ -8,6 +8,7 @@ import { Timeline } from '../components/history.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks } from '../components/objects.tsx';
 import { RebalanceNotice } from '../components/rebalance.tsx';
 import { RunsCard } from '../components/runs.tsx';
+import { Traffic } from '../components/traffic.tsx';
 import { TaskUsage, Usage } from '../components/usage.tsx';
 import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
@@ -76,6 +77,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
               {service.Run && <RunsCard service={service} />}
               <Problems kind="service" id={ID} version={state.label} />
               {service.Autoscaled ? <AutoscaledUsage service={service} /> : <Usage kind="service" id={ID} />}
+              <Traffic subject={{ service: ID }} services={[service]} />
               <Tasks tasks={tasks} />
             </>
           ),

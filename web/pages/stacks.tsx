@@ -4,6 +4,7 @@ import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Logs, Tasks } from '../components/objects.tsx';
+import { Traffic } from '../components/traffic.tsx';
 import { useCluster } from '../data/cluster.ts';
 import { count, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -83,7 +84,12 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
         base={stackHref(stack)}
         current={tab}
         views={{
-          services: <ServiceTable services={services} />,
+          services: (
+            <>
+              <ServiceTable services={services} />
+              <Traffic subject={{ stack }} services={services} />
+            </>
+          ),
           deployments: summaries === undefined ? <Loading error={error} /> : deployments,
           history: <Timeline filter={{ stack }} args={['--stack', stack]} />,
           tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,

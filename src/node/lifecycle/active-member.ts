@@ -186,6 +186,7 @@ export class ActiveMember {
       nodeId: member.nodeId,
       connections,
       usageDirectory: options.directory.usageDirectory,
+      readTraffic: async () => (await this.#proxy?.readTraffic()) ?? [],
       agent: () => this.#agent,
     });
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));

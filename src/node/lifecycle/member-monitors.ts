@@ -1,5 +1,5 @@
 import type { Agent } from '../../agent/index.ts';
-import { UsageArchive } from '../../history/index.ts';
+import { type TrafficReading, UsageArchive } from '../../history/index.ts';
 import type { NodeId, RecordingErrors } from '../../model/index.ts';
 import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
 import { diskCheck } from '../conditions/disk-check.ts';
@@ -18,6 +18,7 @@ export interface MemberMonitorsOptions {
   readonly nodeId: NodeId;
   readonly connections: MemberConnections;
   readonly usageDirectory: string;
+  readonly readTraffic: () => Promise<readonly TrafficReading[]>;
   /** Returns the agent, once it has started. */
   readonly agent: () => Agent | undefined;
 }
@@ -41,6 +42,7 @@ export class MemberMonitors {
     this.#sampler = new UsageSampler({
       ...context,
       archive: this.#archive,
+      readTraffic: options.readTraffic,
       containers: () => agent()?.runningContainers() ?? [],
       disks: () => this.diskReport?.usage.values() ?? [],
     });
@@ -49,6 +51,7 @@ export class MemberMonitors {
       nodeId,
       peers: connections.peers,
       history: this.#sampler.history,
+      traffic: this.#sampler.traffic,
       archive: this.#archive,
       manager: () => connections.manager,
     });

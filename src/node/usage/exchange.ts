@@ -1,5 +1,5 @@
 import { type Clock, type Instant, wallTime, withTimeout } from '../../base/index.ts';
-import { NODE_SERIES, type UsageArchive, type UsageHistory } from '../../history/index.ts';
+import { isTrafficSeries, NODE_SERIES, type UsageArchive, type UsageHistory } from '../../history/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, UsageQuery, UsageReport } from '../../model/index.ts';
 import { type Peers, rpcError, usageQuery } from '../../rpc/index.ts';
@@ -11,6 +11,7 @@ export interface UsageExchangeOptions {
   readonly peers: Peers;
   readonly clock: Clock;
   readonly history: UsageHistory;
+  readonly traffic: UsageHistory;
   readonly archive: UsageArchive;
   readonly manager: () => Pick<Manager, 'view'> | undefined;
 }
@@ -58,13 +59,13 @@ export class UsageExchange {
   }
 
   async #queryOwn(query: UsageQuery, sentAt: Instant): Promise<UsageReport> {
-    const { clock, history, archive } = this.#options;
+    const { clock, history, traffic, archive } = this.#options;
     const { kind, id, stepMs } = query;
     const series = kind === 'node' ? NODE_SERIES : id;
     const wallSkewMs = wallTime(clock) - sentAt;
     if (stepMs !== undefined)
       return { points: await archive.means(series, query, stepMs, wallSkewMs), latest: [], stepMs };
-    const recent = history.query(query, clock.now() - sentAt);
+    const recent = (isTrafficSeries(id) ? traffic : history).query(query, clock.now() - sentAt);
     if (kind !== 'node' && kind !== 'service') return recent;
     // In the first hour after a restart, only the archive has the start of that hour.
     const oldestAge = recent.points[0]?.age ?? -1;

@@ -1,7 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Agent } from '../../agent/index.ts';
-import { type Clock, type Instant, type Log, messageOf, sleep, wallTime } from '../../base/index.ts';
-import { NODE_SERIES, type TaskIdentity, type UsageArchive, UsageHistory } from '../../history/index.ts';
+import { type Clock, type Instant, type Log, messageOf, sleep, wallTime, withTimeout } from '../../base/index.ts';
+import {
+  NODE_SERIES,
+  type TaskIdentity,
+  TrafficRates,
+  type TrafficReading,
+  type UsageArchive,
+  UsageHistory,
+} from '../../history/index.ts';
 import { addUsage, USAGE_INTERVAL_MS } from '../../model/index.ts';
 import type { DiskUsage } from '../../os/index.ts';
 import {
@@ -19,6 +26,7 @@ import {
 
 /** The number of containers that are read in one event loop turn. */
 const SLICE_CONTAINERS = 16;
+const TRAFFIC_TIMEOUT_MS = 5_000;
 
 export type TaskContainer = ReturnType<Agent['runningContainers']>[number];
 
@@ -28,6 +36,8 @@ export interface UsageSamplerOptions {
   readonly containers: () => readonly TaskContainer[];
   readonly disks: () => Iterable<DiskUsage>;
   readonly archive: Pick<UsageArchive, 'add'>;
+  /** Reads the counters of the node's HTTP proxy. */
+  readonly readTraffic?: () => Promise<readonly TrafficReading[]>;
   readonly read?: ReadFile;
 }
 
@@ -50,6 +60,10 @@ export interface UsageReading {
 /** The only place where a node measures resource usage. It keeps the latest counters and an hour of rates, and feeds the archive. */
 export class UsageSampler {
   readonly history = new UsageHistory();
+  /** It has each `trafficSeries` in the place of a service with one task. */
+  readonly traffic = new UsageHistory();
+  readonly #trafficRates = new TrafficRates();
+  #trafficIdentities = new Map<string, TaskIdentity>();
   readonly #options: UsageSamplerOptions;
   readonly #read: ReadFile;
   readonly #stopping = new AbortController();
@@ -106,10 +120,25 @@ export class UsageSampler {
     const cpu = perSecond(host.cpuNanos - before.host.cpuNanos, at - before.at);
     const node = [cpu, host.cpus * 1e9, host.memoryBytes, host.totalMemoryBytes, totalBytes - freeBytes, totalBytes];
     this.history.add(due, node, rates);
-    const series = new Map<string, readonly number[]>([[NODE_SERIES, node]]);
+    const series = await this.#sampleTraffic(due);
+    series.set(NODE_SERIES, node);
     for (const [{ serviceId }, values] of rates) series.set(serviceId, addUsage(series.get(serviceId), values));
     // The monotonic clock does not continue across restarts, so the archive uses the time of day.
     archive.add(due + wallTime(clock) - clock.now(), series);
+  }
+
+  async #sampleTraffic(due: Instant): Promise<Map<string, readonly number[]>> {
+    const { clock, readTraffic } = this.#options;
+    if (readTraffic === undefined) return new Map();
+    const timeout = { what: 'reading the counters of the proxy', timeoutMs: TRAFFIC_TIMEOUT_MS };
+    // The proxy reports its own failures. The charts get a gap, and the next sample covers it.
+    const readings = await withTimeout(clock, timeout, readTraffic).catch(() => undefined);
+    if (readings === undefined) return new Map();
+    const series = this.#trafficRates.sample(clock.now(), readings);
+    const identityOf = (name: string) => this.#trafficIdentities.get(name) ?? { taskId: name, serviceId: name };
+    this.#trafficIdentities = new Map(Array.from(series.keys(), (name) => [name, identityOf(name)]));
+    this.traffic.add(due, [], new Map(Array.from(series, ([name, values]) => [identityOf(name), values])));
+    return series;
   }
 
   async #readAll(): Promise<UsageReading> {

@@ -93,7 +93,7 @@ test('installs no unsigned packages when it is given a key', async () => {
 test('can be interrupted during the installation', slow, async () => {
   const child = spawn('nsenter', [...machines.workstation, ...RUCHE, ...create().split(' ')]);
   const ended = Promise.all([text(child.stderr), once(child, 'exit')]);
-  await machines.on(1, 'until [ -e /usr/lib/ruche ]; do sleep 0.05; done');
+  await Promise.race([ended, machines.on(1, 'until [ -e /usr/lib/ruche ]; do sleep 0.05; done')]);
   child.kill('SIGINT');
   expect(await ended).toEqual([expect.stringContaining('interrupted\nYou can run the command again'), [1, null]]);
 });

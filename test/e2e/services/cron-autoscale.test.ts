@@ -128,7 +128,8 @@ describe('autoscaling', { timeout: 900_000 }, () => {
     const health = [
       '--health-cmd',
       'test -x /www/cgi-bin/index.cgi',
-      ...words('--health-interval 3s --health-timeout 30s'),
+      // Each check counts as the task's CPU usage, so frequent ones would keep an idle service above its target.
+      ...words('--health-interval 10s --health-timeout 30s'),
     ];
     await docker(`${create} --reserve-cpu 0.04`, ...labels, ...health, 'busybox', 'sh', '-c', SERVER);
     const targets = swarm.hosts.map((name) => ({ name, host: labHostAddress(swarm.lab, { name }), port: 8080 }));

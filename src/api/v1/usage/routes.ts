@@ -3,8 +3,10 @@ import {
   type ClusterUsage,
   maxUsageWindowSeconds,
   type NodeUsage,
+  type Traffic,
   type WorkloadUsage,
 } from '../../../contract/index.ts';
+import { describeTraffic, trafficSeries } from '../../../history/index.ts';
 import {
   addUsage,
   MAX_USAGE_SAMPLES,
@@ -48,7 +50,7 @@ export function usageHandlers(ports: ApiPorts) {
     const key = JSON.stringify(selection);
     const stepMs = stepOf(selection);
     const query = { ...selection, origin: Math.floor(origin / stepMs) * stepMs };
-    // The key includes the kind, and each kind has one collector.
+    // The key includes the kind and the series, which determine the collector.
     const response = (cache.get(key) as Promise<Usage> | undefined) ?? collect(ports, view, query);
     cache.set(key, response);
     return json(await response);
@@ -60,7 +62,15 @@ export function usageHandlers(ports: ApiPorts) {
     const { ID } = kind === 'task' ? findNewestTask(view, reference) : findObject(view, kind, reference);
     return respond(collect, view, { kind, id: ID, ...window });
   };
+  const traffic = async (exchange: Exchange, kind: 'service' | 'stack') => {
+    const window = parseWindow(exchange.query.get('window'), maxUsageWindowSeconds.service);
+    const view = await latestView(ports.swarm, exchange.signal);
+    const id = kind === 'stack' ? exchange.param('name') : findObject(view, kind, exchange.param('id')).ID;
+    return respond(collectTraffic, view, { kind: 'service', id: trafficSeries(kind, id), ...window });
+  };
   return {
+    'GET /services/{id}/traffic': (exchange) => traffic(exchange, 'service'),
+    'GET /stacks/{name}/traffic': (exchange) => traffic(exchange, 'stack'),
     'GET /usage': async ({ signal }) =>
       respond(clusterUsage, await latestView(ports.swarm, signal), {
         kind: 'summary',
@@ -134,6 +144,16 @@ async function workloadUsage(ports: ApiPorts, view: View, query: UsageQuery): Pr
   // The store no longer shows where the service ran days ago.
   const Missing = query.stepMs === undefined ? missing.filter(({ ID }) => hosts.has(ID)) : missing;
   return { StepSeconds: stepOf(query) / 1_000, Samples, Tasks, Missing };
+}
+
+async function collectTraffic(ports: ApiPorts, view: View, query: UsageQuery): Promise<Traffic> {
+  let totals: readonly UsagePoint[] = [];
+  // Any node may have run a proxy earlier.
+  const Missing = await gather(ports, allNodes(view), query, ({ points }) => {
+    if (points.length > 0) totals = meanUsage([...totals, ...points]);
+  });
+  const Samples = totals.map((point) => ({ ...toSample([], point, query), ...describeTraffic(point.values) }));
+  return { StepSeconds: stepOf(query) / 1_000, Samples, Missing };
 }
 
 /** Passes the report of each node to `add`, and returns the nodes that did not report. */

@@ -1,0 +1,84 @@
+import { lazy } from 'react';
+import { USAGE_MS, useApi, v1 } from '../data/api.ts';
+import { count, milliseconds, perSecond } from '../data/format.ts';
+import type { IngressStatus, ServiceSummary } from '../data/types.ts';
+import { Badge, Boundary, Card, Loading } from './basics.tsx';
+import { RangeChoice, useDeployments, useRange } from './usage.tsx';
+
+const Chart = lazy(() => import('./chart.tsx'));
+
+type Route = IngressStatus['Routes'][number];
+/** The ID of a service, or the name of a stack. */
+type Subject = { service: string } | { stack: string };
+
+const charts = [
+  { field: 'RequestRate', title: 'Requests', format: perSecond },
+  { field: 'ErrorRate', title: 'Errors (5xx)', format: perSecond },
+  { field: 'ResponseMs', title: 'Mean response time', format: milliseconds },
+] as const;
+
+/** Shows the URLs of some services and the requests to them, or nothing if they have no routes. */
+export function Traffic({ subject, services }: { subject: Subject; services: readonly ServiceSummary[] }) {
+  const { data: status } = useApi(v1('GET /ingress'), { everyMs: USAGE_MS });
+  const names = new Set(services.map(({ Name }) => Name));
+  const routes = status?.Routes.filter(({ Service, Withheld }) => names.has(Service) && !Withheld) ?? [];
+  if (status === undefined || routes.length === 0) return null;
+  return (
+    <>
+      <Card title="URLs" aside={!status.Enabled && 'The ingress is disabled'}>
+        {routes.map((route) => (
+          <div key={route.Host + route.Path} className="row">
+            <RouteAddress route={route} status={status} />
+            {route.Tasks === 0 && <Badge tone="bad" label="No task is ready" />}
+          </div>
+        ))}
+      </Card>
+      <Charts subject={subject} />
+    </>
+  );
+}
+
+function Charts({ subject }: { subject: Subject }) {
+  const range = useRange();
+  const { marks, note } = useDeployments(range, subject);
+  const query = { window: range.seconds };
+  const request =
+    'stack' in subject
+      ? v1('GET /stacks/{name}/traffic', { name: subject.stack, query })
+      : v1('GET /services/{id}/traffic', { id: subject.service, query });
+  const { data, error } = useApi(request, { everyMs: range.everyMs });
+  if (data === undefined) return <Loading error={error} />;
+  const { Samples, StepSeconds, Missing } = data;
+  const last = range.name === 'hour' ? Samples.at(-1) : undefined;
+  return (
+    <>
+      {/* The page of a service has this choice above its other charts. */}
+      {'stack' in subject && <RangeChoice note={note} />}
+      <div className="columns narrow">
+        {charts.map(({ field, title, format }) => (
+          <Card key={field} title={title} aside={last?.[field] !== undefined && format(last[field])}>
+            <Boundary>
+              {Samples.length > 0 ? (
+                <Chart {...{ samples: Samples, stepSeconds: StepSeconds, range, field, marks }} />
+              ) : (
+                <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
+              )}
+            </Boundary>
+            {Missing.length > 0 && <small>{count(Missing.length, 'node')} did not report.</small>}
+          </Card>
+        ))}
+      </div>
+    </>
+  );
+}
+
+export function RouteAddress({ route: { Host, Path, Certificate }, status }: { route: Route; status: IngressStatus }) {
+  const [scheme, port, defaultPort] = Certificate ? ['https', status.HTTPSPort, 443] : ['http', status.HTTPPort, 80];
+  const url = `${scheme}://${Host}${port === defaultPort ? '' : `:${port}`}${Path}`;
+  if (Host.startsWith('*')) return <span className="name">{url}</span>;
+  return (
+    <a className="name" href={url} target="_blank" rel="noreferrer">
+      {url}
+    </a>
+  );
+}
