@@ -104,6 +104,36 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The backup of {{ or $labels.service "the cluster state" }} has failed or is overdue. "ruche status" has the reason.'
+      - alert: BackupOld
+        expr: time() - max by (service) (ruche_volume_backup_last_success_timestamp_seconds > 0) > 86400 * 8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The last backup of {{ or $labels.service "the cluster state" }} is more than eight days old. Run "ruche backup ls".'
+      - alert: BackupRepositoryFailing
+        expr: max(ruche_backup_repository_failing) == 1
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The check of the backup repository has failed. Run "ruche status".'
+      - alert: DataMissing
+        expr: max by (volume) (ruche_volume_missing_copies) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Data of the volume {{ $labels.volume }} is missing. Run "ruche status".'
+      - alert: RouteWithoutTasks
+        expr: max by (route) (ruche_ingress_route_tasks) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No task serves {{ $labels.route }}. Run "ruche ingress status".'
+      - alert: NoPrimary
+        expr: max by (service) (ruche_service_has_primary) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The service has no primary. Run "ruche explain {{ $labels.service }}".'
       - alert: LogShippingFailing
         expr: increase(ruche_log_shipping_failures_total[5m]) > 0
         for: 10m

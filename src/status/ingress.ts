@@ -194,7 +194,8 @@ function certificateLookup(view: View, now: Instant): CertificateLookup {
   };
 }
 
-function routeStatuses(view: View, service: Service, certificateOf: CertificateLookup): readonly RouteStatus[] {
+/** Returns one entry for each host name of each route of a service. */
+export function routeStatuses(view: View, service: Service, certificateOf: CertificateLookup): readonly RouteStatus[] {
   const Stack = stackOf(service);
   const common = { ServiceID: service.ID, Service: service.Spec.Name ?? '', ...(Stack && { Stack }) };
   const withheld = new Set(service.Internal.RouteTransfer?.Withheld.map(routeAddressKey));

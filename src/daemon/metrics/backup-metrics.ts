@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import type { BackupStatus } from '../../contract/index.ts';
-import { findRepository } from '../../control/index.ts';
+import { describeRecordProblem, findRepository } from '../../control/index.ts';
+import type { VolumeRecord } from '../../model/index.ts';
 import { backupStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
 import { gauge } from './metric.ts';
@@ -49,4 +50,21 @@ export function volumeMoveMetric(view: View): Metric {
   const byPhase = Map.groupBy(view.list('volumeMove'), ({ Status }) => Status.Phase);
   const samples = Array.from(byPhase, ([phase, moves]) => ({ labels: { phase }, value: moves.length }));
   return gauge('ruche_volume_moves', 'Number of volume moves that are in progress or have ended within a day', samples);
+}
+
+/** Returns whether the data of each volume is lost, or out of reach on a node that is down. */
+export function volumeDataMetric(view: View): Metric {
+  const records = [...view.list('volumeRecord')].filter(({ State }) => State !== 'new');
+  const isMissing = (record: VolumeRecord) =>
+    describeRecordProblem(view, record) !== undefined || view.get('node', record.NodeID)?.Status.State === 'down';
+  const copiesByName = Map.groupBy(records, ({ Name }) => Name);
+  const samples = Array.from(copiesByName, ([volume, copies]) => ({
+    labels: { volume, stack: copies[0]?.Stack ?? '' },
+    value: copies.filter(isMissing).length,
+  }));
+  return gauge(
+    'ruche_volume_missing_copies',
+    'Number of copies of a volume that are lost, left behind or on a node that is down',
+    samples,
+  );
 }

@@ -2,9 +2,9 @@ import { addressUsage } from '../../control/index.ts';
 import type { ManagerStats } from '../../manager/index.ts';
 import { conditionsOf, nameOf, unreachablePeersOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { volumeBackupMetrics, volumeMoveMetric } from './backup-metrics.ts';
+import { volumeBackupMetrics, volumeDataMetric, volumeMoveMetric } from './backup-metrics.ts';
 import { imageMetrics } from './image-metrics.ts';
-import { certificateMetrics } from './ingress-metrics.ts';
+import { certificateMetrics, routeMetric } from './ingress-metrics.ts';
 import { byNodeState, byTaskState, counter, durations, gauge } from './metric.ts';
 import type { ScrapeInput } from './metrics.ts';
 import { notificationMetrics } from './notification-metrics.ts';
@@ -33,6 +33,8 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     ...serviceMetrics(manager.view(), metrics.restarts),
     ...addressMetrics(manager.view()),
     ...certificateMetrics(manager.view()),
+    routeMetric(manager.view()),
+    volumeDataMetric(manager.view()),
     ...imageMetrics(manager.view()),
     ...notificationMetrics(manager.view()),
     ...volumeBackupMetrics(manager.view(), manager.storeNow()),

@@ -1,6 +1,7 @@
 import { desiredCertificate } from '../../control/index.ts';
 import { hostClaims } from '../../model/index.ts';
 import type { ServiceTraffic } from '../../node/index.ts';
+import { routeStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric, Sample } from './text-format.ts';
@@ -47,4 +48,16 @@ export function certificateMetrics(view: View): Metric[] {
     ),
     gauge('ruche_ingress_certificate_failures', 'Number of consecutive failures to get a certificate', failures),
   ];
+}
+
+/** Returns the number of tasks behind each route, without the routes that another service has taken over. */
+export function routeMetric(view: View): Metric {
+  const samples = [...view.list('service')]
+    .flatMap((service) => routeStatuses(view, service, () => undefined))
+    .filter(({ Withheld }) => !Withheld)
+    .map(({ Host, Path, Service, Stack = '', Tasks }) => ({
+      labels: { route: Host + Path, service: Service, stack: Stack },
+      value: Tasks,
+    }));
+  return gauge('ruche_ingress_route_tasks', 'Number of tasks that serve a route', samples);
 }

@@ -1,3 +1,4 @@
+import { describeMissingPrimary, needsPrimary } from '../../control/tasks/index.ts';
 import { autoscalePolicy, runStates, type UpdateState } from '../../model/index.ts';
 import { summarizeService } from '../../status/index.ts';
 import type { Commit, View } from '../../store/index.ts';
@@ -48,6 +49,7 @@ export function serviceMetrics(view: View, restarts: RestartCounts): Metric[] {
       ...summary,
       Cron,
       Autoscale,
+      hasPrimary: needsPrimary(service) ? Number(describeMissingPrimary(view, service) === undefined) : undefined,
       policy: autoscalePolicy(service.Spec),
       labels: { service: summary.Name, stack: summary.Stack ?? '', mode: summary.Mode },
     };
@@ -107,6 +109,11 @@ export function serviceMetrics(view: View, restarts: RestartCounts): Metric[] {
       'ruche_service_replicas_ready',
       'Number of running tasks of a service that do not fail a readiness probe',
       services.map(({ labels, RunningTasks, UnreadyTasks = 0 }) => ({ labels, value: RunningTasks - UnreadyTasks })),
+    ),
+    gauge(
+      'ruche_service_has_primary',
+      'Whether a service with a primary probe has a primary that is ready',
+      each(({ hasPrimary }) => hasPrimary),
     ),
     gauge(
       'ruche_service_update_state',
