@@ -31,5 +31,5 @@ test('only the known packages have install scripts, which must never run', () =>
   const scripted = packages
     .filter(([, locked]) => locked.hasInstallScript)
     .map(([path]) => path.replace('node_modules/', ''));
-  expect(scripted.sort()).toEqual(['esbuild', 'msgpackr-extract']);
+  expect(scripted.sort()).toEqual(['esbuild', 'msgpackr-extract', 'protobufjs']);
 });
