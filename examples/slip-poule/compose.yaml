@@ -7,6 +7,8 @@ services:
     networks: [disco]
     deploy:
       replicas: 3
+      # A new task gets minutes to pass its first health check, but slip needs seconds.
+      labels: {ruche.update.deadline: 30s}
       update_config: {order: start-first, failure_action: rollback, monitor: 1s}
       rollback_config: {order: start-first, monitor: 1s}
   poule:

@@ -68,7 +68,7 @@ test('rejects a join with a wrong token or with the token of another swarm', asy
   expect(await join(token, '127.0.0.1:9')).toMatch(/failed to connect to a manager at 127.0.0.1:9 .*ECONNREFUSED/);
   expect((await worker.docker(['info', '--format', '{{.Swarm.LocalNodeState}}'])).stdout.trim()).toBe('inactive');
 
-  await cluster.waitForStatus('node4', 'Down', 5_000);
+  await cluster.waitForStatus('node4', 'Down');
   const down = await nodeIdOf('node4');
   await cluster.docker('node', 'rm', down);
   const joinOutput = await worker.dockerOk(['swarm', 'join', '--token', token, address]);
@@ -171,7 +171,7 @@ test('pause keeps existing tasks and accepts no new ones, drain moves tasks, and
   await cluster.waitForTaskNodes('web', (taskNodes) => taskNodes.length === 8);
   expect((await cluster.runningTaskNodes('web')).filter((name) => name === 'node3')).toHaveLength(1);
   await cluster.docker('node', 'update', '--availability', 'drain', 'node3');
-  await cluster.waitForTaskNodes('web', (taskNodes) => taskNodes.length === 8 && !taskNodes.includes('node3'), 30_000);
+  await cluster.waitForTaskNodes('web', (taskNodes) => taskNodes.length === 8 && !taskNodes.includes('node3'));
   await cluster.docker('node', 'update', '--availability', 'active', 'node3');
   await cluster.docker('service', 'scale', '--detach', 'web=9');
   await cluster.waitForTaskNodes('web', (taskNodes) => taskNodes.length === 9 && taskNodes.includes('node3'));
@@ -204,6 +204,19 @@ test('a killed worker is marked down, its tasks are rescheduled, and it returns 
   await cluster.docker('service', 'rm', 'steady');
 });
 
+test('a worker that leaves removes its containers and is marked down', async () => {
+  await create('left', '--mode', 'global');
+  await cluster.waitForTaskNodes('left', (taskNodes) => taskNodes.length === 4);
+  const worker = cluster.node('node3');
+  await worker.dockerOk(['swarm', 'leave']);
+  expect(await worker.dockerOk(['ps', '-aq'])).toBe('');
+  await cluster.waitForStatus('node3', 'Down');
+  await cluster.docker('node', 'rm', 'node3');
+  await cluster.join(worker);
+  await cluster.waitForTaskNodes('left', (taskNodes) => taskNodes.join() === names.join());
+  await cluster.docker('service', 'rm', 'left');
+});
+
 test('agents keep their tasks running without a manager and reconnect when it returns', async () => {
   // No later test can wait for a node to go down, because agents keep this period until their next heartbeat.
   await setHeartbeat(cluster.manager.socket, 'long');
@@ -218,7 +231,7 @@ test('agents keep their tasks running without a manager and reconnect when it re
   expect(await worker.dockerOk(['ps', '-q', '--no-trunc'])).toBe(container);
   expect(await worker.get('/nodes')).toMatchObject({ status: 503, body: { message: notManagerMessage } });
   await cluster.manager.launch();
-  await cluster.waitForNodes((nodes) => nodes.every(({ Status }) => Status === 'Ready'), 30_000);
+  await cluster.waitForNodes((nodes) => nodes.every(({ Status }) => Status === 'Ready'));
   expect(await cluster.runningTaskNodes('lasting')).toEqual(names);
   expect(await worker.dockerOk(['ps', '-q', '--no-trunc'])).toBe(container);
   await cluster.docker('service', 'rm', 'lasting');
@@ -244,22 +257,7 @@ test('removing a ready node requires --force, after which the node stops its tas
   await cluster.docker('service', 'rm', 'moved');
 });
 
-test('a worker that leaves removes its containers and is marked down', async () => {
-  await create('left', '--mode', 'global');
-  await cluster.waitForTaskNodes('left', (taskNodes) => taskNodes.length === 4);
-  const worker = cluster.node('node3');
-  await worker.dockerOk(['swarm', 'leave']);
-  expect(await worker.dockerOk(['ps', '-aq'])).toBe('');
-  await cluster.waitForStatus('node3', 'Down', 5_000);
-  await cluster.docker('node', 'rm', 'node3');
-  await cluster.join(worker);
-  await cluster.waitForTaskNodes('left', (taskNodes) => taskNodes.join() === names.join());
-  await cluster.docker('service', 'rm', 'left');
-});
-
 test('promoting and demoting a worker does not restart its tasks', async () => {
-  // No later test can wait for a node to go down, because agents keep this period until their next heartbeat.
-  await setHeartbeat(cluster.manager.socket, 'long');
   await create('lasting', '--mode', 'global');
   await cluster.waitForTaskNodes('lasting', (taskNodes) => taskNodes.join() === names.join());
   const worker = cluster.node('node2');
@@ -267,7 +265,7 @@ test('promoting and demoting a worker does not restart its tasks', async () => {
   await cluster.docker('node', 'promote', 'node2');
   const statusOf = (nodes: readonly ListedNode[], name: string) =>
     nodes.find(({ Hostname }) => Hostname === name)?.ManagerStatus;
-  await cluster.waitForNodes((nodes) => statusOf(nodes, 'node2') === 'Reachable', 30_000);
+  await cluster.waitForNodes((nodes) => statusOf(nodes, 'node2') === 'Reachable');
   await waitFor('the new manager serves requests', async () => (await worker.docker(['node', 'ls'])).status === 0);
   expect(await worker.dockerOk(['info', '--format', '{{.Swarm.ControlAvailable}} {{.Swarm.Managers}}'])).toBe('true 2');
   await worker.dockerOk(['service', 'update', '-q', '--detach', '--label-add', 'by=node2', 'lasting']);
@@ -277,7 +275,7 @@ test('promoting and demoting a worker does not restart its tasks', async () => {
   expect(lines).toEqual(Array(4).fill('started'));
 
   await cluster.docker('node', 'demote', 'node2');
-  await cluster.waitForNodes((nodes) => statusOf(nodes, 'node2') === '', 30_000);
+  await cluster.waitForNodes((nodes) => statusOf(nodes, 'node2') === '');
   await waitFor('the demoted node rejects manager requests', async () =>
     (await worker.docker(['node', 'ls'])).stderr.includes("Worker nodes can't be used"),
   );

@@ -116,7 +116,7 @@ test('the deploy step of npm start runs the example as a stack', async () => {
 
 test('rolls back an update to an unhealthy version', async () => {
   await runReadmeSection('Roll back a failed update');
-  const tasks = await labOk(['exec', '--lab', name, 'node1', 'docker', 'service', 'ps', '--no-trunc', 'demo_slip']);
-  expect(tasks).toContain('task: non-zero exit (143): dockerexec: unhealthy container');
+  const service = await labOk(['exec', '--lab', name, 'node1', 'docker', 'service', 'inspect', 'demo_slip']);
+  expect(JSON.parse(service)).toMatchObject([{ UpdateStatus: { State: 'rollback_completed' } }]);
   expect(new Set(responsesIn(await recentTicks()).map(([, version]) => version))).toEqual(new Set(['v0.0.1']));
 });
