@@ -139,6 +139,17 @@ test('a stop does not commit if another member has failed since the decision', (
   expect(stopsWithin(world, 60)).toEqual([]);
 });
 
+test('an eviction does not commit if the node has returned since the decision', () => {
+  const world = new MemberWorld(1, [database(1, { 'ruche.unreachable.timeout': '0s' })]);
+  const node = world.nodeOf(2);
+  world.setState(node, 'down');
+  const decided = world.decide();
+  expect(decided).not.toEqual([]);
+  world.setState(node, 'ready');
+  world.apply(decided);
+  expect(stopsWithin(world, 60)).toEqual([]);
+});
+
 test('a move is refused while another member is down', () => {
   const world = new MemberWorld(1);
   const request = { service: world.db, slot: 2, target: world.addNode() };

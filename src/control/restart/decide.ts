@@ -4,6 +4,7 @@ import {
   isJob,
   isTerminal,
   matchesConstraints,
+  maxUnavailable,
   type Node,
   restartPolicy,
   type Service,
@@ -77,8 +78,10 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   if (!isDown && canMigrateStartFirst(service, task, node))
     return decideMigration(view, service, task, context) ?? decideReplacement(view, service, task, context);
   const decision = decideReplacement(view, service, task, context);
-  if (!isDown || isTerminated || !(isMigrating(task) || canMigrateStartFirst(service, task, node))) return decision;
-  // If the node returns before this commits, it still runs the task, which must not stop before its replacement runs.
+  if (!isDown || isTerminated) return decision;
+  const hasBudget = maxUnavailable(service.Spec) !== undefined;
+  if (!(hasBudget || isMigrating(task) || canMigrateStartFirst(service, task, node))) return decision;
+  // If the node returns before this commits, it still runs the task, which must then wait for its budget or its replacement.
   const transactions = decision.transactions.map((transaction) =>
     withPrecondition(transaction, unchanged('node', node)),
   );
