@@ -80,12 +80,12 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const localData = await chooseLocalData(directories, existingVolumes, flags);
 
   const { buildStack } = await import('./build/build-stack.ts');
-  const built = flags.build ? await buildStack(daemon, stack, flags) : stack;
+  const built = flags.build ? await buildStack(daemon, stack, flags) : { stack };
   await uploadDirectories(daemon, project);
 
   const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);
   const request = {
-    ...stackRequestOf(built, flags.pull),
+    ...stackRequestOf(built.stack, flags.pull),
     ...timeout,
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
@@ -104,4 +104,5 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     { name: stack.name, action: 'deploy', body, notesFor, beforeApply, isPartial: services.length > 0 },
     flags,
   );
+  if (!flags.dryRun && !process.exitCode) await built.nameImages?.();
 }

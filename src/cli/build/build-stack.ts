@@ -7,7 +7,7 @@
 
 import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
-import { formatBytes, formatList, plural } from '../../base/index.ts';
+import { formatBytes, formatList, messageOf, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
@@ -17,6 +17,7 @@ import { lacksPrivilege } from '../access/privilege.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
+import { withBaseImages } from './base-images.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
@@ -24,7 +25,6 @@ import { BuildLog } from './log.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
 
 export interface BuildFlags extends BuilderFlags {
-  readonly dryRun?: true;
   readonly verbose?: true;
 }
 
@@ -35,6 +35,22 @@ interface Session {
   readonly builder: Builder;
   readonly signal: AbortSignal;
   readonly log: BuildLog;
+  /** The results so far. */
+  readonly images: BuiltImage[];
+}
+
+interface BuiltImage {
+  /** A name from the Compose file, as `normalImageTag` returns it. */
+  readonly name: string;
+  readonly platform: string;
+  readonly id: string;
+}
+
+export interface BuiltStack {
+  /** Its services refer to the built images. */
+  readonly stack: Stack;
+  /** Gives the images on the user's own Docker their names from the Compose file. It only warns about a failure. */
+  readonly nameImages?: () => Promise<void>;
 }
 
 const TAG_DIGITS = 12;
@@ -43,13 +59,13 @@ const TAG_DIGITS = 12;
  * Builds the images of a stack and makes them available to the cluster. It changes no service, and it prints only to the
  * standard error. All builds are checked before the first one starts.
  *
- * @returns The stack, in which the services refer to the built images.
  * @throws {RucheError} One of the `deploy-build` errors, or an error of the cluster.
  */
-export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: BuildFlags): Promise<Stack> {
-  if (stack.services.every(({ build }) => build === undefined)) return stack;
+export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: BuildFlags): Promise<BuiltStack> {
+  if (stack.services.every(({ build }) => build === undefined)) return { stack };
   await checkDeployable(cluster, stack);
-  const targets = targetsOf(stack, await fetchApi<ListedNode[]>(cluster, '/nodes'));
+  const nodes = await fetchApi<ListedNode[]>(cluster, '/nodes');
+  const targets = targetsOf(stack, nodes);
   const builder = await chooseBuilder(cluster, flags, process.env);
   // The manager enforces this too, but only after it has received the context.
   if (builder.isCluster && (await lacksPrivilege(cluster, 'images'))) throw deployBuildError('deploy-build-denied');
@@ -65,10 +81,11 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   const { signal } = interrupted;
   const interrupt = () => interrupted.abort(deployBuildError('deploy-build-interrupted'));
   process.once('SIGINT', interrupt);
+  const images: BuiltImage[] = [];
   const tags = new Map<string, string>();
   try {
     for (const target of targets) {
-      const tag = await buildWithLog({ cluster, stack: stack.name, builder, signal }, target, flags);
+      const tag = await buildWithLog({ cluster, stack: stack.name, builder, signal, images }, target, flags);
       for (const { key } of target.services) tags.set(key, tag);
     }
     signal.throwIfAborted();
@@ -79,7 +96,45 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   } finally {
     process.off('SIGINT', interrupt);
   }
-  return { ...stack, services: stack.services.map((service) => withTag(service, tags.get(service.key))) };
+  const services = stack.services.map((service) => withTag(service, tags.get(service.key)));
+  if (!(await isPartOfCluster(builder, nodes)))
+    return { stack: { ...stack, services }, nameImages: () => nameImages(builder, images, signal) };
+  if (stack.services.some(({ build }) => build?.tags?.length))
+    report(
+      'Warning: "tags" is not applied, because all stacks share the names on a node. Use "docker tag" to share an image.',
+    );
+  return { stack: { ...stack, services } };
+}
+
+/** A docker context can lead to a node, or to the Docker Engine below one. Any stack may follow the names there. */
+async function isPartOfCluster(builder: Builder, nodes: readonly ListedNode[]): Promise<boolean> {
+  if (builder.isCluster || builder.rucheVersion !== undefined) return true;
+  const { Name } = await fetchApi<{ Name?: string }>(builder.address, '/info');
+  return nodes.some(({ Description }) => Description?.Hostname === Name);
+}
+
+async function nameImages(builder: Builder, images: readonly BuiltImage[], signal: AbortSignal): Promise<void> {
+  for (const [name, variants] of Map.groupBy(images, (image) => image.name)) {
+    const image = variants.find(({ platform }) => architectureOf(platform) === builder.architecture) ?? variants[0];
+    if (image === undefined) continue;
+    await tagImage(builder, image.id, name, signal).catch((error: unknown) =>
+      report(`Warning: ${printable(`cannot tag ${name} on ${builder.description}: ${messageOf(error)}`)}`),
+    );
+  }
+}
+
+/** Makes a target use the earlier results that its Dockerfile names. BuildKit accepts no image ID there, so they get a tag. */
+async function withEarlierResults(
+  { builder, images, signal }: Session,
+  target: Target,
+  platform: string,
+): Promise<Target> {
+  const earlier = images.filter((image) => image.platform === platform);
+  const tagged = ({ name, id }: BuiltImage) => replaceTag(name, tagOf([id]));
+  const build = await withBaseImages(target.build, new Map(earlier.map((image) => [image.name, tagged(image)])));
+  for (const image of earlier)
+    if (build.dockerfile_inline?.includes(tagged(image))) await tagImage(builder, image.id, tagged(image), signal);
+  return { ...target, build };
 }
 
 /**
@@ -124,7 +179,7 @@ async function buildWithLog(session: Omit<Session, 'log'>, target: Target, flags
   const log = new BuildLog(process.stderr);
   if (flags.verbose) log.flush();
   try {
-    const tag = await buildTarget({ ...session, log }, target, flags);
+    const tag = await buildTarget({ ...session, log }, target);
     if (await isDeployed(session, target, tag))
       log.replaceWith(`The image of ${formatList(target.services.map(({ key }) => key))} is unchanged.`);
     return tag;
@@ -145,20 +200,17 @@ async function isDeployed(
 }
 
 /** Returns the tag under which the cluster knows the result, in the repository of each service's image. */
-async function buildTarget(session: Session, target: Target, { dryRun }: BuildFlags): Promise<string> {
-  const { builder, signal } = session;
+async function buildTarget(session: Session, target: Target): Promise<string> {
+  const { builder } = session;
   const ids: string[] = [];
   for (const platform of target.platforms) {
     const services = formatList(target.services.map(({ key }) => key));
     session.log.write(`Building the image of ${services} for ${platform} with ${builder.description}.\n`);
-    ids.push(await buildImage(builder, target, platform, session));
+    const id = await buildImage(builder, await withEarlierResults(session, target, platform), platform, session);
+    ids.push(id);
+    session.images.push(...target.names.map((name) => ({ name: normalImageTag(name), platform, id })));
   }
-  const tag = await publish(session, target, ids);
-  // As in Compose, the builder's image gets the names from the file. Other services may follow those names.
-  const native = target.platforms.findIndex((platform) => architectureOf(platform) === builder.architecture);
-  const named = ids[native] ?? ids[0];
-  if (!dryRun && named !== undefined) for (const name of target.names) await tagImage(builder, named, name, signal);
-  return tag;
+  return publish(session, target, ids);
 }
 
 async function publish(session: Session, target: Target, ids: readonly string[]): Promise<string> {
@@ -235,7 +287,11 @@ function tagOf(ids: readonly string[]): string {
 }
 
 function taggedImageOf({ spec }: StackService, tag: string): string {
-  return `${imageReferenceOf(spec).replace(/:[^/:]+$/, '')}:${tag}`;
+  return replaceTag(imageReferenceOf(spec), tag);
+}
+
+function replaceTag(reference: string, tag: string): string {
+  return `${reference.replace(/:[^/:]+$/, '')}:${tag}`;
 }
 
 function withTag(service: StackService, tag: string | undefined): StackService {
