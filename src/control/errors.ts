@@ -74,6 +74,16 @@ export const controlError = defineErrors({
     rpc: 'FailedPrecondition',
     message: () => 'service needs ingress network, but no ingress network is present',
   },
+  'port-in-other-stack': {
+    kind: 'conflict',
+    message: ({ port }: { port: number }) =>
+      `port ${port} belongs to another stack, which publishes it or needs it until its update ends: choose another port; to share a host-mode port, constrain the two services to different nodes`,
+  },
+  'ephemeral-ports-exhausted': {
+    kind: 'conflict',
+    message: ({ first, last, minimum }: { first: number; last: number; minimum: number }) =>
+      `the nodes need at least ${minimum} of the ports ${first}-${last} for outgoing connections: publish fewer ports in that range`,
+  },
   'host-in-other-stack': {
     kind: 'conflict',
     message: ({ host }: { host: string }) =>

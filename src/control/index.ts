@@ -292,6 +292,7 @@ export {
   payloadCreation,
   payloadRemoval,
   payloadUpdate,
+  portClaims,
   type ServiceRequest,
   serviceCreation,
   serviceRemoval,

@@ -36,6 +36,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { findNetwork } from '../lookup/networks.ts';
+import { allowedPorts } from './claim-rules.ts';
 import { endpointOf } from './identity.ts';
 
 /** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */
@@ -247,7 +248,7 @@ function isReservedPort(view: View, port: number): boolean {
   // The two ports after the VXLAN port carry encrypted networks.
   const offset = port - (view.cluster()?.DataPathPort || DEFAULT_DATA_PATH_PORT);
   return (
-    port < 1024 ||
+    (port < 1024 && !allowedPorts(view)(port)) ||
     WELL_KNOWN_PORTS.includes(port) ||
     (offset >= 0 && offset <= 2) ||
     port === endpointOf(view)?.Spec.Port ||

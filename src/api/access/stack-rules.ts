@@ -26,6 +26,7 @@ import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
 import { denied, invalid } from '../http/errors.ts';
 import { checkStackLimits } from '../manager/stack-limits.ts';
+import { checkStackClaims } from './claim-rules.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
@@ -105,6 +106,7 @@ export function authorizeCandidate(
   checkStackLimits(candidate.view, specsOf(live.values()), specsOf(content.Services));
   authorizeRollback(view, permissions, stack, fallback);
   checkPreviousSpecs(authorityOf(view, permissions), live, content);
+  checkStackClaims(view, permissions, stack, specsOf(content.Services));
 }
 
 /**

@@ -15,6 +15,7 @@ export {
   unusedNetworkRemoval,
 } from './network.ts';
 export { payloadCreation, payloadRemoval, payloadUpdate } from './payload.ts';
+export { portClaims } from './port-owners.ts';
 export {
   type ServiceRequest,
   serviceCreation,

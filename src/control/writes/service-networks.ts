@@ -16,6 +16,7 @@ import {
 import { type Precondition, packedPortCount, requireFeature, type View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { ingressNetwork } from './network.ts';
+import { checkEphemeralPorts, checkPortOwners, isPortPublished } from './port-owners.ts';
 
 /** Returns the network that the target of an attachment refers to, if there is one. */
 export type NetworkLookup = (view: View, target: string) => Network | undefined;
@@ -107,11 +108,13 @@ export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId)
     for (const service of view.find('service', 'port', portKey(port))) portOwners.set(service.ID, service);
   if (serviceId !== undefined) portOwners.delete(serviceId);
   checkPortConflicts(spec, portOwners.values());
+  checkPortOwners(view, spec);
+  checkEphemeralPorts(view, spec);
   if (joinsIngress(spec, spec.Labels) && ingressNetwork(view) === undefined) throw controlError('ingress-missing');
 }
 
 /** Returns preconditions that the spec's networks still exist and its ports are still free at commit time. */
-export function networkPreconditions(spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
+export function networkPreconditions(view: View, spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
   const targets = new Set(
     taskNetworks(spec).flatMap(({ Target = '' }) => (isPredefinedNetwork(Target) ? [] : [Target])),
   );
@@ -121,7 +124,8 @@ export function networkPreconditions(spec: ServiceSpec, serviceId?: ServiceId): 
       kind: 'portFree',
       table: 'service',
       port: portKey(port),
-      mode: port.PublishMode === 'host' ? 'host' : 'ingress',
+      // The first use of a host-mode port is exclusive, so that two stacks cannot both become its owner.
+      mode: port.PublishMode === 'host' && isPortPublished(view, port) ? 'host' : 'ingress',
       ...(serviceId !== undefined && { exceptId: serviceId }),
     }),
   );

@@ -295,7 +295,7 @@ function specPreconditions(view: View, spec: ServiceSpec, service?: Service): re
     references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
   );
   return [
-    ...networkPreconditions(spec, service?.ID),
+    ...networkPreconditions(view, spec, service?.ID),
     ...proxyPortPreconditions(view, spec, service?.Spec),
     ...hostPreconditions(view, spec, service?.ID),
     ...routeSecretPreconditions(view, spec),

@@ -50,6 +50,11 @@ function includes({ Role, Allow = [] }: Grant, privilege: Privilege): boolean {
 
 function implies(allowed: string, privilege: Privilege): boolean {
   if (allowed === privilege || allowed === privilege.split(':')[0]) return true;
+  const [, first, last] = /^port:(\d+)-(\d+)$/.exec(allowed) ?? [];
+  if (first !== undefined && privilege.startsWith('port:')) {
+    const port = Number(privilege.slice('port:'.length));
+    return Number(first) <= port && port <= Number(last);
+  }
   // `host:*.example.com` covers all names below example.com, at any depth, but not example.com itself.
   const domain = allowed.startsWith('host:*.') ? allowed.slice('host:*'.length) : undefined;
   return domain !== undefined && privilege.startsWith('host:') && privilege.endsWith(domain);

@@ -6,6 +6,7 @@ import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
 import { lifecycleLabels } from './lifecycle-labels.ts';
 import { limitLabels } from './limit-labels.ts';
+import { portLabels } from './port-labels.ts';
 import { probeLabels } from './probe-labels.ts';
 import { projectLabels } from './project-labels.ts';
 import type { LabelRule } from './rule.ts';
@@ -282,6 +283,7 @@ export const labelRegistry = {
       'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
   },
   ...containerOptionLabels,
+  ...portLabels,
   ...probeLabels,
   ...lifecycleLabels,
   ...projectLabels,

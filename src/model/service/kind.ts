@@ -34,6 +34,7 @@ type ServiceIndex =
   | 'network'
   | 'port'
   | 'ingressPort'
+  | 'rollbackPort'
   | 'host'
   | 'routeSecret'
   | 'affinityTarget'
@@ -75,6 +76,11 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     // Requested and allocated ports by `portKey`: in any publish mode, and in ingress mode only.
     port: (service) => distinctKeys(publishedPorts(service).map(portKey)),
     ingressPort: (service) => distinctKeys(publishedPorts(service).filter(isIngress).map(portKey)),
+    // The ports that an unfinished update needs if it is rolled back.
+    rollbackPort: ({ PreviousSpec, UpdateStatus }) =>
+      UpdateStatus?.State === 'updating' || UpdateStatus?.State === 'paused'
+        ? distinctKeys(fixedPorts(PreviousSpec?.EndpointSpec?.Ports).map(portKey))
+        : undefined,
     // The host names of the HTTP routes.
     host: (service) => distinctKeys(claimedRoutes(service).flatMap(({ Hosts }) => Hosts)),
     // The names that the affinity rules may refer to, by `nameKey`.
