@@ -88,6 +88,8 @@ export interface TaskNetwork {
   ): Promise<TaskSandbox | undefined>;
   /** The endpoints that the engine must connect the container to. Empty if it joins a prepared namespace instead. */
   endpoints(task: Pick<AssignedTask, 'ServiceID' | 'NetworksAttachments'>): readonly ContainerEndpoint[];
+  /** Returns the MAC address for a task that names no network. Omitted if the engine may choose it. */
+  readonly defaultMacAddress?: (taskId: TaskId) => string;
   /** Removes the task's sandbox, if it has one. */
   release(taskId: TaskId): Promise<void>;
   /** The tasks that have a namespace on this node, including namespaces that an earlier process left behind. */

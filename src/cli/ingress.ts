@@ -165,7 +165,12 @@ function trustWarnings({ TrustedProxies, Nodes }: IngressStatus): readonly strin
   const ranges = TrustedProxies.map((range) => parsePrefix(range));
   const trusted = Nodes.filter(({ Addr }) => ranges.some((range) => prefixContains(range, parseAddress(Addr))));
   if (trusted.length === 0) return [];
-  const names = formatList(trusted.map(({ Name }) => Name));
+  const named = trusted.filter(({ Addr }) => TrustedProxies.includes(`${Addr}/${Addr.includes(':') ? 128 : 32}`));
+  const names = formatList((named.length > 0 ? named : trusted).map(({ Name }) => Name));
+  if (named.length === 0)
+    return [
+      `a range does not make ${names} a trusted proxy: if a load balancer runs on a node, list that single address`,
+    ];
   return [
     `the trusted proxies include ${names}, so any container there can claim any client address: list only the addresses of your load balancers`,
   ];

@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS } from './failed-requests.ts';
+import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
 import {
   type Backend,
   type BackendServer,
@@ -225,9 +226,10 @@ function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: H
       ...rangeAcl('is_published', 'dst', ['127.0.0.0/8', '::1/128', ...published]),
       'tcp-request connection reject if { so_name -m str http https } !is_published',
     );
-  lines.push(...rangeAcl('from_proxy', 'src', settings.TrustedProxies));
+  const fromProxy = matchClients('from_proxy', 'src', settings.TrustedProxies);
+  lines.push(...fromProxy.acls);
   if (settings.ProxyProtocol && settings.TrustedProxies.length > 0)
-    lines.push('tcp-request connection expect-proxy layer4 if { so_name -m str http https } from_proxy');
+    lines.push(`tcp-request connection expect-proxy layer4 if ${fromProxy.condition('{ so_name -m str http https }')}`);
   return lines;
 }
 
@@ -275,14 +277,16 @@ function clientLines({ TrustedProxies }: ProxySettings): readonly string[] {
     'http-request set-var(txn.scheme) str(https) if over_tls',
   ];
   if (TrustedProxies.length > 0) {
+    const fromProxy = matchClients('from_proxy', 'src', TrustedProxies);
+    const isProxy = matchClients('client_is_proxy', 'var(txn.client)', TrustedProxies);
     lines.push(
-      'http-request set-var(txn.scheme) str(https) if from_proxy { req.hdr(x-forwarded-proto,-1) -m str https }',
-      ...rangeAcl('client_is_proxy', 'var(txn.client)', TrustedProxies),
+      `http-request set-var(txn.scheme) str(https) if ${fromProxy.condition('{ req.hdr(x-forwarded-proto,-1) -m str https }')}`,
+      ...isProxy.acls,
     );
     // Each proxy appends the address of its peer. The client is the last entry that is not a trusted proxy.
     for (let hop = 1; hop <= MAX_TRUSTED_HOPS; hop++)
-      lines.push(`http-request set-var(txn.client) req.hdr_ip(x-forwarded-for,-${hop}) if client_is_proxy`);
-    lines.push(`${removeHeaders(PROXY_HEADERS)} unless from_proxy`, removeHeaders(REMOVED_HEADERS));
+      lines.push(`http-request set-var(txn.client) req.hdr_ip(x-forwarded-for,-${hop}) if ${isProxy.condition()}`);
+    lines.push(`${removeHeaders(PROXY_HEADERS)} unless ${fromProxy.condition()}`, removeHeaders(REMOVED_HEADERS));
   } else lines.push(removeHeaders([...PROXY_HEADERS, ...REMOVED_HEADERS]));
   return [
     ...lines,
@@ -357,7 +361,8 @@ const routingLines = [
   'default_backend no-route',
 ];
 
-function renderMaps({ hosts, backends }: Routing): ReadonlyArray<readonly [string, string]> {
+function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> {
+  const { hosts, backends } = routing;
   const withAllowlist = new Set(backends.filter(({ route }) => route.Allow.length > 0).map(({ name }) => name));
   const exact: string[] = [];
   const wildcards: string[] = [];
@@ -379,6 +384,7 @@ function renderMaps({ hosts, backends }: Routing): ReadonlyArray<readonly [strin
     }
   }
   return [
+    [NODE_LIST, renderNodeList(routing)],
     [paths.health, 'state ok\n'],
     [paths.hosts, exact.join('')],
     [paths.wildcards, wildcards.join('')],
@@ -400,8 +406,8 @@ function backendLines(
     `timeout server ${route.TimeoutMs}`,
     ...failedRequestLines(route),
   ];
-  if (route.Allow.length > 0)
-    lines.push(...rangeAcl('is_allowed', 'var(txn.client)', route.Allow), 'http-request deny unless is_allowed');
+  const allowed = matchClients('is_allowed', 'var(txn.client)', route.Allow);
+  if (route.Allow.length > 0) lines.push(...allowed.acls, `http-request deny unless ${allowed.condition()}`);
   if (route.Tls !== 'off') {
     const location = `https://%[var(txn.host)]${HttpsPort === 443 ? '' : `:${HttpsPort}`}%[pathq]`;
     lines.push(`http-request redirect location ${location} code 308 unless { var(txn.scheme) -m str https }`);

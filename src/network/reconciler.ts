@@ -65,6 +65,8 @@ export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAlloca
   readonly hostRoutes: () => readonly string[];
   /** The host's links that currently have a default route or the data path address. */
   readonly externalLinks: (dataPathAddress: string) => readonly string[];
+  /** The bridges of the user-defined networks that a Docker Engine on the host currently has. */
+  readonly dockerBridges?: () => readonly string[];
   /** Detects changes that other processes make. */
   readonly watch: Pick<KernelWatch, 'expect' | 'resume' | 'close' | 'namespaces'>;
   readonly netd: Pick<NetdSupervisor, 'mayBeRunning' | 'configure' | 'bindPorts' | 'stop' | 'close'>;
@@ -337,6 +339,7 @@ export class NetworkReconciler {
     const host = {
       ...this.#isolation,
       externalLinks: externalLinks(desired.dataPath.address),
+      dockerBridges: this.#options.dockerBridges?.() ?? [],
       hasFirewall: firewall.isPresent,
       isTproxyMissing,
     };

@@ -1,4 +1,5 @@
 import { readdir, readFile, readlink } from 'node:fs/promises';
+import { BlockList } from 'node:net';
 import { readIfExists, undefinedIfNotFound } from './processes.ts';
 
 /** The value of the column `st` in /proc/net/tcp for a listening socket. */
@@ -59,4 +60,21 @@ async function readIpv4Routes(): Promise<HostRoute[]> {
     const length = Number.parseInt(mask, 16).toString(2).replaceAll('0', '').length;
     return { device, cidr: `${toAddress(destination)}/${length}`, ...(gateway !== '0.0.0.0' && { gateway }) };
   });
+}
+
+/** The links through which the host reaches its containers, including the ports that they do not publish. */
+const CONTAINER_LINK = /^(docker0|docker_gwbridge|br-[0-9a-f]{12}|ruche\..+)$/;
+
+/** The most specific route decides, as in the kernel, because a container network can overlap the node's own. */
+export function isRoutedToContainer(address: string, routes: readonly HostRoute[]): boolean {
+  const familyOf = (text: string) => (text.includes(':') ? 'ipv6' : 'ipv4');
+  const matching = routes.flatMap(({ cidr, device }) => {
+    const [base = '', length] = cidr.split('/');
+    // An IPv4 range in this list also covers its IPv4-mapped IPv6 form.
+    const range = new BlockList();
+    range.addSubnet(base, Number(length), familyOf(base));
+    return range.check(address, familyOf(address)) ? { device, length: Number(length) } : [];
+  });
+  const [route] = matching.sort((a, b) => b.length - a.length);
+  return route !== undefined && CONTAINER_LINK.test(route.device);
 }

@@ -47,7 +47,7 @@ export {
   type TaskOptions,
   type TaskOutput,
 } from './helper-task.ts';
-export { isListeningOn, readRoutes } from './host-network.ts';
+export { isListeningOn, isRoutedToContainer, readRoutes } from './host-network.ts';
 export {
   isEmptyHostDirectory,
   makeHostDirectory,

@@ -1,7 +1,15 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import type { Clock } from '../base/index.ts';
-import { Firewall, HostLock, isOwnNamespace, LINK_PREFIX, type RunWithInput, tableName } from '../network/index.ts';
+import {
+  DOCKER_TABLE,
+  Firewall,
+  HostLock,
+  isOwnNamespace,
+  LINK_PREFIX,
+  type RunWithInput,
+  tableName,
+} from '../network/index.ts';
 import {
   containerPids,
   forwardingMarkerPath,
@@ -67,7 +75,7 @@ async function removeNetworks(owner: string, markerPath: string, clock: Clock): 
   ];
   await run(['ip', '-force', '-batch', '-'], commands.join(''));
   const tables = await run(['nft', 'list', 'tables'], '');
-  for (const table of (['inet', 'netdev', 'bridge'] as const).map(tableName))
+  for (const table of (['inet', 'netdev', 'bridge'] as const).map(tableName).concat(DOCKER_TABLE))
     if (tables.includes(`table ${table}\n`)) await run(['nft', `delete table ${table}`], '');
   await new Firewall({ run, clock, log: console, onChange: () => undefined }).remove();
   await new HostLock({ run, owner, markerPath }).restoreForwarding();

@@ -323,7 +323,9 @@ export class StepRunner {
     const image = this.#options.images.engineReference(await this.#exactImage(template, signal));
     // An ID would hide the image's name in `docker ps`, so the engine gets both.
     const isPinnedById = pinOf(template.Image)?.Source === 'cluster';
-    const pinned = isPinnedById ? create : { ...create, Image: image };
+    const namesNetwork = endpoints.length > 0 || create.HostConfig?.NetworkMode !== undefined;
+    const MacAddress = namesNetwork ? undefined : network.defaultMacAddress?.(target.task.ID);
+    const pinned = { ...create, ...(!isPinnedById && { Image: image }), ...(MacAddress && { MacAddress }) };
     const options = {
       ...(isPinnedById && { imageId: image }),
       ...(sandbox?.path !== undefined && { networkNamespace: sandbox.path }),

@@ -149,6 +149,7 @@ test.each([
   ['[::1]', true, 'loopback'],
   ['[::]', true, 'loopback'],
   ['a.localhost.', true, 'loopback'],
+  ['198.51.100.7', false, 'container network'],
   ['198.51.100.7', true, 'container network'],
   ['[::ffff:198.51.100.7]', true, 'container network'],
   ['198.51.100.200', true, 'succeeded'],

@@ -5,6 +5,7 @@
 import { lookup as lookupAll } from 'node:dns/promises';
 import { BlockList, isIP, type LookupFunction } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { isRoutedToContainer } from '../../os/index.ts';
 import { imageError } from '../errors.ts';
 import { matchesHostList, type RegistrySettings } from './settings.ts';
 
@@ -30,9 +31,6 @@ const loopback = ranges(['127.0.0.0/8', '0.0.0.0/8', '::/96', '64:ff9b::7f00:0/1
 const linkLocal = ranges(['169.254.0.0/16', 'fe80::/10', '64:ff9b::a9fe:0/112']);
 /** The metadata services of AWS, Google Cloud, Alibaba Cloud and Azure that are not link-local. */
 const metadata = ranges(['fd00:ec2::254/128', 'fd20:ce::254/128', '100.100.100.200/32', '168.63.129.16/32']);
-
-/** The links through which the host reaches its containers, including the ports that they do not publish. */
-const CONTAINER_LINK = /^(docker0|docker_gwbridge|br-[0-9a-f]{12}|ruche\..+)$/;
 
 /** Reports whether a URL names the same server as a registry's base URL, whatever the path. */
 export function isSameServer(url: URL, registry: URL): boolean {
@@ -88,20 +86,11 @@ async function findObjection(
   if (isIn(linkLocal)) return 'it is a link-local address';
   if (isIn(metadata)) return "it is a cloud's metadata service";
   if (isReferred && isIn(loopback)) return 'the registry refers to a loopback address';
-  if (isReferred && (await isRoutedToContainer(address, settings)))
-    return 'the registry refers to a container network of this node';
   const isThisHost = isIn(loopback) || isIn(ownAddresses());
+  if ((isReferred || !isThisHost) && isRoutedToContainer(address, await settings.readRoutes()))
+    return 'it is in a container network of this node';
   if (isThisHost && (await settings.isDaemonPort(portOf(url)))) return 'the Ruche daemon listens there';
   return undefined;
-}
-
-/** The most specific route decides, as in the kernel, because a container network can overlap the node's own. */
-async function isRoutedToContainer(address: string, { readRoutes }: RegistrySettings): Promise<boolean> {
-  const lengthOf = (cidr: string) => Number(cidr.split('/')[1]);
-  const [route] = (await readRoutes())
-    .filter(({ cidr }) => ranges([cidr]).check(address, familyOf(address)))
-    .sort((a, b) => lengthOf(b.cidr) - lengthOf(a.cidr));
-  return route !== undefined && CONTAINER_LINK.test(route.device);
 }
 
 function ownAddresses(): BlockList {

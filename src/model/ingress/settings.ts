@@ -30,6 +30,8 @@ export interface ProxySettings {
   readonly FloatingAddress?: string;
   /** The nodes that may hold the floating address. Only the record of the ingress network has them. */
   readonly Candidates?: readonly FloatingCandidate[];
+  /** The addresses of all nodes, from which their containers connect. Only the record of the ingress network has them. */
+  readonly NodeAddresses?: readonly string[];
 }
 
 export interface FloatingCandidate {

@@ -23,6 +23,8 @@ export interface ForwarderOptions {
   readonly clock: Clock;
   /** The host's DNS servers, in the order in which they are queried. */
   readonly servers: () => Promise<readonly ServerAddress[]>;
+  /** Reports whether a server that a request names may be queried. By default, all may. */
+  readonly isAllowed?: (address: string) => Promise<boolean>;
 }
 
 export interface ForwardRequest {
@@ -49,12 +51,18 @@ export class Forwarder {
     const release = this.#quota.tryAcquire(client);
     if (release === undefined) return undefined;
     try {
-      return await this.#firstResponse(servers ?? (await this.#options.servers()), timeoutMs, (server, onResponse) =>
+      const upstream = await (servers === undefined ? this.#options.servers() : this.#allowedAmong(servers));
+      return await this.#firstResponse(upstream, timeoutMs, (server, onResponse) =>
         isTcp ? queryOverTcp(server, message, onResponse) : queryOverUdp(server, message, onResponse),
       );
     } finally {
       release();
     }
+  }
+
+  async #allowedAmong(servers: readonly ServerAddress[]): Promise<readonly ServerAddress[]> {
+    const results = await Promise.all(servers.map(({ address }) => this.#options.isAllowed?.(address) ?? true));
+    return servers.filter((_server, index) => results[index]);
   }
 
   /**

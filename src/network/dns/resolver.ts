@@ -3,7 +3,7 @@ import type { NodeId } from '../../model/index.ts';
 import type { UpdateRecords } from '../netd/protocol.ts';
 import { DEFAULT_BRIDGE_SUBNET } from '../plan/default-bridge.ts';
 import { subnetContains } from '../plan/names.ts';
-import { Forwarder, type ForwardRequest } from './forwarder.ts';
+import { Forwarder, type ForwarderOptions, type ForwardRequest } from './forwarder.ts';
 import { lookup, nxDomain, refused, serverFailure } from './lookup.ts';
 import { type Answer, MAX_TCP_BYTES, type Query, readQuery, writeErrorResponse, writeResponse } from './message.ts';
 import { type DnsClient, DnsRecords } from './records.ts';
@@ -17,7 +17,7 @@ const SINGLE_LABEL_TIMEOUT_MS = 300;
 /** A task without networks, which can resolve only external names. */
 const defaultBridgeTask: DnsClient = { zones: [] };
 
-export interface ResolverOptions {
+export interface ResolverOptions extends Pick<ForwarderOptions, 'isAllowed'> {
   readonly clock: Clock;
   /** The upstream servers, in order. A task's custom DNS servers override them. */
   readonly servers: () => Promise<readonly ServerAddress[]>;

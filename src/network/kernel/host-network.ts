@@ -25,6 +25,11 @@ export function externalLinks(dataPathAddress: string): readonly string[] {
   return findExternalLinks(dataPathAddress, readHostNetwork());
 }
 
+/** Returns the bridges of a Docker Engine's user-defined networks. nft cannot tell their names from one such as `br-lan`. */
+export function dockerBridges(): readonly string[] {
+  return [...new Set(readHead('/proc/net/route').match(/^br-[0-9a-f]{12}(?=\t)/gm))].sort();
+}
+
 function readHostNetwork(): HostNetwork {
   const addresses = Object.entries(networkInterfaces()).flatMap(([name, all = []]) =>
     all.map(({ address }) => ({ name, address })),

@@ -5,6 +5,7 @@ import { helperArguments, notifyReady } from '../../os/index.ts';
 import { hostNameServers } from '../dns/resolv-conf.ts';
 import { Resolver } from '../dns/resolver.ts';
 import { DnsServer } from '../dns/server.ts';
+import { serverFilter } from '../dns/server-filter.ts';
 import { PortBinder } from '../ports/port-binder.ts';
 import { NetdServer } from './server.ts';
 
@@ -21,7 +22,7 @@ async function main(): Promise<void> {
   // Only daemons of the same user may connect to the socket.
   process.umask(0o077);
   const log = { warn: (fields: Readonly<Record<string, unknown>>, message: string) => netd.log(fields, message) };
-  const resolver = new Resolver({ clock, servers: () => hostNameServers() });
+  const resolver = new Resolver({ clock, servers: () => hostNameServers(), isAllowed: serverFilter(clock) });
   const dns = new DnsServer({ resolver, log });
   const ports = new PortBinder(clock);
   const netd = new NetdServer({ path, program, resolver, dns, ports });

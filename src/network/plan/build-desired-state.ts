@@ -154,8 +154,10 @@ export function buildDesiredState(
   // The data path port is the same for the whole cluster.
   const port = all.find(({ network }) => network !== undefined)?.network?.DataPathPort ?? DEFAULT_DATA_PATH_PORT;
   const { DataPathAddr = '', PrivateAddr } = nodes.find(({ ID }) => ID === self.nodeId) ?? {};
+  const proxy = all.find(({ network }) => network?.Proxy !== undefined)?.network?.Proxy;
   return {
     owner: self.owner,
+    ...(proxy && { proxyPorts: [proxy.HttpPort, proxy.HttpsPort] }),
     dataPath: {
       address: PrivateAddr ?? DataPathAddr,
       port,

@@ -45,6 +45,10 @@ export interface DesiredNetworks {
   readonly isolatedIpv6Links?: readonly string[];
   /** The host's links that have a default route or the data path address. The host must forward their packets. */
   readonly externalLinks?: readonly string[];
+  /** The bridges of a Docker Engine's user-defined networks. */
+  readonly dockerBridges?: readonly string[];
+  /** The ports of the HTTP proxy, if the ingress is enabled. */
+  readonly proxyPorts?: readonly number[];
   /** Whether another firewall filters the host's own traffic. Its rules may depend on connection tracking. */
   readonly hasFirewall?: boolean;
   /** Whether the kernel has no tproxy support. */

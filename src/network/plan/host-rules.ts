@@ -5,7 +5,7 @@ import type { DesiredNetwork, DesiredNetworks, HostPort } from './desired-state.
 import { DEFAULT_BRIDGE_PREFIX, isIpv4, LINK_PREFIX, subnetContains, uplinkName } from './names.ts';
 import { hostReplyChains, IS_PINNED } from './reply-routing.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
-import { NAME_SERVER, uplinkAddresses } from './uplink.ts';
+import { NAME_SERVER, SUBSTITUTE_CLIENTS, uplinkAddresses } from './uplink.ts';
 import { isEncrypted } from './wireguard.ts';
 
 /** The port of the embedded DNS server. Another process may be bound to port 53 on all addresses. */
@@ -15,6 +15,9 @@ export const DNS_PORT = 10_053;
 export const PUBLISHED_PORT_MARK = '0x4000000';
 
 const VRRP_PROTOCOL = 112;
+
+/** Each of these matches the packets of some local containers. Their addresses prove nothing, because outside clients can have the same ones. */
+const FROM_CONTAINERS = [`iifname "${LINK_PREFIX}*"`, 'iifname @docker_bridges'];
 
 /** Restricts forwarding to Ruche's networks on a host that did not forward before. */
 const DROP_BETWEEN_ISOLATED_LINKS = [
@@ -56,6 +59,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
       ['encrypted', set('ipv4_addr; flags interval', encrypted.filter(isIpv4))],
       ['encrypted6', set('ipv6_addr; flags interval', ipv6Among(encrypted))],
       ...isolationSets(desired),
+      ['docker_bridges', dockerBridgeSet(desired)],
       ['dns_clients', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
@@ -65,6 +69,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
     chains: new Map([
       ...chains,
       ...hostReplyChains(),
+      ...proxyClientChains(desired),
       dropRoutedChain,
       [
         'forward_filter',
@@ -82,6 +87,8 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
           // task's address.
           `oifname "${LINK_PREFIX}*" ct state new,invalid,untracked drop`,
           `iifname "${LINK_PREFIX}*" ct state invalid drop`,
+          // Ruche's accept rules in the host's firewall would otherwise open the unpublished ports of Docker's containers.
+          `iifname "${LINK_PREFIX}*" oifname @docker_bridges ct state new,untracked drop`,
         ],
       ],
       [
@@ -129,6 +136,24 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
       ...publishedChains(mesh, publishAddresses, dataPath),
     ]),
   };
+}
+
+/** A bridge that leads to other nodes does not count, because those may be containers themselves. */
+function dockerBridgeSet({ dockerBridges = [], externalLinks = [] }: DesiredNetworks): NftSet {
+  const names = ['docker0', 'docker_gwbridge', ...dockerBridges].filter((name) => !externalLinks.includes(name));
+  return { kind: 'set', type: 'ifname', elements: names.map((name) => `"${name}"`) };
+}
+
+/** Makes local containers reach the HTTP proxy from the node's address, as they reach the proxies of other nodes. */
+function proxyClientChains({ proxyPorts, dataPath: { address } }: DesiredNetworks): Array<[string, string[]]> {
+  if (proxyPorts === undefined || address === '') return [];
+  const sources = { ...SUBSTITUTE_CLIENTS, [isIpv4(address) ? 'ip' : 'ip6']: address };
+  const rules = FROM_CONTAINERS.flatMap((match) =>
+    Object.entries(sources).map(
+      ([family, source]) => `${match} tcp dport { ${proxyPorts.join(', ')} } snat ${family} to ${source}`,
+    ),
+  );
+  return [['proxy_clients', ['type nat hook input priority 101;', ...rules]]];
 }
 
 /** Returns the rules that remain while there are no networks but IP forwarding is still enabled on Ruche's behalf. */
@@ -218,7 +243,7 @@ function keyOf({ protocol, published }: Pick<HostPort, 'protocol' | 'published'>
 
 /**
  * Returns the source NAT rules. Outbound traffic is masqueraded, and so are loopback clients, to which tasks have no
- * route. For the ingress sandbox, clients on the ingress network or the default bridge are translated too. Other
+ * route. For the ingress sandbox, local containers and clients in the ingress subnet are translated too. Other
  * ingress clients keep their addresses.
  */
 function sourceNatRules(mesh: DesiredNetwork | undefined): readonly string[] {
@@ -234,5 +259,6 @@ function ingressSourceNatRules(mesh: DesiredNetwork): readonly string[] {
   const sources = ['127.0.0.0/8', DEFAULT_BRIDGE_SUBNET, ...mesh.subnets.filter(isIpv4)].join(', ');
   const { host, sandbox } = uplinkAddresses(mesh);
   const link = `oifname "${uplinkName(mesh.id)}" ip daddr ${sandbox}`;
-  return [`${link} ip saddr { ${sources} } snat ip to ${host}`, `${link} accept`];
+  const translated = [`ip saddr { ${sources} }`, ...FROM_CONTAINERS];
+  return [...translated.map((match) => `${link} ${match} snat ip to ${host}`), `${link} accept`];
 }

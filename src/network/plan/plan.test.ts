@@ -21,6 +21,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "table inet ruche_networks {
       map address_ports { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
+      set docker_bridges { type ifname; elements = { "docker0", "docker_gwbridge" }; }
       set encrypted { type ipv4_addr; flags interval; }
       set encrypted6 { type ipv6_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : ipv4_addr . inet_service; }
@@ -79,6 +80,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         ct status dnat accept
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
+        iifname "ruche.*" oifname @docker_bridges ct state new,untracked drop
       }
       chain forward_to_nodes {
         iifname "ruche.*" drop
@@ -332,6 +334,7 @@ test('forwards a host port to a task without networks', () => {
         "table inet ruche_networks {
       map address_ports { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
+      set docker_bridges { type ifname; elements = { "docker0", "docker_gwbridge" }; }
       set encrypted { type ipv4_addr; flags interval; }
       set encrypted6 { type ipv6_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : ipv4_addr . inet_service; elements = { tcp . 8080 : 169.254.0.1 . 80 }; }
@@ -370,6 +373,7 @@ test('forwards a host port to a task without networks', () => {
         ct status dnat accept
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
+        iifname "ruche.*" oifname @docker_bridges ct state new,untracked drop
       }
       chain from_default_bridge {
         meta nfproto ipv6 drop

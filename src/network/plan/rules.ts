@@ -36,6 +36,9 @@ export function tableName(family: TableFamily): string {
   return `${family} ruche_networks`;
 }
 
+/** This table separates the tasks on a Docker Engine's default bridge. */
+export const DOCKER_TABLE = 'bridge ruche_docker';
+
 /** This table exists while `ruche network doctor` traces packets. */
 export const DOCTOR_TABLE = 'inet ruche_doctor';
 

@@ -32,6 +32,9 @@ const ipv6NextHops: UplinkAddresses = { host: 'fe80::1', sandbox: 'fe80::2' };
  */
 const HOST_IPV6_ADDRESS = 'fd72:7563:6865::1';
 
+/** The addresses from which local containers reach the HTTP proxy, in the family that the node's own address does not have. */
+export const SUBSTITUTE_CLIENTS = { ip: ingressUplinkAddresses.host, ip6: HOST_IPV6_ADDRESS };
+
 export function uplinkAddresses({ published }: Pick<DesiredNetwork, 'published'>): UplinkAddresses {
   return published === undefined ? defaultUplinkAddresses : ingressUplinkAddresses;
 }

@@ -5,6 +5,7 @@ import { tproxyProbe } from '../../diagnostics/index.ts';
 import {
   ConnectionResetter,
   canEncrypt,
+  dockerBridges,
   externalLinks,
   Firewall,
   followProcess,
@@ -113,7 +114,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     probe: probeAddress,
     resetter: new ConnectionResetter({ owner, run: runWithInput, hasNamespace: (name) => namespaces.has(name), log }),
   };
-  const settings = { owner, publishAddresses, hostRoutes, externalLinks, loadAllocations, tunnelKeys };
+  const settings = { owner, publishAddresses, hostRoutes, externalLinks, dockerBridges, loadAllocations, tunnelKeys };
   const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
   const status: NetworkStatus = {
     supportsOverlay: !isNftMissing,

@@ -247,6 +247,7 @@ const proxySettings = object(
     AcmeThumbprint: text,
     FloatingAddress: text,
     Candidates: list(object({ ID: nodeId, IsDrained: bool })),
+    NodeAddresses: list(text),
   },
 );
 

@@ -122,7 +122,7 @@ test('enabling returns only when every proxy uses the new settings, and warns if
     );
   const { stderr } = await ruche(`ingress enable --trusted-proxies ${plain('node1', '').host}/24`);
   expect(await clients()).toEqual(swarm.hosts.map(() => '192.0.2.7'));
-  expect(stderr).toContain('the trusted proxies include node1');
+  expect(stderr).toContain('a range does not make node1');
   expect(await ruche('ingress enable --no-trusted-proxies')).toMatchObject({ status: 0, stderr: '' });
   expect(await clients()).not.toContain('192.0.2.7');
 });

@@ -13,6 +13,7 @@ import {
   failsReadiness,
   forwardsPackets,
   hasComposeStartup,
+  hasFeatureLevel,
   hasNetAdmin,
   hasPrimaryProbe,
   INGRESS,
@@ -22,6 +23,7 @@ import {
   isPredefinedNetwork,
   isReady,
   isTerminal,
+  LEVEL_0_4,
   MIN_DATA_PATH_MTU,
   MTU_OPTION,
   meshModeOf,
@@ -84,10 +86,22 @@ function proxyOfRecord(view: View): ProxySettings | undefined {
   const settings = proxySettings(view.cluster()?.Spec);
   const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
   if (settings === undefined || account === undefined) return undefined;
-  const proxy = { ...settings, AcmeThumbprint: account.Spec.Thumbprint };
+  const reported = new Set([...view.list('node')].flatMap(reportedAddresses));
+  const NodeAddresses = [...reported].flatMap((address) => unicastAddress(address) ?? []).sort();
+  const proxy = {
+    ...settings,
+    AcmeThumbprint: account.Spec.Thumbprint,
+    ...(hasFeatureLevel(view, LEVEL_0_4) && { NodeAddresses }),
+  };
   if (settings.FloatingAddress === undefined) return proxy;
   const nodes = candidateNodes(view.cluster()?.Spec, view.list('node'));
   return { ...proxy, Candidates: nodes.map(({ ID, Spec }) => ({ ID, IsDrained: Spec.Availability === 'drain' })) };
+}
+
+/** Returns the addresses under which the cluster knows a node. They have not been validated. */
+export function reportedAddresses(node: Node | undefined): readonly string[] {
+  const { Address, PrivateAddr } = node?.Description?.Internal?.DataPath ?? {};
+  return [node?.Status.Addr, Address, PrivateAddr].filter((address) => address !== undefined);
 }
 
 function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }: NetworkSpec): NodeDriver {

@@ -26,6 +26,7 @@ import {
   isIngressInUse,
   networkRecord,
   nodeRecords,
+  reportedAddresses,
   serviceRecords,
   subscribedNetworks,
   taskRecords,
@@ -58,6 +59,11 @@ export class EndpointUpdates {
     if (changed.table === 'cluster') this.#checkFeatureLevel(changed.before, changed.after);
     if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
+    if (
+      changed.table === 'node' &&
+      reportedAddresses(changed.before).join() !== reportedAddresses(changed.after).join()
+    )
+      this.#putIngressRecord();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
     if (changed.table === 'volumeRestore') this.#checkDumpRestore(changed.before, changed.after);
     // A network that was just created or removed has no tasks.
@@ -115,9 +121,10 @@ export class EndpointUpdates {
     if (!hasSamePolicies || !equalCanonical(routingInputs(before), routingInputs(after))) this.#putTaskRecords(before);
   }
 
-  /** Resends the records of all routed tasks, which depend on the feature level. This scans all services. */
+  /** Resends the records of the proxy and of all routed tasks, which depend on the feature level. This scans all services. */
   #checkFeatureLevel(before: Cluster | undefined, after: Cluster | undefined): void {
     if (before?.Internal.FeatureLevel === after?.Internal.FeatureLevel) return;
+    this.#putIngressRecord();
     for (const service of this.#view.list('service'))
       if (servedRoutes(service).length > 0) this.#putTaskRecords(service);
   }

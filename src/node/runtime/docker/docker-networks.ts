@@ -9,6 +9,7 @@ import { type OpenNetworksOptions, openNetworks, openTunnelKeys } from '../node-
 import { listTaskContainers, portsOfTasks, requireNetwork } from '../task-containers.ts';
 import { ContainerLinks } from './container-links.ts';
 import { ContainerSandboxes } from './container-sandboxes.ts';
+import { DefaultBridgeFilter, isolatedMacAddress } from './default-bridge.ts';
 import { EngineNetworks } from './engine-networks.ts';
 import { checkEnginePorts } from './engine-ports.ts';
 import { retryMissedStarts } from './missed-starts.ts';
@@ -91,11 +92,17 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     const record = currentRecords.get(`${network} service ${service}`);
     return record?.Kind === 'service' ? record.Names.flatMap((name) => [name, `tasks.${name}`]) : [];
   };
+  const bridgeFilter = new DefaultBridgeFilter(run);
+  // A kernel without bridge filtering can run only tasks without networks, and an upgrade must not stop those.
+  const warnAboutFilter = (error: unknown) =>
+    log.warn({ error: messageOf(error) }, "failed to change the rules that separate tasks on Docker's default bridge");
   const tasks: TaskNetwork = {
+    defaultMacAddress: isolatedMacAddress,
     dns: { address: nameServer, mode: 'forwarded' },
     prepare: async (taskId, ids, ports, signal) => {
       await networks.waitForIngressRelease(ports, signal);
       if (ids.length > 0) await networks.waitForJoin(taskId, ids, signal);
+      else await bridgeFilter.apply().catch(warnAboutFilter);
       const records = ids.map((id) => requireNetwork(currentRecords, id));
       for (const record of records) await engineNetworks.ensure(record);
       const hasOverlay = records.some(({ Driver }) => Driver === undefined);
@@ -133,7 +140,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       hasUpdate = true;
       requestedNetworks.clear();
       const engineCleanup = sandboxes.settled().then(() => engineNetworks.removeAll());
-      await Promise.all([networks.leave(), engineCleanup]);
+      await Promise.all([networks.leave(), engineCleanup, bridgeFilter.remove().catch(warnAboutFilter)]);
     },
     close: () => networks.close(),
   };
