@@ -36,7 +36,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { findNetwork } from '../lookup/networks.ts';
-import { allowedPorts } from './claim-rules.ts';
+import { allowedPorts } from '../manager/stack-claims.ts';
 import { endpointOf } from './identity.ts';
 
 /** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */

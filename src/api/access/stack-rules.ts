@@ -25,8 +25,8 @@ import {
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
 import { denied, invalid } from '../http/errors.ts';
+import { checkStackClaims } from '../manager/stack-claims.ts';
 import { checkStackLimits } from '../manager/stack-limits.ts';
-import { checkStackClaims } from './claim-rules.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';

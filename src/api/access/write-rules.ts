@@ -22,7 +22,6 @@ import { parseVersionParam } from '../http/query.ts';
 import { subjectOf } from '../lookup/locator.ts';
 import { findNetwork } from '../lookup/networks.ts';
 import { findObject } from '../lookup/objects.ts';
-import { checkServiceClaims } from './claim-rules.ts';
 import { hidden } from './filters.ts';
 import { principalOf } from './identity.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
@@ -105,8 +104,7 @@ async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec>
 export const createService: Guard = async (context) => {
   requireOperator(context);
   const spec = await submittedService(context);
-  checkNew(context, 'the service', spec, serviceRequirements(context, spec));
-  return checkServiceClaims(context.view(), context.permissions, spec);
+  return checkNew(context, 'the service', spec, serviceRequirements(context, spec));
 };
 
 export const updateService: Guard = async (context) => {
@@ -116,11 +114,9 @@ export const updateService: Guard = async (context) => {
   const stored = findStored(context, 'service');
   checkService(context, 'the current spec of the service', stored.Spec);
   check(context, 'the service', submitted, serviceRequirements(context, submitted, false, stored.Spec));
-  if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined) {
+  if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
     checkService(context, 'the previous spec of the service', stored.PreviousSpec);
-    checkServiceClaims(context.view(), context.permissions, stored.PreviousSpec);
-  } else {
-    checkServiceClaims(context.view(), context.permissions, submitted);
+  else {
     checkRegistry(context, stored, submitted);
     checkAutomaticRollback(context, stored, submitted);
   }

@@ -1,9 +1,11 @@
 import { assert, Semaphore } from '../../base/index.ts';
 import type { Write, WriteContext } from '../../control/index.ts';
+import type { Permissions } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiPorts } from '../ports.ts';
 import { commit } from './manager-access.ts';
+import { checkServiceClaims } from './stack-claims.ts';
 import { checkServiceLimits } from './stack-limits.ts';
 
 /** An operator's writes commit one at a time, so that each check of the limits sees the previous write. The key is the stored user. */
@@ -21,22 +23,25 @@ export async function commitWrite(
   decide: (view: View, context: WriteContext) => Write,
 ): Promise<Write> {
   const { identity, signal } = exchange;
-  const operator = identity?.permissions.isAdmin === false ? identity.user : undefined;
+  const operator = identity?.permissions.isAdmin === false ? identity : undefined;
   let write: Write | undefined;
   const propose = () =>
     commit(ports.swarm, signal, objectLabel, (view, now) => {
       write = decide(view, { now, random: ports.random, apiMinor: exchange.apiMinor });
-      if (operator !== undefined) checkLimits(view, write);
+      if (operator !== undefined) checkLimits(view, operator.permissions, write);
       return write.transaction;
     });
-  await (operator === undefined ? propose() : queueOf(operator).run(propose, signal));
+  await (operator === undefined ? propose() : queueOf(operator.user).run(propose, signal));
   assert(write !== undefined, 'a committed write must have been decided');
   return write;
 }
 
-function checkLimits(view: View, { transaction }: Write): void {
-  for (const change of transaction.changes)
-    if (change.kind === 'put' && change.table === 'service') checkServiceLimits(view, change.object.Spec);
+function checkLimits(view: View, permissions: Permissions, { transaction }: Write): void {
+  for (const change of transaction.changes) {
+    if (change.kind !== 'put' || change.table !== 'service') continue;
+    checkServiceLimits(view, change.object.Spec);
+    checkServiceClaims(view, permissions, change.object.Spec);
+  }
 }
 
 function queueOf(user: object): Semaphore {

@@ -23,7 +23,7 @@ const IMAGE_ID = /(?:^|sha256:|:build-)([0-9a-f]{12,64})(?=$|@)/g;
 const SHORT_ID_DIGITS = 12;
 
 /** Checks the creation or the update of one service. */
-export function checkServiceClaims(view: View, permissions: Permissions, spec: ServiceSpec): undefined {
+export function checkServiceClaims(view: View, permissions: Permissions, spec: ServiceSpec): void {
   const stack = stackOf({ Spec: spec });
   const others = liveSpecs(view, stack).filter(({ Name }) => Name !== spec.Name);
   checkStackClaims(view, permissions, stack, [spec], others);
@@ -113,11 +113,8 @@ function checkImageOwners(view: View, permissions: Permissions, specs: readonly 
   if (id !== undefined) throw invalid(`the image ${id} belongs to another stack; build or upload it for your own`);
 }
 
-/** A submitted spec does not say yet which of its container labels take effect. */
 function directoryImages({ TaskTemplate }: ServiceSpec): string[] {
-  const { Labels = {}, Mounts = [] } = TaskTemplate?.ContainerSpec ?? {};
-  const directories = projectDirectories({ ContainerSpec: { Labels, Mounts, EnabledLabels: Object.keys(Labels) } });
-  return directories.flatMap(({ Image }) => Image ?? []);
+  return projectDirectories(TaskTemplate).flatMap(({ Image }) => Image ?? []);
 }
 
 function shortIdsIn(reference: string): string[] {

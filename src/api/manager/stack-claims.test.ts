@@ -74,7 +74,11 @@ async function finishBlogDeployment(): Promise<void> {
 
 test("an operator needs a privilege for the kernel's source ports, in every way of writing a service", async () => {
   const spec = publishing('shop_web', port(60_001));
-  for (const response of [await create(spec), await update(spec), await deploy(shop, 'shop', spec)])
+  for (const response of [
+    await create({ ...spec, Name: 'shop_new' }),
+    await update(spec),
+    await deploy(shop, 'shop', spec),
+  ])
     expect(response).toMatchObject({ status: 403, raw: expect.stringContaining('the ports 1024-32767') });
   const granted = await api.user('gina', { Role: 'operator', Stack: 'shop', Allow: ['port:60000-60001'] });
   expect((await create(publishing('shop_a', port(60_001)), granted)).status).toBe(201);
@@ -96,6 +100,13 @@ test('a stack keeps the ports that it had before the limits, also when its servi
   expect((await update(publishing('shop_vpn', ...ports))).status).toBe(200);
   expect((await create(publishing('shop_more', port(8080)))).raw).toContain('the limit is 500');
   expect((await deploy(shop, 'shop', publishing('shop_renamed', ...ports))).status).toBeLessThan(300);
+});
+
+test('concurrent requests cannot exceed the limit on ports together', async () => {
+  const responses = await Promise.all(
+    ['a', 'b', 'c'].map((name) => create(publishing(`shop_${name}`, ...automaticPorts(300)))),
+  );
+  expect(responses.map(({ status }) => status).sort()).toEqual([201, 403, 403]);
 });
 
 test('an automatic host-mode port counts once for each replica', async () => {
