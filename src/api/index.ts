@@ -23,6 +23,7 @@ export { engineVersion, serverVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';
 export { RequestQueue } from './http/request-queue.ts';
 export type {
+  AcmePort,
   ApiEvent,
   ApiPorts,
   BackupPort,

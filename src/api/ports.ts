@@ -1,11 +1,12 @@
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { UploadProgress } from '../contract/index.ts';
-import type { ImageResolver, SendDelivery } from '../control/index.ts';
+import type { AccountKey, ImageResolver, SendDelivery } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, TaskLogs } from '../engine/index.ts';
 import type { AuditLog, History } from '../history/index.ts';
 import type {
   Cluster,
+  DnsProvider,
   ManagerProbe,
   NetworkId,
   Node,
@@ -216,6 +217,13 @@ export interface RegistriesPort {
   runCredentialHelper(helper: string, registry: string, signal: AbortSignal): Promise<RegistryAccount>;
 }
 
+/** What a change of the ACME account needs from this host. */
+export interface AcmePort {
+  createAccountKey(): Promise<AccountKey>;
+  /** Rejects with a user-facing error if this host cannot use the provider. */
+  checkDnsProvider(provider: DnsProvider, signal: AbortSignal): Promise<void>;
+}
+
 /** Information about this host and its container engine. */
 export interface EngineInfoPort {
   /** Returns the fields of `GET /info` except `Swarm`. `Name`, the hostname, is always present. */
@@ -309,6 +317,7 @@ export interface ApiPorts {
   readonly images?: ImageResolver;
   /** Returns undefined outside a swarm. */
   readonly imageCopies?: () => ImagesPort | undefined;
+  readonly acme?: AcmePort;
   readonly registries?: RegistriesPort;
   readonly volumes?: VolumesPort;
   readonly clusterRestore?: ClusterRestorePort;

@@ -76,6 +76,15 @@ export const cliError = defineErrors({
     kind: 'unavailable',
     message: ({ host, reason }: { host: string; reason: string }) => `${host} has no new certificate: ${reason}`,
   },
+  'ingress-option-incomplete': {
+    kind: 'invalid',
+    message: ({ option, missing }: { option: string; missing: string }) =>
+      `${option} needs ${missing} in the same command`,
+  },
+  'error-page-invalid': {
+    kind: 'invalid',
+    message: ({ file, expected }: { file: string; expected: string }) => `${file} must be ${expected}`,
+  },
   'ingress-ca-missing': {
     kind: 'notFound',
     message: () => 'the cluster has no internal CA yet; it is created by: ruche ingress enable',

@@ -6,6 +6,7 @@ import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type CertificateStatus, type IngressStatus, v1 } from '../contract/index.ts';
 import {
   type Cluster,
+  errorPageType,
   HEALTH_PATH,
   LETS_ENCRYPT_DIRECTORY,
   parseAddress,
@@ -16,6 +17,7 @@ import {
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
+import { type AcmeFlags, updateAcmeAccount } from './ingress-acme.ts';
 import { alignColumns, formatUtcTime, paint, printable, printResult, writeError, writeOutput } from './output.ts';
 
 const START_TIMEOUT_MS = 30_000;
@@ -27,12 +29,12 @@ const RETRY_TIMEOUT_MS = 10_000;
 /** A second holder of the floating address shows within this time. */
 const HOLDER_STABLE_MS = 4_000;
 
-/** The leader gives up an order after three minutes, and others may be ahead of it. */
+/** Most orders end within three minutes, but others may be ahead of it. */
 const RENEWAL_TIMEOUT_MS = 300_000;
 const RENEWAL_POLL_MS = 1_000;
 
 /** An option that is absent keeps its setting. `false` comes from a `--no-` option, and restores the default. */
-interface EnableFlags {
+interface EnableFlags extends AcmeFlags {
   readonly nodeLabel?: string | false;
   readonly httpPort?: string;
   readonly httpsPort?: string;
@@ -43,6 +45,8 @@ interface EnableFlags {
   readonly acmeDirectory?: string | false;
   readonly acmeEmail?: string | false;
   readonly acmeCa?: string | false;
+  readonly defaultCertificate?: string | false;
+  readonly errorPage?: string | false;
   readonly accessLog?: string | false;
 }
 
@@ -71,6 +75,20 @@ export function registerIngress(program: Command): void {
     .option('--no-acme-email', 'Send no contact address')
     .option('--acme-ca <file>', 'Root certificates of a private ACME server, in PEM format')
     .option('--no-acme-ca', 'Verify the ACME server against the public CAs')
+    .option('--acme-eab-id <id>', 'Key ID of the external account binding, if the ACME CA requires one')
+    .option('--acme-eab-key-file <file>', 'File with the HMAC key of the external account binding')
+    .option('--no-acme-eab-id', 'Use no external account binding, as at first')
+    .option('--dns-provider <name>', 'Validate wildcards and private hosts with this DNS provider of lego')
+    .option('--dns-credentials <file>', "With --dns-provider: file with the provider's variables, as NAME=VALUE")
+    .option('--dns-resolvers <addresses>', 'With --dns-provider: comma-separated DNS servers that see the public zone')
+    .option('--no-dns-provider', 'Forget the DNS provider and its credentials')
+    .option(
+      '--default-certificate <host>',
+      'Serve the certificate of this host name to clients without a known server name',
+    )
+    .option('--no-default-certificate', 'Serve those clients an untrusted certificate, as at first')
+    .option('--error-page <file>', "HTML template for the proxy's errors and for maintenance")
+    .option('--no-error-page', 'Use the built-in page, as at first')
     .option('--access-log <target>', "Log requests to each node's syslog or journal (local), or to udp://IP:PORT")
     .option('--no-access-log', 'Log no requests, as at first')
     .action(async (flags: EnableFlags & ConnectionOptions) => enableIngress(await resolveDaemon(flags), flags));
@@ -114,7 +132,7 @@ const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'
  */
 export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<void> {
   const before = await readStatus(daemon);
-  await setLabels(daemon, {
+  const labels = {
     enabled: true,
     'node-label': flags.nodeLabel,
     'http-port': flags.httpPort,
@@ -127,7 +145,12 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
     'acme-email': flags.acmeEmail,
     'acme-ca': typeof flags.acmeCa === 'string' ? await readFile(flags.acmeCa, 'utf8') : flags.acmeCa,
     'access-log': flags.accessLog,
-  });
+    'default-certificate': flags.defaultCertificate,
+    'error-page': typeof flags.errorPage === 'string' ? await readErrorPage(flags.errorPage) : flags.errorPage,
+  };
+  // The credentials come first, because the labels can start orders.
+  await updateAcmeAccount(daemon, flags);
+  await setLabels(daemon, labels);
   await prepareNetwork(daemon, before);
   const status = await waitForProxies(daemon);
   const { Nodes, HTTPPort, HTTPSPort } = status;
@@ -137,8 +160,14 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
       `Load balancers can check ${HEALTH_PATH} on port ${HTTPPort}.\n` +
       `${describeDefaultTls(status)}${status.DefaultTLS === 'acme' ? '. Ordering one accepts the terms of that CA' : ''}.\n`,
   );
-  for (const warning of trustWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
+  for (const warning of settingWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
   if (status.FloatingAddress !== undefined) await waitForHolder(daemon);
+}
+
+async function readErrorPage(file: string): Promise<string> {
+  const page = errorPageType.parse(await readFile(file, 'utf8'));
+  if (page === undefined) throw cliError('error-page-invalid', { file, expected: errorPageType.expected });
+  return page;
 }
 
 async function waitForHolder(daemon: DaemonAddress): Promise<void> {
@@ -158,6 +187,10 @@ async function waitForHolder(daemon: DaemonAddress): Promise<void> {
     }
     await delay(POLL_MS);
   }
+}
+
+function settingWarnings(status: IngressStatus): readonly string[] {
+  return trustWarnings(status).concat(status.DefaultCertificate?.Problem ?? []);
 }
 
 /** The connections of a container come from the address of its node, so trusting a node trusts all its containers. */
@@ -264,18 +297,30 @@ async function waitForProxies(daemon: DaemonAddress): Promise<IngressStatus> {
   }
 }
 
-function isHealthy({ Enabled, Problem, Nodes, Routes, FloatingAddress }: IngressStatus): boolean {
+function isHealthy({ Enabled, Problem, Nodes, Routes, FloatingAddress, DefaultCertificate }: IngressStatus): boolean {
   if (!Enabled) return Routes.length === 0;
   return (
     Problem === undefined &&
+    DefaultCertificate?.Problem === undefined &&
     (FloatingAddress?.Problems ?? []).length === 0 &&
     Nodes.every(({ State, HealthProblem }) => State === 'running' && HealthProblem === undefined) &&
-    Routes.every(({ Tasks, Withheld, Certificate }) => (Tasks > 0 || Withheld) && Certificate?.Problem === undefined)
+    Routes.every(
+      ({ Tasks, Withheld, Maintenance, RedirectTo }) => Tasks > 0 || Withheld || Maintenance || RedirectTo,
+    ) &&
+    Routes.every(({ Certificate }) => Certificate?.Problem === undefined)
   );
 }
 
-function routeProblem({ Tasks, Service, Problem, Certificate }: IngressStatus['Routes'][number]): string | undefined {
-  if (Tasks === 0) return Problem ?? `no task is ready: run "ruche explain ${Service}"`;
+function routeProblem({
+  Tasks,
+  Service,
+  Problem,
+  Certificate,
+  Maintenance,
+  RedirectTo,
+}: IngressStatus['Routes'][number]): string | undefined {
+  if (Maintenance) return 'in maintenance';
+  if (Tasks === 0 && RedirectTo === undefined) return Problem ?? `no task is ready: run "ruche explain ${Service}"`;
   return Certificate?.State === 'valid' ? undefined : Certificate?.State;
 }
 
@@ -288,7 +333,9 @@ function formatIngressStatus(status: IngressStatus): string {
     const url = `${scheme}://${route.Host}${port === defaultPort ? '' : `:${port}`}${route.Path}`;
     const certificate = route.Certificate ? describeCertificate(route.Certificate) : 'no TLS';
     const problem = Enabled ? (routeProblem(route) ?? '') : '';
-    return [url, `${route.Service}:${route.Port}`, plural(route.Tasks, 'task'), certificate, problem];
+    if (route.RedirectTo !== undefined) return [url, `redirects to ${route.RedirectTo}`, '', certificate, problem];
+    const target = `${route.Service}:${route.Port}${route.BasicAuth ? ' (password)' : ''}`;
+    return [url, target, plural(route.Tasks, 'task'), certificate, problem];
   });
   const routes = section('Routes', String(Routes.length), routeRows);
   if (!Enabled) return `${section('Ingress', 'disabled. To start it, run: ruche ingress enable', [])}\n\n${routes}`;
@@ -298,12 +345,15 @@ function formatIngressStatus(status: IngressStatus): string {
     notes.push([`Floating address: ${Address}, held by ${Holders.length === 0 ? 'no node' : formatList(Holders)}`]);
     for (const problem of Problems) notes.push([`Warning: ${problem}`]);
   }
+  if (status.DNSProvider !== undefined) notes.push([`DNS provider: ${status.DNSProvider}`]);
+  if (status.ExternalAccount !== undefined) notes.push([`External account binding: ${status.ExternalAccount}`]);
+  if (status.DefaultCertificate !== undefined) notes.push([`Default certificate: ${status.DefaultCertificate.Host}`]);
   if (status.AccessLog !== undefined) notes.push([`Access log: ${status.AccessLog}`]);
   if (TrustedProxies.length > 0)
     notes.push([
       `Trusts ${ProxyProtocol ? 'the PROXY protocol' : 'X-Forwarded-For'} from ${TrustedProxies.join(', ')}`,
     ]);
-  for (const warning of trustWarnings(status)) notes.push([`Warning: ${warning}`]);
+  for (const warning of settingWarnings(status)) notes.push([`Warning: ${warning}`]);
   if (Problem !== undefined) notes.push([Problem]);
   const running = Nodes.filter(({ State }) => State === 'running').length;
   const problems = certificateProblems(Routes);

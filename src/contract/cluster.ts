@@ -358,6 +358,40 @@ const certificateStatusSchema = named('IngressCertificate', {
 });
 export type CertificateStatus = Type.Static<typeof certificateStatusSchema>;
 
+const dnsProviderSchema = Type.Object(
+  {
+    Name: Type.String({ pattern: '^[a-z0-9][a-z0-9-]{0,39}$', description: "The provider's code in lego." }),
+    Credentials: Type.Record(
+      Type.String({ pattern: '^[A-Z][A-Z0-9_]{0,99}$' }),
+      Type.String({ pattern: '^[^\\x00]*$', maxLength: 16_384 }),
+      {
+        additionalProperties: false,
+        maxProperties: 50,
+        description: "The provider's environment variables. No response contains them.",
+      },
+    ),
+    Resolvers: Type.Array(Type.String({ pattern: '^[\\w.:\\[\\]-]{1,260}$' }), { maxItems: 10 }),
+  },
+  { additionalProperties: false },
+);
+
+const externalAccountSchema = Type.Object(
+  { KeyID: Type.String({ pattern: '^[!-~]{1,256}$' }), HMACKey: Type.String({ pattern: '^[\\w+/-]{16,1024}={0,2}$' }) },
+  { additionalProperties: false },
+);
+
+const acmeSettingsSchema = Type.Object(
+  {
+    DNSProvider: optional(Type.Union([dnsProviderSchema, Type.Null()])),
+    ExternalAccount: optional(Type.Union([externalAccountSchema, Type.Null()])),
+  },
+  {
+    title: 'ACMESettings',
+    description: 'An absent field keeps its setting, and null removes it.',
+    additionalProperties: false,
+  },
+);
+
 const ingressStatusSchema = named('IngressStatus', {
   Enabled: flag(),
   HTTPPort: integer(),
@@ -367,6 +401,9 @@ const ingressStatusSchema = named('IngressStatus', {
   ProxyProtocol: flag(),
   DefaultTLS: oneOf('acme', 'internal'),
   ACMEDirectory: text(),
+  DNSProvider: optional(text('The provider for DNS-01 challenges.')),
+  ExternalAccount: optional(text('The key ID of the external account binding.')),
+  DefaultCertificate: optional(Type.Object({ Host: text(), Problem: optional(text()) })),
   AccessLog: optional(text('Where the proxies log requests.')),
   FloatingAddress: optional(
     Type.Object({
@@ -403,6 +440,9 @@ const ingressStatusSchema = named('IngressStatus', {
       Stack: stack,
       Port: integer('The port of the tasks.'),
       Tasks: integer('The number of tasks that receive requests.'),
+      RedirectTo: optional(text('The host name to which this one redirects.')),
+      BasicAuth: optional(flag('The route requires a password.')),
+      Maintenance: optional(flag('The route shows the maintenance page.')),
       Withheld: optional(flag('Another service gets the requests, because the route is moving between the two.')),
       Problem: optional(text('Why the route has no working task, or why its requests go to another service.')),
       Certificate: optional(certificateStatusSchema),
@@ -555,6 +595,13 @@ export const clusterOperations = {
     id: 'getIngress',
     summary: 'Get the settings, nodes and routes of the HTTP ingress',
     permission: ['cluster', 'read'],
+    response: ingressStatusSchema,
+  },
+  'POST /ingress/acme': {
+    id: 'updateIngressAcme',
+    summary: 'Set the DNS provider or the external account binding for ACME, and repeat the orders that have failed',
+    permission: ['cluster', 'update'],
+    request: acmeSettingsSchema,
     response: ingressStatusSchema,
   },
   'POST /ingress/certificates/{id}/renew': {

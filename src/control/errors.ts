@@ -92,12 +92,22 @@ export const controlError = defineErrors({
   'route-secret-missing': {
     kind: 'invalid',
     message: ({ name }: { name: string }) =>
-      `ruche.http.tls names the secret ${name}, which does not exist: create it from the certificate chain and the key, and use its full name`,
+      `a route names the secret ${name}, which does not exist: create it, and use its full name`,
+  },
+  'password-file-invalid': {
+    kind: 'invalid',
+    message: ({ name, problem }: { name: string; problem: string }) =>
+      `ruche.http.basic-auth cannot use the secret ${name}: ${problem}`,
+  },
+  'wildcard-needs-dns': {
+    kind: 'invalid',
+    message: ({ host }: { host: string }) =>
+      `ACME cannot validate the wildcard ${host} without a DNS provider: set ruche.http.tls to secret:NAME or internal, or name a provider with "ruche ingress enable --dns-provider"`,
   },
   'route-secret-in-use': {
     kind: 'invalid',
     message: ({ name, service }: { name: string; service: string }) =>
-      `secret '${name}' is the certificate of a route of service ${service}: change its label ruche.http.tls first`,
+      `secret '${name}' is in use by a route of service ${service}: change its label ruche.http.tls or ruche.http.basic-auth first`,
   },
   'certificate-not-renewable': {
     kind: 'invalid',

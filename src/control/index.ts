@@ -105,7 +105,9 @@ export {
 } from './image-catalog/index.ts';
 export { describeResolutionFailure, type ImageQuery, type ImageResolver } from './images/index.ts';
 export {
+  type AccountKey,
   type AcmeOrder,
+  acmeAccountUpdate,
   type CertificateIssuer,
   canPassChallenges,
   certificateRenewal,

@@ -13,6 +13,7 @@ import {
 import { runCredentialHelper } from '../distribution/index.ts';
 import { AuditLog } from '../history/index.ts';
 import {
+  acmePort,
   backupPort,
   ContainerApiSocket,
   clusterRestorePort,
@@ -140,6 +141,7 @@ async function start(
     backup: backupPort(swarm, wall, random),
     clusterRestore: clusterRestorePort(swarm, context),
     usage: swarm,
+    acme: acmePort(configuration),
     images: swarm.imageResolver,
     imageCopies: () => swarm.imageCopies(),
     ...(node.verifyLogin && { registries: { verifyLogin: node.verifyLogin, runCredentialHelper } }),

@@ -1,7 +1,9 @@
 import { hash } from 'node:crypto';
 import { type CertificateUpdate, isRouteHost } from '../model/index.ts';
-import { paths } from './configuration.ts';
+import { FALLBACK_HOST, paths } from './configuration.ts';
+import { ingressError } from './errors.ts';
 import type { Haproxy } from './haproxy.ts';
+import { createUntrustedCertificate } from './untrusted-certificate.ts';
 
 /** A command and its payload must fit in one buffer of HAProxy, which has 16 kB. */
 const MAX_PEM_CHARACTERS = 15_000;
@@ -34,6 +36,7 @@ export class CertificateStore {
   /** The certificates in HAProxy's files, by host name. */
   #loaded: Map<string, string> | undefined;
   readonly #rejected = new Map<string, string>();
+  #fallback: string | undefined;
 
   constructor(haproxy: Haproxy) {
     this.#haproxy = haproxy;
@@ -87,6 +90,24 @@ export class CertificateStore {
     return pending.length > MAX_LOADS_PER_PASS;
   }
 
+  /** Returns the certificate and the key for clients without a known server name: those of `host`, or else untrusted ones. */
+  async defaultPem(host = ''): Promise<string> {
+    this.#loaded ??= await this.#readFiles();
+    const chosen = this.#loaded.get(host);
+    if (chosen !== undefined) return chosen;
+    this.#fallback ??= (await createUntrustedCertificate(FALLBACK_HOST)).pem;
+    return this.#fallback;
+  }
+
+  /** Loads the result of `defaultPem` into the worker if it has changed, as it does with each renewal. */
+  async applyDefault(host: string | undefined): Promise<void> {
+    const pem = await this.defaultPem(host);
+    if (pem === (await this.#haproxy.read(paths.defaultCertificate))) return;
+    const reason = await this.#load(FALLBACK_HOST, pem, true, paths.defaultCertificate);
+    if (reason !== undefined) throw ingressError('haproxy-failed', { action: 'load the default certificate', reason });
+    await this.#haproxy.write(paths.defaultCertificate, pem);
+  }
+
   /** Returns the reason if the worker could not load one of the certificates. */
   async #check(pems: readonly string[]): Promise<string | undefined> {
     if (pems.includes('')) return 'it is not in PEM format';
@@ -96,8 +117,7 @@ export class CertificateStore {
   }
 
   /** Returns the reason if HAProxy rejects the certificate. An interrupted call can be repeated. */
-  async #load(host: string, pem: string, isRenewal: boolean): Promise<string | undefined> {
-    const file = fileOf(host);
+  async #load(host: string, pem: string, isRenewal: boolean, file = fileOf(host)): Promise<string | undefined> {
     if (!isRenewal) {
       await this.#deleteFromWorker(file);
       await this.#haproxy.command(`new ssl cert ${file}`);

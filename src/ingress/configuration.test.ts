@@ -10,6 +10,7 @@ import { type HttpRoute, labelRegistry } from '../model/index.ts';
 import { exec } from '../os/index.ts';
 import { configurationId, paths, renderConfiguration } from './configuration.ts';
 import { type ProxyPlan, planProxy } from './plan.ts';
+import { createUntrustedCertificate } from './untrusted-certificate.ts';
 
 const HAPROXY = '/usr/sbin/haproxy';
 const host = { hasIpv6: true, sourceAddress: '127.0.0.1', publishAddresses: ['192.0.2.1', '2001:db8::/32'] };
@@ -24,10 +25,18 @@ test('HAProxy accepts every option at its limit', skipUnless(existsSync(HAPROXY)
   const ranges = Array.from({ length: 100 }, (_, index) =>
     index % 2 ? `10.${index}.0.0/16` : `2001:db8:${index}::/48`,
   );
-  const records = new IngressRecords({ HttpsPort: 8443, TrustedProxies: ranges, ProxyProtocol: true });
+  const records = new IngressRecords({
+    HttpsPort: 8443,
+    TrustedProxies: ranges,
+    ProxyProtocol: true,
+    ErrorPage: '{{message}}'.repeat(20).padEnd(24 * 1024, '<'),
+  });
   const longest = `*.${['a', 'b', 'c'].map((letter) => letter.repeat(63)).join('.')}.${'d'.repeat(59)}`;
   const options = {
-    host: longest,
+    host: `${longest.slice(2)},${longest}`,
+    'redirect-from': Array.from({ length: 20 }, (_, index) => `h${index}${longest.slice(5)}`).join(),
+    'strip-path': 'true',
+    'basic-auth': 'secret:users',
     port: 65_535,
     path: `/${'~'.repeat(199)}`,
     protocol: 'h2c',
@@ -41,13 +50,16 @@ test('HAProxy accepts every option at its limit', skipUnless(existsSync(HAPROXY)
   expect(plan(records).routing.backends).toHaveLength(2);
   const cwd = await mkdtemp(join(tmpdir(), 'ruche-haproxy-'));
   onTestFinished(() => rm(cwd, { recursive: true }));
-  for (const [path, content] of [...renderConfiguration(plan(records), host), [paths.certificateList, ''] as const])
+  await writeFile(join(cwd, paths.defaultCertificate), (await createUntrustedCertificate('a.test')).pem);
+  const { routing, servers } = plan(records);
+  const users = new Map([['users', [{ name: 'u'.repeat(64), password: '"'.repeat(128), isHashed: false }]]]);
+  for (const [path, content] of [
+    ...renderConfiguration({ routing: { ...routing, users }, servers }, host),
+    [paths.certificateList, ''] as const,
+  ])
     await writeFile(join(cwd, path), content);
   const { code, stderr } = await exec(HAPROXY, ['-c', '-f', paths.configuration], { cwd });
-  // The list of certificates is empty.
-  const messages = stderr
-    .split('\n')
-    .filter((line) => /ALERT|WARNING/.test(line) && !line.includes('no SSL certificate'));
+  const messages = stderr.split('\n').filter((line) => /ALERT|WARNING/.test(line));
   expect({ code, messages }).toEqual({ code: 0, messages: [] });
 });
 
@@ -80,6 +92,10 @@ test.each<Partial<Record<keyof HttpRoute, unknown>>>([
   { Path: '/ INJECTED' },
   { Port: '80 INJECTED' },
   { Protocol: 'INJECTED' },
+  { Redirect: { From: ['a INJECTED'], To: 'a.test' } },
+  { Redirect: { From: ['b.test'], To: '%[env(INJECTED)]' } },
+  { StripPrefix: "/' INJECTED" },
+  { BasicAuth: 'a) INJECTED' },
   { TimeoutMs: '1000 INJECTED' },
   { Allow: ['10.0.0.0/8 INJECTED'] },
 ])('skips a route with %j and keeps the others', (corruption) => {
@@ -102,6 +118,10 @@ test('every label of a route but the port, which belongs to the servers, changes
     sticky: 'true',
     timeout: '5s',
     allow: '10.0.0.0/8',
+    'redirect-from': 'c.test',
+    'strip-path': 'true',
+    'basic-auth': 'secret:users',
+    maintenance: 'true',
   };
   const labels = Object.keys(labelRegistry).filter((name) => name.startsWith('ruche.http.'));
   expect(Object.keys(routeLabels(changes)).sort()).toEqual(labels.sort());

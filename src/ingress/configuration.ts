@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
+import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS } from './failed-requests.ts';
 import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
 import {
@@ -10,6 +11,7 @@ import {
   type Routing,
   serversOfBackend,
 } from './plan.ts';
+import { routeOptionLines, userLine } from './route-options.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
@@ -22,6 +24,10 @@ export const paths = {
   health: 'health.map',
   certificateList: 'certificates.list',
   certificates: 'certificates',
+  defaultCertificateList: 'default.list',
+  defaultCertificate: 'default.pem',
+  /** Only the daemon reads this file. */
+  passwordFiles: 'passwords.json',
   /** The certificates that are being checked. */
   candidates: 'candidates',
   /** The only directory in which HAProxy can write. */
@@ -29,6 +35,9 @@ export const paths = {
   masterSocket: 'sockets/master',
   workerSocket: 'sockets/worker',
 } as const;
+
+/** The name in the fallback certificate. RFC 2606 reserves its domain. */
+export const FALLBACK_HOST = 'default.invalid';
 
 /** The socket of the local syslog daemon or journal. */
 export const SYSLOG_SOCKET = '/dev/log';
@@ -127,10 +136,11 @@ export function renderConfiguration(
 }
 
 function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, host: HostOptions, description: string) {
-  const { settings, backends } = routing;
+  const { settings, backends, users = [] } = routing;
   const sections = [
     section('global', globalLines(description)),
     section('defaults', defaultLines),
+    ...[...users].map(([secret, ofSecret]) => section(`userlist ${secret}`, ofSecret.map(userLine))),
     section('frontend ingress', [
       ...listenerLines(settings, host),
       ...accessLogLines(settings),
@@ -142,12 +152,19 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       ...routingLines,
     ]),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
-    section('backend no-route', [respond(404, 'No route matches this host name and path.')]),
+    section('backend no-route', [respondWithPage('no-route')]),
     ...backends.map((backend) =>
-      section(`backend ${backend.name}`, backendLines(backend, serversOfBackend(servers, backend), settings, host)),
+      section(`backend ${backend.name}`, backendLines(backend, serversOfBackend(servers, backend), routing, host)),
     ),
   ];
-  return new Map([[paths.configuration, sections.join('\n')], [paths.luaActions, LUA_ACTIONS], ...renderMaps(routing)]);
+  return new Map([
+    [paths.configuration, sections.join('\n')],
+    [paths.luaActions, LUA_ACTIONS],
+    // The filter keeps the names in the default certificate from hiding other certificates.
+    [paths.defaultCertificateList, `${paths.defaultCertificate} ${FALLBACK_HOST}\n`],
+    ...renderErrorPages(settings.ErrorPage),
+    ...renderMaps(routing),
+  ]);
 }
 
 function section(title: string, lines: readonly string[]): string {
@@ -209,11 +226,12 @@ const defaultLines = [
   'option idle-close-on-response',
   'retries 3',
   'option redispatch 1',
+  ...errorFileLines,
 ];
 
 function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: HostOptions): readonly string[] {
-  // With `strict-sni`, there is no default certificate, so a client never sees the certificate of another stack.
-  const tls = `ssl crt-list ${paths.certificateList} strict-sni alpn h2,http/1.1`;
+  // The first certificate is the default one, which must not be that of an arbitrary stack.
+  const tls = `ssl crt-list ${paths.defaultCertificateList} crt-list ${paths.certificateList} alpn h2,http/1.1`;
   const lines = [`bind 0.0.0.0:${settings.HttpPort} name http`, `bind 0.0.0.0:${settings.HttpsPort} name https ${tls}`];
   if (hasIpv6)
     lines.push(
@@ -337,7 +355,7 @@ const HAS_PREFIXES = '@';
 /** In the map of restricted paths, this value keeps the backend that the map of prefixes has selected. */
 const UNRESTRICTED = '-';
 
-const INVALID_PATH = respond(400, 'The path is invalid.');
+const INVALID_PATH = respondWithPage('invalid-path');
 
 /** Selects the backend with at most four lookups, regardless of the number of routes. */
 const routingLines = [
@@ -348,13 +366,13 @@ const routingLines = [
   // A task may read `//admin`, `/%61dmin`, `/admin;x`, `/\admin` and `/x/../admin` as `/admin`. They must not evade that route.
   String.raw`http-request set-var(txn.path) "path,url_dec,concat(/),regsub(';[^/]*',,g),regsub('[/\\\\]+',/,g)" if has_prefixes`,
   `${INVALID_PATH} if has_prefixes !{ var(txn.path) -m beg / } || has_prefixes { var(txn.path) -m sub /../ /./ }`,
-  // Express and ASP.NET ignore case, so `/Admin` must not evade an allowlist either.
+  // Express and ASP.NET ignore case, so `/Admin` must not evade an allowlist or a password either.
   `http-request set-var(txn.restricted) var(txn.route),concat(,txn.path),lower,map_beg(${paths.restricted}) if has_prefixes`,
-  'acl has_allowlist var(txn.restricted) -m found',
+  'acl has_restriction var(txn.restricted) -m found',
   // Applications disagree about these. For example, URL parsers read `//x/admin` as the path `/admin` on the host `x`.
-  String.raw`${INVALID_PATH} if has_allowlist { path -m reg '^//|\\|%00' }`,
+  String.raw`${INVALID_PATH} if has_restriction { path -m reg '^//|\\|%00' }`,
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
-  `http-request set-var(txn.route) var(txn.restricted) if has_allowlist !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
+  `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
   'use_backend handover-https if is_handover over_tls',
   'use_backend handover-http if is_handover',
   'use_backend %[var(txn.route)]',
@@ -363,7 +381,8 @@ const routingLines = [
 
 function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> {
   const { hosts, backends } = routing;
-  const withAllowlist = new Set(backends.filter(({ route }) => route.Allow.length > 0).map(({ name }) => name));
+  const isRestricted = ({ route }: Backend) => route.Allow.length > 0 || route.BasicAuth !== undefined;
+  const restrictedBackends = new Set(backends.filter(isRestricted).map(({ name }) => name));
   const exact: string[] = [];
   const wildcards: string[] = [];
   const prefixes: string[] = [];
@@ -374,13 +393,13 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
     if (host.startsWith('*.')) wildcards.push(`${host.slice(2)} ${value}\n`);
     else exact.push(`${host} ${value}\n`);
     if (onlyBackend !== undefined) continue;
-    const hasAllowlist = [...backendsByPath.values()].some((backend) => withAllowlist.has(backend));
+    const hasRestriction = [...backendsByPath.values()].some((backend) => restrictedBackends.has(backend));
     // The keys end with a slash, so that `/api` does not match `/apiary`. The longest one comes first.
     for (const [path, backend] of [...backendsByPath].sort(([a], [b]) => b.length - a.length)) {
       const key = `${value}${path === '/' ? '' : path}/`;
       prefixes.push(`${key} ${backend}\n`);
-      if (hasAllowlist)
-        restricted.push(`${key.toLowerCase()} ${withAllowlist.has(backend) ? backend : UNRESTRICTED}\n`);
+      if (hasRestriction)
+        restricted.push(`${key.toLowerCase()} ${restrictedBackends.has(backend) ? backend : UNRESTRICTED}\n`);
     }
   }
   return [
@@ -396,7 +415,7 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
 function backendLines(
   backend: Backend,
   servers: readonly BackendServer[],
-  { HttpsPort }: ProxySettings,
+  routing: Routing,
   { sourceAddress }: HostOptions,
 ): readonly string[] {
   const { name, route } = backend;
@@ -408,10 +427,7 @@ function backendLines(
   ];
   const allowed = matchClients('is_allowed', 'var(txn.client)', route.Allow);
   if (route.Allow.length > 0) lines.push(...allowed.acls, `http-request deny unless ${allowed.condition()}`);
-  if (route.Tls !== 'off') {
-    const location = `https://%[var(txn.host)]${HttpsPort === 443 ? '' : `:${HttpsPort}`}%[pathq]`;
-    lines.push(`http-request redirect location ${location} code 308 unless { var(txn.scheme) -m str https }`);
-  }
+  lines.push(...routeOptionLines(route, routing));
   if (route.Sticky) {
     // The value is a hash of the key and the task's address, so all nodes agree on it.
     const cookie = `ruche-${hash('sha256', name).slice(0, 8)}`;

@@ -1,4 +1,4 @@
-import { defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const ingressError = defineErrors({
   'acme-failed': {
@@ -8,6 +8,27 @@ export const ingressError = defineErrors({
   'acme-validation-failed': {
     kind: 'unavailable',
     message: ({ advice, detail }: { advice: string; detail: string }) => `${advice}. The CA reports: ${detail}`,
+  },
+  'acme-dns-failed': {
+    kind: 'unavailable',
+    message: ({ reason, httpReason }: { reason: string; httpReason: string | undefined }) =>
+      `the DNS challenge failed: ${reason}${httpReason === undefined ? '' : `. The HTTP challenge failed too: ${httpReason}`}`,
+  },
+  'lego-missing': {
+    kind: 'invalid',
+    message: ({ node }: { node: string }) =>
+      `lego is not installed on ${node}: run "apt-get install lego" on every manager`,
+  },
+  'dns-provider-refused': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `the DNS provider cannot be used: ${reason}`,
+  },
+  'dns-provider-unusable': {
+    kind: 'invalid',
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `lego cannot use the DNS provider ${name}: ${reason}. "lego dnshelp -c ${name}" lists the variables for --dns-credentials. ` +
+      "Debian's build omits some of the providers in its help, such as cloudflare. For those, install version 4 from " +
+      'https://github.com/go-acme/lego/releases as /usr/local/bin/lego on every manager',
   },
   'haproxy-missing': {
     kind: 'unavailable',
@@ -55,3 +76,9 @@ export const ingressError = defineErrors({
     message: () => 'the proxy cannot reach tasks, because the node has no overlay networks: run "ruche doctor" on it',
   },
 });
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    ingress: CodeOf<typeof ingressError>;
+  }
+}

@@ -1,14 +1,24 @@
 // What the proxy does if a task ends its connection without a response. See docs/decisions/89-failed-requests.md.
 import type { HttpRoute } from '../model/index.ts';
+import { pageFile } from './error-pages.ts';
 
 /**
- * Defines two actions for `tcp-response` rules. `lua.respond STATUS TEXT` responds in place of the task. `lua.wait TIMEOUT_MS`
+ * Defines two actions for `tcp-response` rules. `lua.respond STATUS` responds in place of the task. `lua.wait TIMEOUT_MS`
  * waits until the task responds, its connection ends, or the request is that old. It does not notice an invalid response.
  */
-export const LUA_ACTIONS = String.raw`core.register_action('respond', { 'tcp-res' }, function(txn, status, text)
-  local headers = { ['content-type'] = { 'text/plain' }, ['cache-control'] = { 'no-store' } }
-  txn:done({ status = tonumber(status), headers = headers, body = text .. '\n' })
-end, 2)
+export const LUA_ACTIONS = String.raw`local function read_body(path)
+  local file = assert(io.open(path))
+  local response = file:read('a')
+  file:close()
+  return response:match('\r\n\r\n(.*)')
+end
+
+local bodies = { ['502'] = read_body('${pageFile('bad-gateway')}'), ['504'] = read_body('${pageFile('timeout')}') }
+
+core.register_action('respond', { 'tcp-res' }, function(txn, status)
+  local headers = { ['content-type'] = { 'text/html; charset=utf-8' }, ['cache-control'] = { 'no-store' } }
+  txn:done({ status = tonumber(status), headers = headers, body = bodies[status] })
+end, 1)
 
 core.register_action('wait', { 'tcp-res' }, function(txn, timeout_ms)
   local remaining_ms = txn:get_var('txn.started_at') + tonumber(timeout_ms) - txn.f:date(0, 'ms')
@@ -56,7 +66,7 @@ export function failedRequestLines({ TimeoutMs }: HttpRoute): readonly string[] 
     // A request that the client has canceled must not count as an error of the service.
     'tcp-response content set-var-fmt(txn.termination) %ts',
     'tcp-response content accept if { var(txn.termination) -i -m beg C }',
-    `tcp-response content lua.respond 504 "The application did not respond in time." if ${hasTimedOut}`,
-    'tcp-response content lua.respond 502 "The application sent no valid response."',
+    `tcp-response content lua.respond 504 if ${hasTimedOut}`,
+    'tcp-response content lua.respond 502',
   ];
 }

@@ -6,7 +6,9 @@
  * - `failover/` keeps the health URL up to date, and runs keepalived for the floating address.
  */
 
+export { createAccountKey } from './acme/acme.ts';
 export { certificateIssuer } from './acme/issuer.ts';
+export { checkDnsProvider } from './acme/lego.ts';
 export { Failover } from './failover/failover.ts';
 export { proxyDirectory, stopHaproxy } from './haproxy.ts';
 export { IngressProxy } from './proxy.ts';

@@ -1,9 +1,11 @@
 import { compareText } from '../base/index.ts';
 import {
   accessLogType,
+  type BasicAuthUser,
   claimsConflict,
   type EndpointRecord,
   endpointRecordKey,
+  errorPageType,
   formatAddress,
   formatPrefix,
   type HostClaim,
@@ -62,6 +64,8 @@ export interface Routing {
   readonly backends: readonly Backend[];
   /** The name of the backend for each host name and path. */
   readonly hosts: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  /** The users of basic authentication, by the name of their secret. `PasswordFiles` adds them, and `userLine` escapes them. */
+  readonly users?: ReadonlyMap<string, readonly BasicAuthUser[]>;
 }
 
 /** What the proxy of a node should do. Every string in it is safe to write into HAProxy's configuration. */
@@ -182,12 +186,14 @@ function safeSettings({
   TrustedProxies,
   AccessLog = '',
   AcmeThumbprint = '',
+  ErrorPage = '',
   ...others
 }: ProxySettings): ProxySettings {
   return {
     ...others,
     TrustedProxies: parseRanges(TrustedProxies),
     ...(accessLogType.parse(AccessLog) !== undefined && { AccessLog }),
+    ...(errorPageType.parse(ErrorPage) !== undefined && { ErrorPage }),
     ...(THUMBPRINT.test(AcmeThumbprint) && { AcmeThumbprint }),
   };
 }

@@ -17,6 +17,7 @@ import {
   configurationId,
   type HostOptions,
   parseConfigurationId,
+  paths,
   renderConfiguration,
   SYSLOG_SOCKET,
 } from './configuration.ts';
@@ -25,6 +26,7 @@ import { Failover, type FailoverOptions } from './failover/failover.ts';
 import { planFailover } from './failover/plan.ts';
 import { Haproxy } from './haproxy.ts';
 import { withKeptPorts } from './kept-ports.ts';
+import { PasswordFiles, savedUsers } from './password-files.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
 import { RequestDrains } from './request-drains.ts';
 import { infoField } from './runtime-api.ts';
@@ -69,6 +71,7 @@ export class IngressProxy {
   readonly #haproxy: Haproxy;
   readonly #failover: Failover;
   readonly #certificates: CertificateStore;
+  readonly #passwordFiles: PasswordFiles;
   readonly #drains: RequestDrains;
   readonly #loop: ReconcileLoop;
   readonly #traffic = new TrafficCounters();
@@ -99,6 +102,7 @@ export class IngressProxy {
     this.#haproxy = new Haproxy(directory, clock);
     this.#failover = new Failover(options);
     this.#certificates = new CertificateStore(this.#haproxy);
+    this.#passwordFiles = new PasswordFiles(this.#haproxy);
     this.#drains = new RequestDrains(this.#haproxy, clock);
     this.#loop = new ReconcileLoop({ clock, reconcile: () => this.#runPass(), onResync: () => undefined });
   }
@@ -119,6 +123,7 @@ export class IngressProxy {
 
   updateCertificates(update: CertificateUpdate): void {
     this.#certificates.update(update);
+    this.#passwordFiles.update(update.passwordFiles ?? []);
     if (!this.#isClosed) this.#loop.trigger();
   }
 
@@ -160,7 +165,7 @@ export class IngressProxy {
     try {
       const plan = this.#currentPlan();
       if (plan === undefined) await this.#stop();
-      else await this.#reconcile(plan);
+      else await this.#reconcile({ ...plan, routing: await this.#passwordFiles.addTo(plan.routing) });
       this.#failedPasses = 0;
       return true;
     } catch (error) {
@@ -221,6 +226,9 @@ export class IngressProxy {
       await this.#drains.check(worker.servers);
       if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
       hasMoreCertificates = await this.#certificates.apply();
+      // A worker that an earlier version has started has no default certificate.
+      if (worker.configuration.digest === desired.digest)
+        await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);
     }
     const input = this.#input;
     if (input && !this.#isClosed) await this.#failover.reconcile(planFailover(input.records, input.nodeId));
@@ -277,7 +285,11 @@ export class IngressProxy {
     const { clock, log, supportsOverlay } = this.#options;
     try {
       if (!supportsOverlay) throw ingressError('proxy-needs-overlay');
-      const files = renderConfiguration(plan, this.#host);
+      const files = new Map([
+        ...renderConfiguration(plan, this.#host),
+        [paths.passwordFiles, savedUsers(plan.routing)],
+        [paths.defaultCertificate, await this.#certificates.defaultPem(plan.routing.settings.DefaultCertificate)],
+      ]);
       const newPorts = ports.filter((port) => !worker?.configuration.ports.includes(port));
       if (worker === undefined) await this.#haproxy.start(files, newPorts);
       else

@@ -155,10 +155,13 @@ export {
 } from './image-catalog/names.ts';
 export {
   ACME_ACCOUNT_ID,
+  type AcmeAccount,
   type CertificateFailure,
   type CertificateUpdate,
   certificateFailureId,
   certificateId,
+  type DnsProvider,
+  type ExternalAccount,
   type HostCertificate,
   INGRESS_CA_ID,
   type ServedCertificate,
@@ -167,12 +170,15 @@ export { candidateNodes, checkFloatingAddress, MAX_CANDIDATES } from './ingress/
 export {
   accessLogType,
   type CertificateSource,
+  errorPageType,
   floatingAddressType,
   isRouteHost,
   MAX_ROUTE_TIMEOUT_MS,
+  PAGE_PLACEHOLDER,
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
+export { type BasicAuthUser, type PasswordFile, parsePasswordFile } from './ingress/password-file.ts';
 export { type ProbeOrigin, probeOrigins } from './ingress/probe-origins.ts';
 export {
   type FloatingReport,
@@ -191,6 +197,7 @@ export {
   httpRoutes,
   isValidRoute,
   MAX_ROUTES_PER_SERVICE,
+  passwordSecretNames,
   routeSecretNames,
   routesOfHost,
 } from './ingress/routes.ts';

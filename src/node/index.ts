@@ -38,7 +38,7 @@ export { openDocker } from './runtime/docker/docker.ts';
 export { containerPids, tryRemoveContainerCgroups } from './runtime/embedded/container-cgroups.ts';
 export { openEmbedded, stopEmbeddedContainers } from './runtime/embedded/embedded.ts';
 export { locateHostPath } from './runtime/host-paths.ts';
-export { prepareIngressForShutdown, stopIngressProxy } from './runtime/ingress.ts';
+export { acmePort, prepareIngressForShutdown, stopIngressProxy } from './runtime/ingress.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
 export { forwardingMarkerPath } from './runtime/node-networks.ts';
 export { ownerName } from './runtime/owner-name.ts';

@@ -64,3 +64,42 @@ test('rejects a certificate that cannot work, and warns about one that the user 
     'acme is used instead of internal',
   );
 });
+
+test("a redirect or a password file cannot use another stack's host name or secret", async () => {
+  const operator = await api.user('otto', {
+    Role: 'operator',
+    Stack: 'docs',
+    Allow: ['host:docs.test', 'host:www.docs.test', 'host:blog.test'],
+  });
+  const create = (options: Record<string, string>) =>
+    api.send(operator, 'POST', '/services/create', routed('docs_site', 'docs.test', options));
+  for (const [Name, text] of Object.entries({ blog_users: 'marker', docs_junk: 'marker', docs_users: 'ann:marker' })) {
+    const Labels = { 'com.docker.stack.namespace': Name.split('_')[0] };
+    await api.root('POST', '/secrets/create', { Name, Labels, Data: btoa(text) });
+  }
+  const refused = [
+    ['redirect-from', 'bank.test', '(host:bank.test)'],
+    ['redirect-from', 'blog.test', 'belongs to another stack'],
+    ['redirect-from', 'docs.test', 'docs.test'],
+    ['redirect-from', '*.docs.test', 'without wildcards'],
+    ['redirect-from', 'www.docs.test }', 'lowercase host names'],
+    ['basic-auth', 'secret:blog_users', '(secret:blog_users)'],
+    ['basic-auth', 'secret:docs_junk', 'line 1 must be USER:PASSWORD'],
+    ['basic-auth', 'docs_users', 'secret:NAME'],
+    ['strip-path', 'true', 'has no path to remove'],
+  ] as const;
+  for (const [option, value, message] of refused) {
+    const { status, raw } = await create({ [option]: value });
+    expect(status, value).toBeGreaterThanOrEqual(400);
+    expect(raw).toContain(message);
+  }
+  expect((await create({ 'redirect-from': 'www.docs.test', 'basic-auth': 'secret:docs_users' })).status).toBe(201);
+  expect((await api.send(operator, 'DELETE', '/secrets/docs_users')).raw).toContain('a route of service docs_site');
+  expect((await api.send(operator, 'POST', '/ruche/v1/ingress/acme', { DNSProvider: null })).status).toBe(403);
+
+  const admin = await api.user('alan', { Role: 'admin' });
+  const claim = async (host: string, options = {}) =>
+    (await api.send(admin, 'POST', '/services/create', routed('blog_other', host, options))).raw;
+  expect(await claim('www.docs.test')).toContain('belongs to another stack');
+  expect(await claim('*.blog.test', { 'redirect-from': 'old.test' })).toContain('cannot lead to the wildcard');
+});

@@ -3,13 +3,16 @@ import type { DeploymentStatus, IngressStatus } from '../contract/index.ts';
 import {
   addressUsage,
   canPassChallenges,
+  desiredCertificate,
   ingressNetwork,
   missingIngressAddress,
   stackOf,
   workingTasks,
 } from '../control/index.ts';
 import {
+  ACME_ACCOUNT_ID,
   type ClusterProblem,
+  certificateId,
   checkedPortOf,
   claimedRoutes,
   closedPortProblem,
@@ -56,6 +59,8 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
   const certificateOf = certificateLookup(view, environment.now);
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const FloatingAddress = floatingAddressStatus(view);
+  const { DNSProvider, ExternalAccount } = view.get('acmeAccount', ACME_ACCOUNT_ID)?.Internal ?? {};
+  const defaultHost = settings?.DefaultCertificate;
   const Routes = [...visible.list('service')]
     .flatMap((service) => routeStatuses(view, service, certificateOf))
     .sort((a, b) => a.Host.localeCompare(b.Host) || a.Path.localeCompare(b.Path));
@@ -68,6 +73,9 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
     DefaultTLS: labelValue(spec, 'ruche.ingress.default-tls'),
     ACMEDirectory: labelValue(spec, 'ruche.ingress.acme-directory'),
+    ...(DNSProvider && { DNSProvider: DNSProvider.Name }),
+    ...(ExternalAccount && { ExternalAccount: ExternalAccount.KeyID }),
+    ...(defaultHost !== undefined && { DefaultCertificate: defaultCertificateStatus(view, defaultHost) }),
     ...(AccessLog !== undefined && { AccessLog }),
     ...(FloatingAddress && { FloatingAddress }),
     ...(Problem !== undefined && { Problem }),
@@ -78,9 +86,21 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
   };
 }
 
+function defaultCertificateStatus(view: View, Host: string): NonNullable<IngressStatus['DefaultCertificate']> {
+  if (view.get('certificate', certificateId(Host)) !== undefined && desiredCertificate(view, Host)) return { Host };
+  return {
+    Host,
+    Problem: `${Host} should provide the default certificate, but no route has a certificate for it: add one, or change --default-certificate`,
+  };
+}
+
 /** Returns what is wrong with the ingress, for `ruche status`. Nodes that are down are shown elsewhere. */
 export function ingressProblems(view: View, visible: View, environment: IngressEnvironment): ClusterProblem[] {
-  const { Enabled, Problem, Nodes, Routes, FloatingAddress } = ingressStatus(view, visible, environment);
+  const { Enabled, Problem, Nodes, Routes, FloatingAddress, DefaultCertificate } = ingressStatus(
+    view,
+    visible,
+    environment,
+  );
   if (!Enabled)
     return Array.from(
       Map.groupBy(Routes, ({ Stack }) => Stack),
@@ -104,6 +124,8 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
         Message: `the HTTP proxy runs on ${formatList(nodes.map(({ Name }) => Name))}, but ${problem}`,
       });
   for (const Message of FloatingAddress?.Problems ?? []) warnings.push({ Key: 'ingress/floating-address', Message });
+  if (DefaultCertificate?.Problem)
+    warnings.push({ Key: 'ingress/default-certificate', Message: DefaultCertificate.Problem });
   warnings.push(...deadRouteProblems(Routes));
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
@@ -200,13 +222,16 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
   const common = { ServiceID: service.ID, Service: service.Spec.Name ?? '', ...(Stack && { Stack }) };
   const withheld = new Set(service.Internal.RouteTransfer?.Withheld.map(routeAddressKey));
   return claimedRoutes(service).flatMap((route) => {
-    const { Hosts, Path, Port, Tls } = route;
+    const { Hosts, Path, Port, Tls, Redirect, BasicAuth, Maintenance } = route;
     const Tasks = workingTasks(view, service, route).length;
     const served = { Tasks, ...(Tasks === 0 && { Problem: describeDeadRoute(view, service, route) }) };
     return Hosts.map((Host) => {
       const Certificate = Tls === 'off' ? undefined : certificateOf(Host);
       const state = withheld.has(routeAddressKey({ Host, Path })) ? WITHHELD : served;
-      return { Host, Path, Port, ...common, ...state, ...(Certificate && { Certificate }) };
+      const options = Redirect?.From.includes(Host)
+        ? { RedirectTo: Redirect.To }
+        : { ...(BasicAuth !== undefined && { BasicAuth: true }), ...(Maintenance && { Maintenance }) };
+      return { Host, Path, Port, ...common, ...options, ...state, ...(Certificate && { Certificate }) };
     });
   });
 }
@@ -231,7 +256,9 @@ function describeDeadRoute(view: View, { ID, Spec }: Service, route: HttpRoute):
 
 /** Returns one problem for each service that has a route without a working task. */
 function deadRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] {
-  const dead = routes.filter(({ Tasks, Withheld }) => Tasks === 0 && !Withheld);
+  const dead = routes.filter(
+    ({ Tasks, Withheld, Maintenance, RedirectTo }) => Tasks === 0 && !(Withheld || Maintenance || RedirectTo),
+  );
   return Array.from(
     Map.groupBy(dead, ({ ServiceID }) => ServiceID),
     ([id, ofService]) => {
@@ -265,7 +292,7 @@ export function urlStatuses(
   const URLProblems = routes.flatMap((route) => {
     const URL = urlOf(route, settings);
     const { State, Problem: reason } = route.Certificate ?? {};
-    const Message = proxyProblem ?? route.Problem;
+    const Message = proxyProblem ?? (route.Maintenance ? 'it shows the maintenance page' : route.Problem);
     if (Message !== undefined) return { URL, Message, Pending: false };
     if (reason === undefined) return [];
     return {

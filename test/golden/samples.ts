@@ -301,7 +301,12 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     ID: 'acme-account',
     ...meta,
     Spec: { Thumbprint: 'thumbprint' },
-    Internal: { Revision: 1, Key: 'key' },
+    Internal: {
+      Revision: 1,
+      Key: 'key',
+      DNSProvider: { Name: 'rfc2136', Credentials: { RFC2136_NAMESERVER: '192.0.2.1' }, Resolvers: ['192.0.2.2'] },
+      ExternalAccount: { KeyID: 'customer', HMACKey: 'key' },
+    },
   },
   certificateFailure: {
     ID: 'tls-failure:example.com',

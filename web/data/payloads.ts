@@ -19,16 +19,16 @@ interface Payload {
   readonly Name: string;
 }
 
-/** Returns the labels of a spec that take the certificate of a route from a secret. */
-export function certificateLabels(kind: PayloadKind, { Name }: Payload, { Labels }: ServiceSpec): readonly string[] {
+/** Returns the labels of a spec that take the certificate or the passwords of a route from a secret. */
+export function routeLabels(kind: PayloadKind, { Name }: Payload, { Labels }: ServiceSpec): readonly string[] {
   if (kind !== 'secret') return [];
-  const isTlsLabel = (label: string) => /^ruche\.http\.([^.]+\.)?tls$/.test(label);
-  return Object.keys(Labels ?? {}).filter((label) => isTlsLabel(label) && Labels?.[label] === `secret:${Name}`);
+  const takesSecret = (label: string) => /^ruche\.http\.([^.]+\.)?(tls|basic-auth)$/.test(label);
+  return Object.keys(Labels ?? {}).filter((label) => takesSecret(label) && Labels?.[label] === `secret:${Name}`);
 }
 
 export const usersOf = (kind: PayloadKind, payload: Payload, services: readonly Service[]) =>
   services.filter(
-    ({ Spec }) => referencesTo(payload.ID, Spec).length > 0 || certificateLabels(kind, payload, Spec).length > 0,
+    ({ Spec }) => referencesTo(payload.ID, Spec).length > 0 || routeLabels(kind, payload, Spec).length > 0,
   );
 
 export async function encode(kind: PayloadKind, content: string | Blob): Promise<string> {

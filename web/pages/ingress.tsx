@@ -125,8 +125,10 @@ function Details({ status }: { status: IngressStatus }) {
               return service ? <ServiceLink service={service} /> : Service;
             },
             Port: ({ Port }) => Port,
-            Tasks: ({ Tasks, Withheld }) => {
+            Tasks: ({ Tasks, Withheld, RedirectTo, Maintenance }) => {
               if (Withheld) return 'Served by another service';
+              if (RedirectTo) return `Redirects to ${RedirectTo}`;
+              if (Maintenance) return 'In maintenance';
               return Tasks > 0 ? Tasks : <Badge tone="bad" label="None ready" />;
             },
             Certificate: ({ Certificate }) =>

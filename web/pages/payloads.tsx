@@ -18,7 +18,7 @@ import { ServiceLink, UsedBy } from '../components/objects.tsx';
 import { remove, useApi } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, quote, sentence } from '../data/format.ts';
-import { certificateLabels, decode, type PayloadKind, referencesTo, usersOf } from '../data/payloads.ts';
+import { decode, type PayloadKind, referencesTo, routeLabels, usersOf } from '../data/payloads.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs, versionOf } from '../data/specs.ts';
 import { serviceState } from '../data/states.ts';
@@ -98,7 +98,7 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
     const service = serviceById.get(serviceId);
     return service ? referencesTo(ID, Spec).map(({ File }) => ({ ...File, ID: serviceId + File?.Name, service })) : [];
   });
-  const routed = users.filter(({ Spec }) => certificateLabels(kind, summary, Spec).length > 0);
+  const routed = users.filter(({ Spec }) => routeLabels(kind, summary, Spec).length > 0);
   const denied = denial.operate(Stack);
   const text = kind === 'config' && data.Spec.Data ? decode(data.Spec.Data) : undefined;
   const withheld =
@@ -167,7 +167,7 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
         />
       </Card>
       {routed.length > 0 && (
-        <Card title="Certificate for the routes of">
+        <Card title="Used by the routes of">
           <UsedBy services={routed} />
         </Card>
       )}

@@ -114,6 +114,10 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   'POST /services/{id}/rollout/abort': () => ({ canary: 'abort' }),
   'POST /services/{id}/rebalance': () => ({ rebalance: 'start' }),
   'POST /services/{id}/rebalance/cancel': () => ({ rebalance: 'cancel' }),
+  'POST /ingress/acme': ({ DNSProvider, ExternalAccount }) => ({
+    dnsProvider: DNSProvider === null ? 'none' : DNSProvider?.Name,
+    externalAccount: ExternalAccount === null ? 'none' : ExternalAccount?.KeyID,
+  }),
   'POST /users': user,
   'POST /users/{id}': user,
   'POST /credentials': ({ User, Scope }) => ({

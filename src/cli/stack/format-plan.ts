@@ -104,7 +104,7 @@ function summarizeService(change: ServiceChange): string[] {
   const details = change.Fields.flatMap(({ Field, After }) => {
     if (After === undefined) return [];
     if (Field === 'image') return shortenDigests(After);
-    if (/labels\.ruche\.http\.([^.]+\.)?host$/.test(Field)) return `host ${After}`;
+    if (/labels\.ruche\.http\.([^.]+\.)?(host|redirect-from)$/.test(Field)) return `host ${After}`;
     if (Field.startsWith('volumes.') && /^(volume|bind) /.test(After)) return After;
     if (Field.startsWith('volumes.') && After.startsWith('.')) return After.replace(/, files \w+/, '');
     const setting = /^(?:(?:deploy\.)?labels\.ruche\.(?:container\.)?)?(ports|cap_add|privileged|devices|pid)$/.exec(

@@ -6,6 +6,7 @@ import type { Node, ProxyReport } from '../../model/index.ts';
 import { type Change, Store } from '../../store/index.ts';
 import type { JobOutcome } from '../runtime/leader-job.ts';
 import { payloadCreation } from '../writes/payload.ts';
+import { acmeAccountUpdate } from './acme-account.ts';
 import { certificateJobs } from './certificate-jobs.ts';
 import { desiredCertificate } from './certificate-sources.ts';
 import { certificateRenewal } from './certificate-writes.ts';
@@ -187,4 +188,20 @@ test('a named source beats the default, and the shortest path decides among name
   const routes = [routed(), routed({ path: '/a/b', tls: 'acme' }, 2), routed({ path: '/a', tls: 'internal' }, 3)];
   write(store, [swarm(), ...routes]);
   expect(desiredCertificate(store, HOST)).toMatchObject({ source: 'internal', overruled: ['acme'] });
+});
+
+test('orders a wildcard once there is a DNS provider, retries with new credentials, and keeps the provider while needed', async () => {
+  const { store, ca, on } = setUp();
+  const provider = { Name: 'rfc2136', Credentials: {}, Resolvers: [] };
+  const update = (DNSProvider: typeof provider | null) =>
+    acmeAccountUpdate(store, { privateKey: 'other', thumbprint: 'other' }, { DNSProvider }, 0).changes;
+  expect(await on(0, swarm(), running(), routed({ host: '*.example.com' }))).toEqual(['internal on day 0']);
+  ca.error = new Error('the token is wrong');
+  expect(await on(1, ...update(provider))).toEqual(['internal on day 0']);
+  ca.error = undefined;
+  expect(await on(1, ...update(provider))).toEqual([`${LETS_ENCRYPT} on day 1`]);
+  expect(() => update(null)).toThrow('cannot validate the wildcard *.example.com');
+  await on(2, routed({ host: '*.example.com', tls: 'internal' }));
+  await on(2, ...update(null));
+  expect(store.get('acmeAccount', 'acme-account')?.Internal).toEqual({ Key: 'key', Revision: expect.any(Number) });
 });

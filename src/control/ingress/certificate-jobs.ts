@@ -8,6 +8,8 @@ import {
   certificateId,
   claimedRoutes,
   clockOffsetMs,
+  type DnsProvider,
+  type ExternalAccount,
   equalCanonical,
   hostClaims,
   INGRESS_CA_ID,
@@ -23,6 +25,7 @@ import {
 import type { Changed, View } from '../../store/index.ts';
 import type { LeaderJob } from '../runtime/leader-job.ts';
 import { initialMeta } from '../writes/write.ts';
+import { type AccountKey, acmeAccountUpdate } from './acme-account.ts';
 import { desiredCertificate, findRouteSecret } from './certificate-sources.ts';
 import { type KeyedCertificate, removal, storeCertificate, storeFailure } from './certificate-writes.ts';
 
@@ -49,11 +52,9 @@ export interface AcmeOrder {
   readonly email?: string;
   /** The root certificates of the ACME server in PEM format, if they are not public. */
   readonly trustedRoots?: string;
-}
-
-interface AccountKey {
-  readonly privateKey: string;
-  readonly thumbprint: string;
+  readonly externalAccount?: ExternalAccount;
+  /** Validates wildcards, and the names that fail the HTTP-01 challenge. */
+  readonly dnsProvider?: DnsProvider;
 }
 
 /** The cryptography and the I/O of the jobs. The messages of its errors are shown to users. */
@@ -125,12 +126,7 @@ function acmeAccountJob(issuer: CertificateIssuer): LeaderJob<true, AccountKey> 
     perform: () => issuer.createAccountKey(),
     record: (view, ID, outcome, { now }) => {
       if (outcome.kind === 'failed' || view.get('acmeAccount', ID) !== undefined) return undefined;
-      const { thumbprint: Thumbprint, privateKey: Key } = outcome.result;
-      const object = { ID, ...initialMeta(view, now), Spec: { Thumbprint }, Internal: { Revision: 0, Key } };
-      return {
-        preconditions: [{ kind: 'absent', table: 'acmeAccount', id: ID }],
-        changes: [{ kind: 'put', table: 'acmeAccount', object, newVersion: true }],
-      };
+      return acmeAccountUpdate(view, outcome.result, {}, now);
     },
   };
 }
@@ -217,7 +213,8 @@ function internalCertificateJob(
 function acmeCertificateJob(issuer: CertificateIssuer): LeaderJob<AcmeOrder, IssuedCertificate> {
   return {
     name: 'acme-certificate',
-    timeoutMs: 180_000,
+    // Some DNS providers take a quarter of an hour to publish a record. The issuer gives up much earlier on the CA itself.
+    timeoutMs: 20 * 60_000,
     // The stored failure has the real backoff.
     backoff: { initialMs: 2_000, maxMs: 10_000 },
     // The first order registers the account, which must happen only once.
@@ -236,10 +233,13 @@ function acmeCertificateJob(issuer: CertificateIssuer): LeaderJob<AcmeOrder, Iss
       if (isRehearsal(view)) return undefined;
       const email = labelValue(spec, 'ruche.ingress.acme-email');
       const trustedRoots = labelValue(spec, 'ruche.ingress.acme-ca');
+      const { Key: accountKey, DNSProvider: dnsProvider, ExternalAccount: externalAccount } = account.Internal;
       return {
         host,
         directoryUrl: labelValue(spec, 'ruche.ingress.acme-directory'),
-        accountKey: account.Internal.Key,
+        accountKey,
+        ...(dnsProvider && { dnsProvider }),
+        ...(externalAccount && { externalAccount }),
         ...(email !== undefined && { email }),
         ...(trustedRoots !== undefined && { trustedRoots }),
       };

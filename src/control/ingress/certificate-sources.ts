@@ -1,5 +1,6 @@
 import { compareText } from '../../base/index.ts';
 import {
+  ACME_ACCOUNT_ID,
   type CertificateFailure,
   type CertificateSource,
   certificateFailureId,
@@ -10,6 +11,8 @@ import {
   INGRESS_CA_ID,
   LETS_ENCRYPT_DIRECTORY,
   labelValue,
+  parsePasswordFile,
+  passwordSecretNames,
   routeSecretNames,
   routesOfHost,
   type Secret,
@@ -81,8 +84,19 @@ function defaultSource(view: View, host: string): 'acme' | 'internal' {
 
 /** A private CA may validate private names, but no CA validates a wildcard over HTTP. */
 function canUseAcme(view: View, host: string): boolean {
-  if (host.startsWith('*.')) return false;
+  if (host.startsWith('*.') && !hasDnsProvider(view)) return false;
   return acmeDirectory(view) !== LETS_ENCRYPT_DIRECTORY || !PRIVATE_NAME.test(host);
+}
+
+function hasDnsProvider(view: View): boolean {
+  return view.get('acmeAccount', ACME_ACCOUNT_ID)?.Internal.DNSProvider !== undefined;
+}
+
+/** Throws `wildcard-needs-dns` if a spec requests an ACME certificate that the cluster cannot order. */
+export function checkAcmeWildcards(view: View, { Labels }: ServiceSpec): void {
+  const hosts = httpRoutes(Labels).flatMap(({ Hosts, Tls }) => (Tls === 'acme' ? Hosts : []));
+  const host = hosts.find((name) => name.startsWith('*.'));
+  if (host !== undefined && !hasDnsProvider(view)) throw controlError('wildcard-needs-dns', { host });
 }
 
 function acmeDirectory(view: View): string {
@@ -103,14 +117,21 @@ export function findRouteSecret(view: View, name: string): Secret | undefined {
 /**
  * Returns the preconditions that keep the secrets of a spec's routes in place until the commit.
  *
- * @throws {RucheError} `route-secret-missing`
+ * @throws {RucheError} `route-secret-missing` or `password-file-invalid`
  */
 export function routeSecretPreconditions(view: View, spec: ServiceSpec): readonly Precondition[] {
+  const passwordFiles = passwordSecretNames(httpRoutes(spec.Labels));
   return routeSecretNames(spec).map((name) => {
     const secret = findRouteSecret(view, name);
     if (secret === undefined) throw controlError('route-secret-missing', { name });
+    if (passwordFiles.includes(name)) checkPasswordFile(secret);
     return { kind: 'exists', table: 'secret', id: secret.ID };
   });
+}
+
+function checkPasswordFile({ Spec, Internal }: Secret): void {
+  const problem = Spec.Templating ? 'it is a template' : parsePasswordFile(Internal.Data ?? '').problem;
+  if (problem !== undefined) throw controlError('password-file-invalid', { name: Spec.Name ?? '', problem });
 }
 
 export function describeOverruled(source: CertificateSource, overruled: readonly CertificateSource[]): string {
@@ -126,6 +147,8 @@ export function certificateWarnings(view: View, spec: ServiceSpec, serviceId: Se
     const [source, ...overruled] = namedSources(tlsRoutes([spec, ...others.map(({ Spec }) => Spec)], host));
     if (source !== undefined) return overruled.length > 0 ? `${host}: ${describeOverruled(source, overruled)}` : [];
     if (!prefersAcme || canUseAcme(view, host)) return [];
-    return `${host} gets a certificate from the internal CA, which browsers do not trust, because ACME cannot validate this name: set ruche.http.tls to internal or secret:NAME`;
+    const alternative =
+      host.startsWith('*.') && !hasDnsProvider(view) ? ', or run "ruche ingress enable --dns-provider"' : '';
+    return `${host} gets a certificate from the internal CA, which browsers do not trust, because ACME cannot validate this name: set ruche.http.tls to internal or secret:NAME${alternative}`;
   });
 }

@@ -26,7 +26,7 @@ const LAST_RETRY_DELAY_MS = 6 * HOUR_MS;
 /** The longest `Retry-After` that is honored. Let's Encrypt's longest limits cover a week. */
 const MAX_RETRY_AFTER_MS = 7 * 24 * HOUR_MS;
 
-const MAX_REASON_CHARACTERS = 600;
+const MAX_REASON_CHARACTERS = 1_000;
 
 /** A certificate, followed by any intermediates, and its private key. Both are in PEM format. */
 export interface KeyedCertificate {
@@ -114,7 +114,8 @@ export function removal(view: View, table: Table, id: string): { preconditions: 
   return { preconditions: [asRead(view, table, id)], changes: [{ kind: 'remove', table, id }] };
 }
 
-function asRead(view: View, table: Table, id: string): Precondition {
+/** Returns the precondition that an object stays as it is, or stays absent. */
+export function asRead(view: View, table: Table | 'acmeAccount', id: string): Precondition {
   const object = view.get(table, id);
   return object === undefined ? { kind: 'absent', table, id } : unchanged(table, object);
 }

@@ -1,5 +1,12 @@
 import type { RucheError } from '../../base/index.ts';
-import { hasHttpRoutes, portKey, proxySettings, type ServiceSpec, type SwarmSpec } from '../../model/index.ts';
+import {
+  hasHttpRoutes,
+  httpRoutes,
+  portKey,
+  proxySettings,
+  type ServiceSpec,
+  type SwarmSpec,
+} from '../../model/index.ts';
 import type { Precondition, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { unchanged } from '../runtime/writes.ts';
@@ -53,8 +60,15 @@ export function checkProxyPortsFree(view: View, spec: SwarmSpec): readonly Preco
   });
 }
 
-/** Returns a warning if no proxy serves the routes of a spec. */
+/** Returns a warning if no proxy serves the routes of a spec, or if clients would send passwords unencrypted. */
 export function routeWarnings(view: View, spec: ServiceSpec): readonly string[] {
-  if (!hasHttpRoutes(spec.Labels) || proxySettings(view.cluster()?.Spec) !== undefined) return [];
-  return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
+  if (!hasHttpRoutes(spec.Labels)) return [];
+  const settings = proxySettings(view.cluster()?.Spec);
+  if (settings === undefined)
+    return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
+  // A trusted proxy may terminate TLS.
+  if (settings.TrustedProxies.length > 0) return [];
+  return httpRoutes(spec.Labels)
+    .filter(({ BasicAuth, Tls }) => BasicAuth !== undefined && Tls === 'off')
+    .map(({ Hosts }) => `the passwords for ${Hosts[0]} travel unencrypted, because ruche.http.tls is off`);
 }

@@ -69,10 +69,10 @@ export function withRotations(view: View, content: RevisionContent): RevisionCon
 /** Lists the secrets and configs of a spec, including the certificates of its routes. */
 export function payloadsOf(view: View, spec: ServiceSpec): RevisionPayload[] {
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
-  const certificates = routeSecretNames(spec).flatMap((name) => view.byName('secret', name));
+  const ofRoutes = routeSecretNames(spec).flatMap((name) => view.byName('secret', name));
   return [
     ...secretReferences(container).map(({ id, name }) => ({ Kind: 'secret', ID: id, Name: name }) as const),
-    ...certificates.map(({ ID, Spec }) => ({ Kind: 'secret', ID, Name: Spec.Name ?? '' }) as const),
+    ...ofRoutes.map(({ ID, Spec }) => ({ Kind: 'secret', ID, Name: Spec.Name ?? '' }) as const),
     ...configReferences(container).map(({ id, name }) => ({ Kind: 'config', ID: id, Name: name }) as const),
   ];
 }
@@ -102,7 +102,7 @@ export function replacePayload(
   successor: PayloadReference,
 ): ServiceSpec {
   if (kind === 'config') return replaceConfigFiles(spec, replaced, successor);
-  return replaceCertificates(replaceSecretFiles(spec, replaced, successor), replaced, successor);
+  return replaceRouteSecrets(replaceSecretFiles(spec, replaced, successor), replaced, successor);
 }
 
 function replaceConfigFiles(
@@ -134,17 +134,17 @@ function withContainerFields(spec: ServiceSpec, fields: ContainerSpec): ServiceS
   return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate?.ContainerSpec, ...fields } } };
 }
 
-/** A route refers to its certificate by name, in a label with the value `secret:NAME`. */
-function replaceCertificates(
+/** A route refers to its certificate or its passwords by name, in a label with the value `secret:NAME`. */
+function replaceRouteSecrets(
   spec: ServiceSpec,
   replaced: readonly PayloadReference[],
   { Name }: PayloadReference,
 ): ServiceSpec {
-  const certificates = routeSecretNames(spec).filter((name) => replaced.some((old) => old.Name === name));
-  if (certificates.length === 0) return spec;
+  const names = routeSecretNames(spec).filter((name) => replaced.some((old) => old.Name === name));
+  if (names.length === 0) return spec;
   const labels = Object.entries(spec.Labels ?? {}).map(([label, value]) => {
-    const isCertificate = label.startsWith('ruche.http.') && certificates.some((name) => value === `secret:${name}`);
-    return [label, isCertificate ? `secret:${Name}` : value];
+    const isReplaced = label.startsWith('ruche.http.') && names.some((name) => value === `secret:${name}`);
+    return [label, isReplaced ? `secret:${Name}` : value];
   });
   return { ...spec, Labels: Object.fromEntries(labels) };
 }

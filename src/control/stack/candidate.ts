@@ -285,7 +285,7 @@ class Resolver {
     return mapNetworks(spec, (name) => (isPredefinedNetwork(name) ? name : this.#network(name).ID));
   }
 
-  /** Makes the references of a spec, and the certificates of its routes, name the chosen versions. */
+  /** Makes the references of a spec, and the secrets of its routes, name the chosen versions. */
   withPayloadIds(spec: ServiceSpec): ServiceSpec {
     const container = spec.TaskTemplate?.ContainerSpec ?? {};
     const Secrets = container.Secrets?.map((reference) => {

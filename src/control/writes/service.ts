@@ -32,6 +32,7 @@ import { requestedReplicas } from '../autoscale/index.ts';
 import { controlError } from '../errors.ts';
 import {
   certificateWarnings,
+  checkAcmeWildcards,
   findHostConflict,
   findProxyPortConflict,
   hostPreconditions,
@@ -284,6 +285,7 @@ function resolveSpec(
   const ingressConflict =
     findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
   if (ingressConflict !== undefined) throw ingressConflict;
+  checkAcmeWildcards(view, spec);
   const field = findUnsupportedField(spec);
   if (field !== undefined) throw baseError('not-implemented', { what: field });
   return spec;

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import type { RequestListener } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
 import { createAccountKey, orderCertificate } from './acme.ts';
 import { certificateIssuer } from './issuer.ts';
@@ -33,7 +34,7 @@ test('reports a rate limit with its pause, and does not repeat the request', asy
     requests += 1;
     response.writeHead(429, { 'retry-after': '7200' }).end('{"detail":"too many orders"}');
   });
-  await expect(orderCertificate(order, signal)).rejects.toMatchObject({
+  await expect(orderCertificate(order, tmpdir(), signal)).rejects.toMatchObject({
     message: expect.stringContaining('too many orders'),
     retryAfterMs: 7_200_000,
   });
@@ -43,10 +44,10 @@ test('reports a rate limit with its pause, and does not repeat the request', asy
 test('ends a request that hangs when the signal aborts', async () => {
   const canceled = new AbortController();
   const order = await startCa(() => canceled.abort());
-  await expect(orderCertificate(order, canceled.signal)).rejects.toThrow('canceled');
+  await expect(orderCertificate(order, tmpdir(), canceled.signal)).rejects.toThrow('canceled');
 });
 
 test('rejects a server whose root is not trusted', async () => {
   const { trustedRoots: _, ...order } = await startCa((_request, response) => response.end());
-  await expect(orderCertificate(order, signal)).rejects.toThrow('unable to verify');
+  await expect(orderCertificate(order, tmpdir(), signal)).rejects.toThrow('unable to verify');
 });

@@ -9,9 +9,11 @@ import { messageOf, RucheError } from '../../base/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { AcmeOrder } from '../../control/index.ts';
 import { ingressError } from '../errors.ts';
+import { runLego } from './lego.ts';
 
 const POLL_MS = 1_000;
 const REQUEST_TIMEOUT_MS = 30_000;
+const EXCHANGE_TIMEOUT_MS = 180_000;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
 
 /** The state of one order that its HTTP requests need. */
@@ -62,35 +64,77 @@ export async function createAccountKey(): Promise<{ readonly privateKey: string;
 }
 
 /**
- * Registers the account if necessary, which accepts the CA's terms, and orders a certificate for a new key. It waits for
- * the CA until `signal` aborts.
+ * Registers the account if necessary, which accepts the CA's terms, and orders a certificate for a new key.
  *
+ * @param runDirectory See `runLego`.
  * @returns The chain and the private key in PEM format, not yet checked.
- * @throws {RucheError} `acme-validation-failed`, or `acme-failed` with the property `retryAfterMs` if the CA requests a pause.
+ * @throws {RucheError} `acme-validation-failed`, `acme-dns-failed`, `lego-missing`, or `acme-failed` with the property
+ *   `retryAfterMs` if the CA requests a pause.
  */
-export async function orderCertificate(order: AcmeOrder, signal: AbortSignal): Promise<string> {
-  const { directoryUrl, accountKey, trustedRoots } = order;
+export async function orderCertificate(order: AcmeOrder, runDirectory: string, signal: AbortSignal): Promise<string> {
+  const { host, dnsProvider } = order;
+  const overHttp = () =>
+    withClient(order, signal, async (client, deadline) => {
+      await register(client, order);
+      return orderOverHttp(client, host, deadline);
+    });
+  if (dnsProvider === undefined) return overHttp();
+  let httpReason: string | undefined;
+  try {
+    // HTTP comes first, because it is faster, and the provider may not have the zone of every host name.
+    if (!host.startsWith('*.')) return await overHttp();
+  } catch (error) {
+    if (!(error instanceof RucheError) || error.code !== 'acme-validation-failed') throw error;
+    httpReason = error.message;
+  }
+  const accountUrl = await withClient(order, signal, (client) => register(client, order));
+  const result = await runLego({ ...order, dnsProvider, accountUrl }, runDirectory, signal);
+  if (result.kind === 'failed') throw ingressError('acme-dns-failed', { reason: result.reason, httpReason });
+  return result.pem;
+}
+
+/** Runs an exchange with the CA under a deadline, and translates the library's errors. */
+async function withClient<T>(
+  { directoryUrl, accountKey, trustedRoots, externalAccount }: AcmeOrder,
+  canceled: AbortSignal,
+  exchange: (client: Client, signal: AbortSignal) => Promise<T>,
+): Promise<T> {
   library ??= loadLibrary();
-  const client = new (await library).Client({ directoryUrl, accountKey });
+  const binding = externalAccount && { kid: externalAccount.KeyID, hmacKey: externalAccount.HMACKey };
+  const client = new (await library).Client({
+    directoryUrl,
+    accountKey,
+    ...(binding && { externalAccountBinding: binding }),
+  });
+  const timeout = AbortSignal.timeout(EXCHANGE_TIMEOUT_MS);
+  const signal = AbortSignal.any([canceled, timeout]);
   const agent = new Agent({ keepAlive: true, ...(trustedRoots !== undefined && { ca: trustedRoots }) });
   const connection: Connection = { signal, agent };
   try {
-    return await connections.run(connection, () => runOrder(client, order, signal));
+    return await connections.run(connection, () => exchange(client, signal));
   } catch (error) {
     if (error instanceof RucheError) throw error;
-    const failure = ingressError('acme-failed', { server: directoryUrl, reason: messageOf(error) });
+    const failure = ingressError('acme-failed', {
+      server: directoryUrl,
+      reason: timeout.aborted ? 'it timed out' : messageOf(error),
+    });
     throw Object.assign(failure, { retryAfterMs: connection.retryAfterMs });
   } finally {
     agent.destroy();
   }
 }
 
-async function runOrder(client: Client, { host, email }: AcmeOrder, signal: AbortSignal): Promise<string> {
+/** Returns the URL of the account. */
+async function register(client: Client, { email }: AcmeOrder): Promise<string> {
   await client.createAccount({
     termsOfServiceAgreed: true,
     // The library updates an account that exists, and a CA may reject an update without this field.
     contact: email === undefined ? [] : [`mailto:${email}`],
   });
+  return client.getAccountUrl();
+}
+
+async function orderOverHttp(client: Client, host: string, signal: AbortSignal): Promise<string> {
   const created = await client.createOrder({ identifiers: [{ type: 'dns', value: host }] });
   const waitWhile = async (status: 'pending' | 'processing') => {
     for (;;) {
@@ -103,7 +147,11 @@ async function runOrder(client: Client, { host, email }: AcmeOrder, signal: Abor
   for (const { status, challenges } of await client.getAuthorizations(created)) {
     if (status !== 'pending') continue;
     const challenge = challenges.find(({ type }) => type === 'http-01');
-    if (challenge === undefined) throw new Error('the CA offers no HTTP-01 challenge');
+    if (challenge === undefined)
+      throw ingressError('acme-validation-failed', {
+        advice: `${host} needs the DNS provider of "ruche ingress enable --dns-provider"`,
+        detail: 'no HTTP-01 challenge',
+      });
     if (challenge.status === 'pending') await client.completeChallenge(challenge);
   }
   const validated = await waitWhile('pending');

@@ -3,8 +3,8 @@ import { createRoot, newSigningRequest, parseServerCertificate, signEndpointCert
 import type { CertificateIssuer } from '../../control/index.ts';
 import { createAccountKey, orderCertificate } from './acme.ts';
 
-/** Returns the real cryptography and I/O for the certificates of the HTTP ingress. */
-export function certificateIssuer(wall: Pick<Clock, 'now'>): CertificateIssuer {
+/** Returns the real cryptography and I/O for the certificates of the HTTP ingress. See `runLego` for `runDirectory`. */
+export function certificateIssuer(wall: Pick<Clock, 'now'>, runDirectory = '/run'): CertificateIssuer {
   return {
     createCa: () => createRoot(wall.now(), 'ruche-ingress-ca'),
     issue: async (ca, host, validityMs) => {
@@ -17,7 +17,7 @@ export function certificateIssuer(wall: Pick<Clock, 'now'>): CertificateIssuer {
     },
     createAccountKey,
     order: async (order, signal) =>
-      parseServerCertificate(await orderCertificate(order, signal), order.host, wall.now()),
+      parseServerCertificate(await orderCertificate(order, runDirectory, signal), order.host, wall.now()),
     readSecret: async (data, host) => parseServerCertificate(Buffer.from(data, 'base64').toString(), host, wall.now()),
   };
 }

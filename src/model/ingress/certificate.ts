@@ -1,8 +1,9 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { CertificateSource } from './label-types.ts';
+import type { PasswordFile } from './password-file.ts';
 
 /** The certificate that the ingress nodes serve for one host name. Its times are wall-clock times. */
 export interface HostCertificate extends Meta {
@@ -49,18 +50,46 @@ export const certificateFailureId = (host: string, source: CertificateSource): s
 
 export const certificateFailureKind: Kind<CertificateFailure> = { level: LEVEL_0_3, indexes: {} };
 
+/** How lego passes DNS-01 challenges. */
+export interface DnsProvider {
+  /** The provider's code in lego, such as `route53`. */
+  readonly Name: string;
+  /** The provider's environment variables. */
+  readonly Credentials: Readonly<Record<string, string>>;
+  /** The DNS servers with which lego finds the zone and checks the record. If empty, it uses those of the host. */
+  readonly Resolvers: readonly string[];
+}
+
+/** Ties the ACME account to a customer of the CA (RFC 8555, section 7.3.4). */
+export interface ExternalAccount {
+  readonly KeyID: string;
+  /** In base64url. */
+  readonly HMACKey: string;
+}
+
 /** The key that identifies the cluster to every ACME CA. It is created when the ingress is first enabled, and never changes. */
 export interface AcmeAccount extends Meta {
   readonly ID: string;
   /** The SHA-256 thumbprint of the public key (RFC 7638), in base64url. */
   readonly Spec: { readonly Thumbprint: string };
-  /** The private key in PEM format. */
-  readonly Internal: InternalMeta & { readonly Key: string };
+  readonly Internal: InternalMeta & {
+    /** The private key in PEM format. */
+    readonly Key: string;
+    readonly DNSProvider?: DnsProvider;
+    readonly ExternalAccount?: ExternalAccount;
+  };
 }
 
 export const ACME_ACCOUNT_ID = 'acme-account';
 
-export const acmeAccountKind: Kind<AcmeAccount> = { level: LEVEL_0_3, indexes: {} };
+export const acmeAccountKind: Kind<AcmeAccount> = {
+  level: LEVEL_0_3,
+  features: ({ Internal }) =>
+    Internal.DNSProvider || Internal.ExternalAccount
+      ? [{ name: 'a DNS provider or an external account binding', level: LEVEL_0_4 }]
+      : [],
+  indexes: {},
+};
 
 /** The CA behind `ruche.http.tls=internal`. It is unrelated to the CAs of the nodes and of the HTTPS endpoint. */
 export interface IngressCa extends Meta {
@@ -86,4 +115,6 @@ export interface CertificateUpdate {
   readonly put: readonly ServedCertificate[];
   /** If present, the node has been sent the certificates of all these host names, and it discards any others. */
   readonly hosts?: readonly string[];
+  /** These travel with the certificates, because they need the same protection as private keys. */
+  readonly passwordFiles?: readonly PasswordFile[];
 }

@@ -40,6 +40,18 @@ export const hostListType: LabelType<readonly string[]> = {
   parse: (text) => parseList(text, MAX_HOSTS, (host) => (isRouteHost(host) ? host : undefined)),
 };
 
+export const exactHostListType: LabelType<readonly string[]> = {
+  name: 'host names',
+  expected: `up to ${MAX_HOSTS} lowercase host names without wildcards that are separated by commas, such as www.example.com`,
+  parse: (text) => (text.includes('*') ? undefined : hostListType.parse(text)),
+};
+
+export const hostType: LabelType<string> = {
+  name: 'host name',
+  expected: 'a lowercase host name as a route spells it, such as example.com',
+  parse: (text) => (isRouteHost(text) ? text : undefined),
+};
+
 /** The parsed value is in CIDR notation, also for a single address. */
 export const addressListType: LabelType<readonly string[]> = {
   name: 'address ranges',
@@ -103,6 +115,25 @@ const isSecretSource = (text: string): text is `secret:${string}` => /^secret:[\
 export function secretNameOf(tls: string): string | undefined {
   return isSecretSource(tls) ? tls.slice('secret:'.length) : undefined;
 }
+
+/** The parsed value is the name of the secret. */
+export const secretType: LabelType<string> = { name: 'secret:NAME', expected: 'secret:NAME', parse: secretNameOf };
+
+/** With these limits, a page fits in one buffer of HAProxy after its placeholders are replaced. */
+const MAX_PAGE_BYTES = 24 * 1024;
+const MAX_PLACEHOLDERS = 20;
+
+export const PAGE_PLACEHOLDER = /\{\{\s*(status|title|message)\s*\}\}/g;
+
+/** A page may have any character, because HAProxy reads it from a file of its own and does not interpret it. */
+export const errorPageType: LabelType<string> = {
+  name: 'HTML',
+  expected: `an HTML page of up to ${MAX_PAGE_BYTES / 1024} KiB with at most ${MAX_PLACEHOLDERS} placeholders`,
+  parse: (text) => {
+    if (!text.includes('<') || new TextEncoder().encode(text).length > MAX_PAGE_BYTES) return undefined;
+    return (text.match(PAGE_PLACEHOLDER) ?? []).length > MAX_PLACEHOLDERS ? undefined : text;
+  },
+};
 
 export const tlsType: LabelType<CertificateSource | 'off'> = {
   name: 'acme, internal, secret:NAME, off',

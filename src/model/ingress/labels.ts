@@ -5,13 +5,17 @@ import {
   addressListType,
   certificateBundleType,
   emailType,
+  errorPageType,
+  exactHostListType,
   floatingAddressType,
   hostListType,
+  hostType,
   httpsUrlType,
   nodeLabelType,
   pathPrefixType,
   portType,
   routeTimeoutType,
+  secretType,
   tlsType,
 } from './label-types.ts';
 
@@ -42,7 +46,7 @@ export const ingressLabels = {
     ...routeOption,
     type: pathPrefixType,
     default: '/',
-    description: 'Limits the route to this path and everything below it. The tasks receive the whole path.',
+    description: 'Limits the route to this path and everything below it.',
   },
   'ruche.http.tls': {
     ...routeOption,
@@ -75,6 +79,35 @@ export const ingressLabels = {
     type: addressListType,
     defaultText: 'all clients',
     description: 'Admits only the clients with these addresses. Others get status 403.',
+  },
+  'ruche.http.redirect-from': {
+    ...routeOption,
+    level: LEVEL_0_4,
+    type: exactHostListType,
+    privilege: { name: 'host', valuesOf: (text: string) => exactHostListType.parse(text) ?? [] },
+    description:
+      'Redirects these host names to the first one in `ruche.http.host`, with the same path and query. They get certificates too.',
+  },
+  'ruche.http.strip-path': {
+    ...routeOption,
+    level: LEVEL_0_4,
+    type: booleanType,
+    default: 'false',
+    description: 'Removes `ruche.http.path` from the path of each request, and sends it in `X-Forwarded-Prefix`.',
+  },
+  'ruche.http.basic-auth': {
+    ...routeOption,
+    level: LEVEL_0_4,
+    type: secretType,
+    description:
+      'Admits only the users in this secret, which has a line `USER:PASSWORD` or `USER:HASH` for each. Others get status 401.',
+  },
+  'ruche.http.maintenance': {
+    ...routeOption,
+    level: LEVEL_0_4,
+    type: booleanType,
+    default: 'false',
+    description: 'Responds with a maintenance page and status 503. The tasks keep running.',
   },
   'ruche.ingress.enabled': {
     ...setting,
@@ -122,7 +155,7 @@ export const ingressLabels = {
     type: choiceType(['acme', 'internal']),
     default: 'acme',
     description:
-      'Selects the certificates of routes without `ruche.http.tls`. Names that ACME cannot validate, such as wildcards, get internal ones. A lab sets it to internal.',
+      'Selects the certificates of routes without `ruche.http.tls`. Names that ACME cannot validate, such as wildcards without a DNS provider, get internal ones. A lab sets it to internal.',
   },
   'ruche.ingress.acme-directory': {
     ...setting,
@@ -140,6 +173,20 @@ export const ingressLabels = {
     type: certificateBundleType,
     defaultText: 'the public CAs',
     description: 'Lists the root certificates that verify the connection to a private ACME server.',
+  },
+  'ruche.ingress.default-certificate': {
+    ...setting,
+    level: LEVEL_0_4,
+    type: hostType,
+    defaultText: 'a certificate that no client trusts',
+    description: 'Serves the certificate of this host name to clients that send no server name, or an unknown one.',
+  },
+  'ruche.ingress.error-page': {
+    ...setting,
+    level: LEVEL_0_4,
+    type: errorPageType,
+    defaultText: 'a built-in page',
+    description: "Replaces the page for the proxy's own errors and for maintenance.",
   },
   'ruche.ingress.access-log': {
     ...setting,

@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../service/service-spec.ts';
 import {
   addressListType,
   type CertificateSource,
+  exactHostListType,
   hostListType,
   isDnsLabel,
   pathPrefixType,
@@ -21,6 +22,7 @@ export const MAX_ROUTES_PER_SERVICE = 20;
 export interface HttpRoute {
   /** The group name, or an empty string for the labels without one. */
   readonly Name: string;
+  /** All host names that the route claims, including those that it redirects. */
   readonly Hosts: readonly string[];
   /** `/`, or a prefix without a trailing slash. */
   readonly Path: string;
@@ -33,6 +35,12 @@ export interface HttpRoute {
   readonly TimeoutMs: number;
   /** The admitted clients in CIDR notation. If it is empty, all clients are admitted. */
   readonly Allow: readonly string[];
+  readonly Redirect?: { readonly From: readonly string[]; readonly To: string };
+  /** What to remove from each path. It is shorter than `Path` if a transfer retains only a part of the route. */
+  readonly StripPrefix?: string;
+  /** The name of the secret with the password file. */
+  readonly BasicAuth?: string;
+  readonly Maintenance?: boolean;
 }
 
 const NO_ROUTES: readonly HttpRoute[] = [];
@@ -66,34 +74,52 @@ export function hasHttpRoutes(labels: Labels | undefined): boolean {
   return httpRoutes(labels).length > 0;
 }
 
-/** Returns the names of the secrets from which a service's routes take their certificates. */
+/** Returns the names of the secrets from which a service's routes take their certificates and passwords. */
 export function routeSecretNames({ Labels }: Pick<ServiceSpec, 'Labels'>): readonly string[] {
-  return [...new Set(httpRoutes(Labels).flatMap(({ Tls }) => secretNameOf(Tls) ?? []))];
+  const routes = httpRoutes(Labels);
+  return [...new Set([...routes.flatMap(({ Tls }) => secretNameOf(Tls) ?? []), ...passwordSecretNames(routes)])];
+}
+
+/** Returns the distinct names of the secrets that have the password files of some routes. */
+export function passwordSecretNames(routes: readonly HttpRoute[]): readonly string[] {
+  return [...new Set(routes.flatMap(({ BasicAuth }) => BasicAuth ?? []))];
 }
 
 function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined): HttpRoute | undefined {
   const Hosts = labelValue(spec, 'ruche.http.host', group);
   const Port = labelValue(spec, 'ruche.http.port', group);
   if (Hosts === undefined || Port === undefined) return undefined;
+  const Path = labelValue(spec, 'ruche.http.path', group);
+  const redirected = labelValue(spec, 'ruche.http.redirect-from', group) ?? [];
+  const BasicAuth = labelValue(spec, 'ruche.http.basic-auth', group);
   return {
     Name: group ?? '',
-    Hosts,
-    Path: labelValue(spec, 'ruche.http.path', group),
+    Hosts: [...Hosts, ...redirected],
+    Path,
     Port,
     Protocol: labelValue(spec, 'ruche.http.protocol', group),
     Tls: labelValue(spec, 'ruche.http.tls', group) ?? 'default',
     Sticky: labelValue(spec, 'ruche.http.sticky', group),
     TimeoutMs: labelValue(spec, 'ruche.http.timeout', group),
     Allow: labelValue(spec, 'ruche.http.allow', group) ?? [],
+    ...(redirected.length > 0 && { Redirect: { From: redirected, To: Hosts[0] ?? '' } }),
+    ...(labelValue(spec, 'ruche.http.strip-path', group) && { StripPrefix: Path }),
+    ...(BasicAuth !== undefined && { BasicAuth }),
+    ...(labelValue(spec, 'ruche.http.maintenance', group) && { Maintenance: true }),
   };
 }
 
 /** Whether labels could have produced this route. A node checks this before it writes a route into a configuration. */
-export function isValidRoute({ Name, Hosts, Path, Port, Protocol, TimeoutMs, Allow }: HttpRoute): boolean {
+export function isValidRoute(route: HttpRoute): boolean {
+  const { Name, Hosts, Path, Port, Protocol, TimeoutMs, Allow, Redirect, StripPrefix, BasicAuth } = route;
+  const redirectHosts = Redirect === undefined ? [] : [...Redirect.From, Redirect.To];
   return (
     (Name === '' || isDnsLabel(Name)) &&
     Hosts.every((host) => hostListType.parse(host)?.[0] === host) &&
     pathPrefixType.parse(Path) === Path &&
+    redirectHosts.every((host) => exactHostListType.parse(host)?.[0] === host) &&
+    (StripPrefix === undefined || pathPrefixType.parse(StripPrefix) === StripPrefix) &&
+    (BasicAuth === undefined || secretNameOf(`secret:${BasicAuth}`) !== undefined) &&
     portType.parse(String(Port)) === Port &&
     routeProtocols.includes(Protocol) &&
     routeTimeoutType.parse(`${TimeoutMs}ms`) === TimeoutMs &&
@@ -117,11 +143,15 @@ export function checkHttpRoutes(spec: ServiceSpec): void {
     if (seen.has(key)) throw modelError('route-duplicate', { host, path });
     seen.add(key);
   }
-  for (const { Hosts, Path, Tls } of httpRoutes(spec.Labels)) {
-    const wildcard = Hosts.find((host) => host.startsWith('*.'));
-    if (Tls === 'acme' && wildcard !== undefined)
+  for (const { Name, Path, Redirect, StripPrefix } of httpRoutes(spec.Labels)) {
+    const group = Name || undefined;
+    if (Redirect?.To.startsWith('*.'))
       throw modelError('spec-unusable', {
-        reason: `ACME's HTTP challenge cannot validate the wildcard ${wildcard}: list the host names, or set ruche.http.tls to secret:NAME or internal`,
+        reason: `a redirect cannot lead to the wildcard ${Redirect.To}: put its target first in ${labelInGroup('ruche.http.host', group)}`,
+      });
+    if (StripPrefix === '/')
+      throw modelError('spec-unusable', {
+        reason: `${labelInGroup('ruche.http.strip-path', group)} has no path to remove: set ${labelInGroup('ruche.http.path', group)}`,
       });
     if (`${Path}/`.startsWith(ACME_CHALLENGE_PATH))
       throw modelError('spec-unusable', {

@@ -24,6 +24,10 @@ export interface ProxySettings {
   readonly ProxyProtocol: boolean;
   /** The value of `ruche.ingress.access-log`. */
   readonly AccessLog?: string;
+  /** The template of the proxy's own responses, in HTML. */
+  readonly ErrorPage?: string;
+  /** The host name whose certificate a client gets if no other one matches. */
+  readonly DefaultCertificate?: string;
   /** The thumbprint of the ACME account. It is not a label, so only the record of the ingress network has it. */
   readonly AcmeThumbprint?: string;
   /** The IPv4 address that one ingress node holds at a time. */
@@ -44,6 +48,8 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | unde
   if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return undefined;
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const FloatingAddress = labelValue(spec, 'ruche.ingress.floating-address');
+  const ErrorPage = labelValue(spec, 'ruche.ingress.error-page');
+  const DefaultCertificate = labelValue(spec, 'ruche.ingress.default-certificate');
   return {
     HttpPort: labelValue(spec, 'ruche.ingress.http-port'),
     HttpsPort: labelValue(spec, 'ruche.ingress.https-port'),
@@ -51,15 +57,19 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | unde
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
     ...(AccessLog !== undefined && { AccessLog }),
     ...(FloatingAddress !== undefined && { FloatingAddress }),
+    ...(ErrorPage !== undefined && { ErrorPage }),
+    ...(DefaultCertificate !== undefined && { DefaultCertificate }),
   };
 }
 
 /** Returns a text that changes with each setting that an administrator chooses. */
 export function proxySettingsKey(settings: ProxySettings): string {
-  const { HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog, FloatingAddress } = settings;
-  // Without a floating address, the text must be the same as in version 0.3.
-  const floating = FloatingAddress === undefined ? [] : [FloatingAddress];
-  return JSON.stringify([HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog, ...floating]);
+  const { HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog } = settings;
+  // Without these settings, the text must be the same as in version 0.3.
+  const newer = [settings.FloatingAddress, settings.ErrorPage, settings.DefaultCertificate].flatMap(
+    (value) => value ?? [],
+  );
+  return JSON.stringify([HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog, ...newer]);
 }
 
 /** Whether a node runs the proxy and receives its private keys. Engine labels never count, because nodes choose them. */

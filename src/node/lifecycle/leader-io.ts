@@ -20,9 +20,10 @@ export function createLeaderIo(
   logs: TaskLogs,
   images: ImageResolver,
   usage: UsageReader,
+  runDirectory: string,
 ): LeaderIo {
   return {
-    certificates: certificateIssuer(wall),
+    certificates: certificateIssuer(wall, runDirectory),
     images,
     runCredentialHelper: async (helper, registry, signal) =>
       registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),

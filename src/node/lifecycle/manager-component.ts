@@ -233,7 +233,7 @@ function openHistory(
 }
 
 function openManager(
-  { clock, wall, random, log, fatal, metrics, version, leaderIo }: MemberContext,
+  { clock, wall, random, log, fatal, metrics, version, leaderIo, configuration }: MemberContext,
   { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs, readTaskUsage }: ManagerComponentOptions,
   thread: RaftThread,
   history: History,
@@ -264,7 +264,10 @@ function openManager(
     ...snapshots,
     ...hooks,
     onApplied: (commit, view) => history.record(commit, view),
-    jobs: createLeaderJobs({ ...createLeaderIo(wall, taskLogs, imageResolver, readTaskUsage), ...leaderIo }),
+    jobs: createLeaderJobs({
+      ...createLeaderIo(wall, taskLogs, imageResolver, readTaskUsage, configuration.runDirectory),
+      ...leaderIo,
+    }),
   });
 }
 

@@ -1,7 +1,15 @@
 import { realpath } from 'node:fs/promises';
 import type { AgentNetwork } from '../../agent/index.ts';
+import type { AcmePort } from '../../api/index.ts';
 import type { Clock } from '../../base/index.ts';
-import { Failover, IngressProxy, proxyDirectory, stopHaproxy } from '../../ingress/index.ts';
+import {
+  checkDnsProvider,
+  createAccountKey,
+  Failover,
+  IngressProxy,
+  proxyDirectory,
+  stopHaproxy,
+} from '../../ingress/index.ts';
 import { hostAddressFor } from '../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../context.ts';
 import { ownerName } from './owner-name.ts';
@@ -23,6 +31,11 @@ export async function stopIngressProxy(directories: Directories, clock: Clock): 
 export async function prepareIngressForShutdown(directories: Directories, clock: Clock): Promise<void> {
   const stateDirectory = await realpath(directories.stateDirectory);
   await new Failover({ directory: directoryOf({ ...directories, stateDirectory }), clock }).prepareForShutdown();
+}
+
+/** Returns what the API needs to change the ACME account. */
+export function acmePort({ runDirectory }: Directories): AcmePort {
+  return { createAccountKey, checkDnsProvider: (provider, signal) => checkDnsProvider(provider, runDirectory, signal) };
 }
 
 /** Creates the node's HTTP proxy. It does nothing until the node's records make it an ingress node. */

@@ -283,7 +283,10 @@ export const managerMessageSchemas = {
   /** No node sends new connections to these tasks anymore, so they can be stopped. */
   drained: object({ tasks: list(taskId) }),
   /** A `CertificateUpdate` for the HTTP proxy. Only ingress nodes receive it, so the cluster has the level of 0.3. */
-  certificates: object({ put: list(object({ Host: text, Pem: text })) }, { hosts: list(text) }),
+  certificates: object(
+    { put: list(object({ Host: text, Pem: text })) },
+    { hosts: list(text), passwordFiles: list(object({ Secret: text, Data: text })) },
+  ),
   /** The batch is committed, so the agent can discard it. */
   statusesAck: object({ batch: count }),
   /**

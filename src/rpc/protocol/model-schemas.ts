@@ -245,6 +245,8 @@ const proxySettings = object(
   {
     AccessLog: text,
     AcmeThumbprint: text,
+    ErrorPage: text,
+    DefaultCertificate: text,
     FloatingAddress: text,
     Candidates: list(object({ ID: nodeId, IsDrained: bool })),
     NodeAddresses: list(text),
@@ -252,17 +254,20 @@ const proxySettings = object(
 );
 
 /** The proxy skips a route with invalid values. Rejecting its record here would block all other assignments. */
-const httpRoute = object({
-  Name: text,
-  Hosts: list(text),
-  Path: text,
-  Port: count,
-  Protocol: string<HttpRoute['Protocol']>(),
-  Tls: string<HttpRoute['Tls']>(),
-  Sticky: bool,
-  TimeoutMs: count,
-  Allow: list(text),
-});
+const httpRoute = object(
+  {
+    Name: text,
+    Hosts: list(text),
+    Path: text,
+    Port: count,
+    Protocol: string<HttpRoute['Protocol']>(),
+    Tls: string<HttpRoute['Tls']>(),
+    Sticky: bool,
+    TimeoutMs: count,
+    Allow: list(text),
+  },
+  { Redirect: object({ From: list(text), To: text }), StripPrefix: text, BasicAuth: text, Maintenance: bool },
+);
 
 const routeTarget = object({ Name: text, Port: port, Protocol: string<HttpRoute['Protocol']>() });
 

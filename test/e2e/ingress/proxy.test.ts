@@ -179,6 +179,173 @@ test('routes by host name, wildcard and the longest path prefix', async () => {
   expect(actual).toEqual(expected);
 });
 
+describe('route options', () => {
+  const setUsers = (Secret: string, text: string) =>
+    proxy.updateCertificates({ put: [], passwordFiles: [{ Secret, Data: Buffer.from(text).toString('base64') }] });
+
+  test("redirects other host names in one step, but not another stack's", async () => {
+    records.putService('bank', { host: 'bank.test', port, tls: 'off' }, 'bank');
+    records.putService('web', { host: 'a.test,alias.test', 'redirect-from': 'www.a.test,bank.test', port });
+    records.putService('plain', { host: 'b.test', 'redirect-from': 'www.b.test', port, tls: 'off' });
+    proxy.updateCertificates({ put: [await certificate('www.a.test'), await certificate('alias.test')] });
+    await startTask('bank', 1);
+    await startTask('web', 2);
+    await apply();
+    const path = '//evil.test/%0d%0aX:%25[src]?q=1';
+    const origins = new Map([
+      [plain('WWW.a.test'), `https://a.test:${ports.HttpsPort}`],
+      [secure('www.a.test'), `https://a.test:${ports.HttpsPort}`],
+      [plain('www.b.test'), 'http://b.test'],
+      [plain('www.b.test:8080'), 'http://b.test:8080'],
+    ]);
+    for (const [target, origin] of origins)
+      expect(await send({ ...target, path })).toMatchObject({ status: 308, headers: { location: origin + path } });
+    expect(await statusOf(plain('www.b.test:@evil.test'))).toBe(404);
+    expect([await serverOf(plain('bank.test')), await serverOf(secure('alias.test'))]).toEqual(['t1', 't2']);
+  });
+
+  test('strips the path once, and rejects a spelling that it cannot strip', async () => {
+    records.putService('web', { host: 'a.test', path: '/api/v1.0', 'strip-path': 'true', port, tls: 'off' });
+    await startTask('web', 1);
+    await apply();
+    const expected = {
+      '/api/v1.0': '/',
+      '/api/v1.0?a=/b': '/?a=/b',
+      '/api/v1.0/api/v1.0/a%2Fb//c/?d': '/api/v1.0/a%2Fb//c/?d',
+      '//api//v1.0//evil.test': '/evil.test',
+      '/api/v1.0/\\evil.test': '/evil.test',
+      '/%61pi/v1.0/a': 400,
+      '/api/v1.0;x/a': 400,
+      '/api/v1.0/%2e%2e/a': 400,
+      '/api/v1.0../a': 404,
+    };
+    for (const [path, result] of Object.entries(expected)) {
+      const { status, echo } = await send(plain('a.test', { path, headers: { 'x-forwarded-prefix': '/evil' } }));
+      expect(echo?.url ?? status, path).toBe(result);
+      if (echo) expect(echo.headers['x-forwarded-prefix']).toBe('/api/v1.0');
+    }
+  });
+
+  test("admits only the users of the route's own secret, under any spelling of its path", async () => {
+    const hostile = ` "'$PATH\\x41 # groups é:%[src]`;
+    const hashed = [
+      'bob:$2y$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a',
+      'eve:$6$salt$egUxKNxDs8kPfh8iPMNcosMhb2eWah6d3R44JDm5Rj/j/XWR5E33QPd0YmHXoDHOIDR6kL5D3JcQcz0O8FHE00',
+    ];
+    setUsers('shop', [`ann:${hostile}`, ...hashed].join('\n'));
+    setUsers('blog', 'ann:other');
+    records.putService('web', { host: 'a.test', port });
+    records.putService('admin', { host: 'a.test', path: '/admin', port, 'basic-auth': 'secret:shop' });
+    records.putService('blog', { host: 'b.test', port, 'basic-auth': 'secret:blog' }, 'blog');
+    proxy.updateCertificates({ put: [await certificate('a.test')] });
+    await startTask('web', 1);
+    await startTask('admin', 2);
+    await apply();
+    const admin = (options: Partial<Target>) => secure('a.test', { path: '/admin', ...options });
+    for (const auth of [`ann:${hostile}`, 'bob:secret', 'eve:secret']) {
+      const { echo } = await send(admin({ auth }));
+      expect([echo?.name, echo?.headers.authorization], auth).toEqual(['t2', undefined]);
+    }
+    for (const auth of ['ann:other', 'ann:', ':', 'bob:wrong', `eve:${'x'.repeat(9_000)}`, ...hashed])
+      expect(await statusOf(admin({ auth })), auth).toBe(401);
+    for (const authorization of ['Bearer x', 'Basic', 'Basic !', 'Basic YW5u', ''])
+      expect(await statusOf(admin({ headers: { authorization } })), authorization).toBe(401);
+    for (const path of ['/admin', '/Admin/x', '/%61dmin', '/admin;x'])
+      expect(await send(admin({ path })), path).toMatchObject({
+        status: 401,
+        headers: { 'www-authenticate': 'Basic realm="Restricted"' },
+      });
+    expect(await statusOf(admin({ path: '//x/admin' }))).toBe(400);
+    expect(await statusOf(plain('a.test', { path: '/admin' }))).toBe(308);
+    expect(await serverOf(secure('a.test'))).toBe('t1');
+  });
+
+  test('stays closed without a valid password file, and keeps the users when the daemon restarts', async () => {
+    records.putService('web', { host: 'a.test', port, tls: 'off', 'basic-auth': 'secret:users' });
+    await startTask('web', 1);
+    await apply();
+    const ann = plain('a.test', { auth: 'ann:secret' });
+    expect(await statusOf(ann)).toBe(503);
+    setUsers('users', 'ann:secret');
+    await waitForStatus(ann);
+    await apply();
+    const { worker } = await processes();
+    proxy.close();
+    proxy = newProxy();
+    await apply();
+    expect([await statusOf(ann), (await processes()).worker]).toEqual([200, worker]);
+    setUsers('users', `ann:$2y$31$${'a'.repeat(53)}`);
+    await waitForStatus(ann, 503);
+  });
+
+  test('shows its errors and maintenance as a page, and does not interpret a replacement', async () => {
+    const routes = {
+      closed: { maintenance: 'true' },
+      empty: {},
+      denied: { allow: '192.0.2.1' },
+      locked: { 'basic-auth': 'secret:users' },
+      slow: { timeout: '1s' },
+      crash: {},
+    };
+    for (const [name, options] of Object.entries(routes))
+      records.putService(name, { host: `${name}.test`, port, tls: 'off', ...options });
+    setUsers('users', 'ann:secret');
+    await startTask('closed', 1);
+    await startTask('slow', 2);
+    await using _crashing = await listen(
+      createHttpServer(({ socket }) => socket.destroy()),
+      port,
+      '127.0.1.3',
+    );
+    records.putTask('t3', 'crash', '127.0.1.3');
+    await apply();
+    expect(await send(plain('closed.test'))).toMatchObject({
+      headers: { 'retry-after': '60' },
+      body: expect.stringContaining('<h1>Down for maintenance</h1>'),
+    });
+    const hostile = `\r\n\r\n<p>%[env(PATH)] $PATH $& ]] "' é\0 {{other}}${'x'.repeat(24_000)}`;
+    records.configure({ ...ports, ErrorPage: `{{ status }}${hostile}` });
+    await apply();
+    const statuses = { closed: 503, empty: 503, denied: 403, locked: 401, slow: 504, crash: 502, unknown: 404 };
+    for (const [name, status] of Object.entries(statuses)) {
+      const { body, ...head } = await send(plain(`${name}.test`, { path: '/?delay=20000' }));
+      expect(head, name).toMatchObject({
+        status,
+        headers: { 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store' },
+      });
+      expect(body === status + hostile, name).toBe(true);
+    }
+  });
+
+  test("gives a client without a known server name no stack's certificate, unless one is chosen", async () => {
+    const peerOf = async (servername: string) => {
+      const socket = tls.connect({ host: '127.0.0.1', port: ports.HttpsPort, servername, rejectUnauthorized: false });
+      await once(socket, 'secureConnect');
+      const { subjectaltname } = socket.getPeerCertificate();
+      socket.destroy();
+      return subjectaltname;
+    };
+    const expectDefault = async (names: string) => {
+      await apply();
+      expect(await Promise.all(['', 'unknown.test', 'b.test'].map(peerOf))).toEqual([names, names, 'DNS:b.test']);
+    };
+    records.putService('web', { host: 'a.test', port });
+    await startTask('web', 1);
+    proxy.updateCertificates({ put: [await certificate('a.test'), await certificate('b.test')] });
+    await expectDefault('DNS:default.invalid');
+    expect(await serverOf(secure('a.test', { servername: '', rejectUnauthorized: false }))).toBe('t1');
+    records.configure({ ...ports, DefaultCertificate: 'a.test' });
+    await expectDefault('DNS:a.test');
+    proxy.updateCertificates({ put: [await certificate('a.test', ['a.test', 'b.test'])] });
+    await expectDefault('DNS:a.test, DNS:b.test');
+    await reload('other');
+    await expectDefault('DNS:a.test, DNS:b.test');
+    proxy.updateCertificates({ put: [], hosts: ['b.test'] });
+    await expectDefault('DNS:default.invalid');
+    expect(warnings).toEqual([]);
+  });
+});
+
 test('no process of HAProxy is root, and it can only read its configuration', async () => {
   await apply();
   const { pid } = JSON.parse(await readFile(join(directory, 'master.json'), 'utf8'));

@@ -16,6 +16,7 @@ export interface JobEnvironment {
 }
 
 const CERTIFICATE_VALIDITY_MS = 3_600_000;
+const ORDER_TIMEOUT_MS = 180_000;
 const REGISTRY_TIMEOUT_MS = 3_000;
 const MAX_LATENCY_MS = 2_000;
 const FAILURE_PROBABILITY = 0.2;
@@ -32,7 +33,10 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
     createCa: async () => ({ certificate: `CA of ${environment.nodeId}`, privateKey: 'key' }),
     issue: async (_ca, host, validityMs) => issued(host, validityMs),
     createAccountKey: async () => ({ privateKey: 'key', thumbprint: `account of ${environment.nodeId}` }),
-    order: ({ host }, signal) => simulatedCall(environment, signal, () => issued(host, CERTIFICATE_VALIDITY_MS)),
+    order: ({ host }, signal) =>
+      withTimeout(environment.clock, { what: `ordering ${host}`, timeoutMs: ORDER_TIMEOUT_MS, signal }, (inner) =>
+        simulatedCall(environment, inner, () => issued(host, CERTIFICATE_VALIDITY_MS)),
+      ),
     readSecret: async (_data, host) => issued(host, CERTIFICATE_VALIDITY_MS),
   };
   const movedTag = () => {

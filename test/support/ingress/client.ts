@@ -17,6 +17,7 @@ export interface Target extends https.RequestOptions {
 export interface Reply {
   readonly status: number;
   readonly headers: http.IncomingHttpHeaders;
+  readonly body: string;
   /** The application's response, if the status is 200. */
   readonly echo: Echo | undefined;
 }
@@ -31,7 +32,7 @@ export async function send(target: Target): Promise<Reply> {
   const [response] = (await once(request, 'response')) as [http.IncomingMessage];
   const body = await text(response);
   const echo = body.startsWith('{') ? (JSON.parse(body) as Echo) : undefined;
-  return { status: response.statusCode ?? 0, headers: response.headers, echo };
+  return { status: response.statusCode ?? 0, headers: response.headers, body, echo };
 }
 
 /** Returns the status of a response, or 0 if the connection fails. */

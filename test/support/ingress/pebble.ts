@@ -15,6 +15,13 @@ const MANAGEMENT_PORT = 15_000;
 const DNS_MANAGEMENT_PORT = 8_055;
 const DNS_ADDRESS = '127.0.0.1:8053';
 
+interface PebbleOptions {
+  /** The address and the port of another DNS server for the CA. */
+  readonly dnsServer?: string;
+  /** HMAC keys by their ID. If they are given, the CA requires an external account binding. */
+  readonly externalAccounts?: Readonly<Record<string, string>>;
+}
+
 export type Pebble = Awaited<ReturnType<typeof startPebble>>;
 
 /**
@@ -22,7 +29,12 @@ export type Pebble = Awaited<ReturnType<typeof startPebble>>;
  *
  * @param prefix The command that enters the network namespace that has `address`.
  */
-export async function startPebble(prefix: readonly string[], address: string, validitySeconds: number) {
+export async function startPebble(
+  prefix: readonly string[],
+  address: string,
+  validitySeconds: number,
+  { dnsServer = DNS_ADDRESS, externalAccounts }: PebbleOptions = {},
+) {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-pebble-'));
   const file = async (name: string, content: string) => {
     await writeFile(join(directory, name), content);
@@ -38,6 +50,8 @@ export async function startPebble(prefix: readonly string[], address: string, va
     privateKey: await file('server.key', server.privateKey),
     httpPort: 80,
     certificateValidityPeriod: validitySeconds,
+    externalAccountBindingRequired: externalAccounts !== undefined,
+    externalAccountMACKeys: externalAccounts,
   };
   const children: ChildProcess[] = [];
   const start = (...command: string[]) => {
@@ -51,13 +65,7 @@ export async function startPebble(prefix: readonly string[], address: string, va
   };
   const unused = ['-http01=', '-https01=', '-tlsalpn01=', '-defaultIPv4=', '-defaultIPv6='];
   start('pebble-challtestsrv', `-dns01=${DNS_ADDRESS}`, ...unused).stdout.resume();
-  const ca = start(
-    'pebble',
-    '-dnsserver',
-    DNS_ADDRESS,
-    '-config',
-    await file('pebble.json', JSON.stringify({ pebble })),
-  );
+  const ca = start('pebble', '-dnsserver', dnsServer, '-config', await file('pebble.json', JSON.stringify({ pebble })));
   const log = createInterface(ca.stdout);
   const fetchRoot = async () => {
     const request = get(`https://${address}:${MANAGEMENT_PORT}/roots/0`, { ca: serverRoot.certificate });

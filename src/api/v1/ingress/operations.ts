@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
-import { certificateRenewal, visibleView } from '../../../control/index.ts';
+import { assert } from '../../../base/index.ts';
+import { acmeAccountUpdate, certificateRenewal, visibleView } from '../../../control/index.ts';
 import {
   certificateContext,
   certificateStatus,
@@ -12,9 +13,17 @@ import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 
-export function ingressHandlers({ swarm }: ApiPorts) {
+export function ingressHandlers({ swarm, acme }: ApiPorts) {
   return {
     'GET /ingress': async ({ signal, identity }) => {
+      const view = await consistentView(swarm, signal);
+      return json(ingressStatus(view, visibleView(view, identity?.permissions), ingressEnvironment()));
+    },
+    'POST /ingress/acme': async ({ signal, identity }, settings) => {
+      assert(acme !== undefined, 'the daemon provides the ACME port');
+      if (settings.DNSProvider) await acme.checkDnsProvider(settings.DNSProvider, signal);
+      const key = await acme.createAccountKey();
+      await commit(swarm, signal, 'acmeAccount', (view, now) => acmeAccountUpdate(view, key, settings, now));
       const view = await consistentView(swarm, signal);
       return json(ingressStatus(view, visibleView(view, identity?.permissions), ingressEnvironment()));
     },

@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest';
-import { clusterObject, nodeObject, put, write } from '../../../../test/support/store/fixtures.ts';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
+import { routeLabels } from '../../../../test/support/ingress/records.ts';
+import { clusterObject, nodeObject, put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
+import { payloadCreation } from '../../../control/index.ts';
 import { certificateId } from '../../../model/index.ts';
 import type { ManagerMessage } from '../../../rpc/index.ts';
 import { type Change, Store } from '../../../store/index.ts';
@@ -48,4 +51,36 @@ test('sends private keys only to the nodes that an administrator has selected', 
     { put: [], hosts: [] },
   ];
   expect(sent).toEqual(updates.map((update) => [edge.ID, { kind: 'certificates', ...update }]));
+});
+
+test('sends only the password files of routes, only to ingress nodes, and withdraws them', () => {
+  const store = new Store();
+  const edge = nodeObject({ id: 'edge' });
+  const nodes = [{ ...edge, Spec: { ...edge.Spec, Labels: { edge: 'true' } } }, nodeObject({ id: 'other' })];
+  write(store, [settings(true), ...nodes.map((node) => put('node', node))]);
+  const context = { now: 0, random: new SeededRandom(1) };
+  for (const Name of ['first', 'second', 'unrelated'])
+    write(store, payloadCreation(store, 'secret', { Name, Data: btoa(Name) }, context).transaction.changes);
+  const protectWith = (name: string) => {
+    const service = serviceObject({}, 1);
+    const Labels = routeLabels({ host: 'a.test', port: 80, 'basic-auth': `secret:${name}` });
+    write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels } })]);
+  };
+  const sent: string[] = [];
+  const sessions = nodes.map(({ ID }) => ({
+    nodeId: ID,
+    send: (message: ManagerMessage) => {
+      if (message.kind !== 'certificates') return;
+      for (const { Secret, Data } of message.passwordFiles ?? []) sent.push(`${ID} ${Secret}=${atob(Data)}`);
+    },
+  }));
+  protectWith('first');
+  const publisher = new CertificatePublisher({ view: store, sessions });
+  store.onCommit((commit) => publisher.onCommit(commit));
+  for (const session of sessions) publisher.sendAll(session);
+  protectWith('second');
+  protectWith('second');
+  write(store, [{ kind: 'remove', table: 'secret', id: store.byName('secret', 'first')[0]?.ID ?? '' }]);
+  write(store, [settings(false)]);
+  expect(sent).toEqual(['first=first', 'second=second', 'first=', 'second='].map((file) => `${edge.ID} ${file}`));
 });

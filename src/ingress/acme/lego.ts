@@ -1,0 +1,147 @@
+// Passes DNS-01 challenges with the program lego. See docs/decisions/97-dns-challenges.md.
+import { createPrivateKey } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { hostname } from 'node:os';
+import { dirname, join } from 'node:path';
+import { newSigningRequest } from '../../ca/index.ts';
+import type { AcmeOrder } from '../../control/index.ts';
+import type { DnsProvider } from '../../model/index.ts';
+import { describeExit, exec, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { ingressError } from '../errors.ts';
+import { createUntrustedCertificate } from '../untrusted-certificate.ts';
+
+const PROGRAMS = ['/usr/local/bin/lego', '/usr/bin/lego'];
+
+/** lego names an account's files after an email address. The CA never sees it, because the account already exists. */
+const ACCOUNT = 'account@ruche.invalid';
+
+/** Variables that would make the dynamic linker or the C library load code. */
+const LOADER_VARIABLE = /^(LD_|GCONV_|GLIBC_)/;
+
+/** Shorter values are settings such as a TTL, and replacing them would garble the message. */
+const MIN_REDACTED_LENGTH = 4;
+const MAX_REASON_CHARACTERS = 500;
+
+/** An order for an account that is registered at `accountUrl`. */
+type DnsOrder = AcmeOrder & { readonly dnsProvider: DnsProvider; readonly accountUrl: string };
+
+/** `pem` has the chain and the private key. `reason` contains no credentials. */
+type LegoResult =
+  | { readonly kind: 'issued'; readonly pem: string }
+  | { readonly kind: 'failed'; readonly reason: string };
+
+/**
+ * Orders a certificate for a new key, which lego never sees.
+ *
+ * @param runDirectory Holds the account's key while lego runs, so it must not be on a disk.
+ * @throws {RucheError} `lego-missing`
+ */
+export async function runLego(order: DnsOrder, runDirectory: string, signal: AbortSignal): Promise<LegoResult> {
+  const program = PROGRAMS.find((path) => existsSync(path));
+  if (program === undefined) throw ingressError('lego-missing', { node: hostname() });
+  const { Name, Credentials, Resolvers } = order.dnsProvider;
+  const { request, privateKey } = await newSigningRequest(order.host);
+  const confinement = ['--pdeathsig=KILL', '--no-new-privs', '--inh-caps=-all', '--bounding-set=-all'];
+  const options = [
+    `--server=${new URL(order.directoryUrl).href}`,
+    `--email=${ACCOUNT}`,
+    // lego requires this flag if the CA requires a binding, but it reads the binding only to register an account.
+    '--eab',
+    '--path=.',
+    '--csr=request.pem',
+    '--filename=issued',
+    `--dns=${Name}`,
+    ...Resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
+  ];
+  const env = { ...Credentials, ...TOOL_ENVIRONMENT, ...(order.trustedRoots && { LEGO_CA_CERTIFICATES: 'roots.pem' }) };
+  await mkdir(runDirectory, { recursive: true });
+  const cwd = await mkdtemp(join(runDirectory, 'lego-'));
+  try {
+    await writeInputs(cwd, order, request);
+    const result = await exec('setpriv', [...confinement, program, ...options, 'run'], { cwd, env, signal });
+    if (result.code !== 0) return { kind: 'failed', reason: failureReason(describeExit(result), Credentials) };
+    const chain = await readFile(join(cwd, 'certificates/issued.crt'), 'utf8');
+    return { kind: 'issued', pem: `${chain}\n${privateKey}` };
+  } finally {
+    await rm(cwd, { recursive: true, force: true });
+  }
+}
+
+async function writeInputs(directory: string, order: DnsOrder, request: string): Promise<void> {
+  const account = join('accounts', new URL(order.directoryUrl).host.replaceAll(':', '_'), ACCOUNT);
+  const registration = { uri: order.accountUrl, body: { status: 'valid' } };
+  const files = {
+    'request.pem': request,
+    'roots.pem': order.trustedRoots ?? '',
+    [`${account}/account.json`]: JSON.stringify({ email: ACCOUNT, registration }),
+    [`${account}/keys/${ACCOUNT}.key`]: createPrivateKey(order.accountKey).export({ type: 'sec1', format: 'pem' }),
+  };
+  for (const [name, content] of Object.entries(files)) {
+    const path = join(directory, name);
+    await mkdir(dirname(path), { recursive: true });
+    await writeFile(path, content, { mode: 0o600 });
+  }
+}
+
+/**
+ * Returns the last entry of lego's log. Viewers can read it, and some providers quote a URL with their token, so each
+ * credential is replaced by its name, and each query is removed.
+ */
+export function failureReason(log: string, credentials: DnsProvider['Credentials']): string {
+  let reason = log.split(/^\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d /m).at(-1) ?? '';
+  const longestFirst = Object.entries(credentials).sort(([, a], [, b]) => b.length - a.length);
+  for (const [name, value] of longestFirst) {
+    if (value.length < MIN_REDACTED_LENGTH) continue;
+    for (const spelling of [value, encodeURIComponent(value.toWellFormed()), JSON.stringify(value).slice(1, -1)])
+      reason = reason.replaceAll(spelling, `[${name}]`);
+  }
+  const withoutQueries = reason.replaceAll(/\?[^\s"]+/g, '');
+  return withoutQueries.replaceAll(/\s+/g, ' ').trim().slice(0, MAX_REASON_CHARACTERS);
+}
+
+/**
+ * Checks that this host's lego has a provider, and that none of its variables is missing. lego has no command for that, but
+ * it sets up the provider after it has read a CA's directory and before its next request. A local server plays that CA.
+ *
+ * @throws {RucheError} `lego-missing`, `dns-provider-refused` or `dns-provider-unusable`
+ */
+export async function checkDnsProvider(
+  dnsProvider: DnsProvider,
+  runDirectory: string,
+  signal: AbortSignal,
+): Promise<void> {
+  checkRunsNoOtherCode(dnsProvider);
+  const { root, pem } = await createUntrustedCertificate('127.0.0.1');
+  const { privateKey: accountKey } = await newSigningRequest();
+  let hasStartedOrder = false;
+  const server = createServer({ cert: pem, key: pem }, ({ url, headers }, response) => {
+    const next = `https://${headers.host}/order`;
+    hasStartedOrder ||= url === '/order';
+    response.end(JSON.stringify({ newNonce: next, newAccount: next, newOrder: next }));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  try {
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/`; // It listens on TCP.
+    const order = { host: 'check.invalid', directoryUrl: url, accountUrl: url, accountKey, trustedRoots: root };
+    const result = await runLego({ ...order, dnsProvider }, runDirectory, signal);
+    if (result.kind === 'failed' && !hasStartedOrder)
+      throw ingressError('dns-provider-unusable', { name: dnsProvider.Name, reason: result.reason });
+  } finally {
+    server.close().closeAllConnections();
+  }
+}
+
+function checkRunsNoOtherCode({ Name, Credentials }: DnsProvider): void {
+  const refuse = (reason: string) => ingressError('dns-provider-refused', { reason });
+  if (Name === 'exec' || Name === 'manual')
+    throw refuse(`${Name} needs a program or a terminal on the leader, so use httpreq instead`);
+  for (const name of Object.keys(Credentials)) {
+    if (LOADER_VARIABLE.test(name) || name in TOOL_ENVIRONMENT) throw refuse(`its credentials must not set ${name}`);
+    if (name.endsWith('_FILE'))
+      throw refuse(`${name} names a file, which the next leader may lack, so set the value itself`);
+  }
+}
