@@ -240,7 +240,7 @@ export interface AgentStateStorage {
   close(): Promise<void>;
 }
 
-/** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. */
+/** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. It applies `StartsEmpty`. */
 export type CheckVolume = (binding: VolumeBinding, signal: AbortSignal) => Promise<VolumeCheck>;
 
 /** Runs a command in a container, yields its output, and returns its exit code. An abort need not end the process. */

@@ -284,6 +284,9 @@ const volumeRecordsSchema = Type.Array(
       Generation: Type.Integer({ description: 'Each move or restore raises it.' }),
       IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
       Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
+      CanRebuild: Type.Optional(
+        Type.Boolean({ description: 'Whether a ready replica on another node has the same data.' }),
+      ),
       LastBackup: Type.Optional(Type.Object({ Time: time('When it started.'), Kind: snapshotKind })),
       Problem: Type.Optional(Type.String()),
     },

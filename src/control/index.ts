@@ -259,6 +259,7 @@ export {
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './visibility/visible-view.ts';
 export {
   anonymousPaths,
+  canRebuild,
   dataQueryOf,
   describeRecordProblem,
   describeVolumeRecord,

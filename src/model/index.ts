@@ -532,6 +532,7 @@ export {
   localVolumeMounts,
   normalPath,
   potentialDataMounts,
+  rebuildsVolumes,
   recordedMounts,
   volumeAffinityOf,
   writtenDataNames,

@@ -116,7 +116,7 @@ export async function openNodeVolumes(
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
-    checkVolume: (binding, signal) => host.marks.check(binding, signal),
+    checkVolume: (binding, signal) => host.checkForTask(binding, signal),
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
     port: {
       async compareFiles(nodeId, request, versions, signal) {

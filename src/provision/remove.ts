@@ -1,6 +1,6 @@
 import { formatList, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
-import { type DataReplica, v1 } from '../contract/index.ts';
+import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.ts';
 import { isTerminal, type Node, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
@@ -31,7 +31,8 @@ export async function removeNode(
     throw machineError(name, 'you are connected through this manager; select another one with "ruche login" or --host');
   if (!force && moveData === undefined) await requireNoData(cluster, node);
   const machine = await connectToMember(session, node).catch((error) => {
-    if (!force) throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
+    if (!force && node.Status.State !== 'down')
+      throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
     session.report(name, 'warning: it cannot be reached; before you reuse it, run there: ruche leave --force');
     return undefined;
   });
@@ -59,7 +60,9 @@ export async function removeNode(
   if (isManager(node)) session.report(name, 'demoting');
   await demoteNode(cluster, node.ID);
   await machine?.call('/swarm/leave?force=true', {});
-  await fetchApi(cluster, `/nodes/${node.ID}?force=true`, { method: 'DELETE' });
+  // Without force, the manager refuses if a node that was down has returned, or if it may still run a task that must not run twice.
+  const isForced = force || machine !== undefined || node.Status.State !== 'down';
+  await fetchApi(cluster, `/nodes/${node.ID}?force=${isForced}`, { method: 'DELETE' });
   session.report(name, 'removed');
 }
 
@@ -75,7 +78,13 @@ export async function demoteNode(cluster: DaemonAddress, reference: string): Pro
 
 async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> {
   const name = nameOf(node);
-  const replicas = await dataReplicas(cluster, node);
+  const records = await recordsOn(cluster, node);
+  // A node that is up can hand its data over, which keeps the number of copies.
+  const isRebuilt = (volume: string) =>
+    node.Status.State === 'down' && records.some(({ Name, CanRebuild }) => Name === volume && CanRebuild);
+  const replicas = (await dataReplicas(cluster, node)).filter(
+    ({ Volumes }) => Volumes.length === 0 || !Volumes.every(isRebuilt),
+  );
   if (replicas.length > 0 && node.Status.State === 'down')
     throw machineError(
       name,
@@ -89,7 +98,11 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
         ...replicas.map(({ Name }) => `  ruche volume move ${Name} NODE`),
       ].join('\n'),
     );
-  const required = await requiredData(cluster, node);
+  // Global services need no copy.
+  const required = records
+    .filter(({ IsRequired, Replicas }) => IsRequired && !Replicas.some((replica) => replica.endsWith(`.${node.ID}`)))
+    .map(({ Name }) => Name)
+    .filter((volume) => !isRebuilt(volume));
   if (required.length > 0)
     throw machineError(
       name,
@@ -97,7 +110,7 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
     );
   const volumes = (await liveTasks(cluster, node))
     .flatMap(({ Slot, Spec }) => (Slot ? (Spec.ContainerSpec?.Mounts ?? []) : []))
-    .flatMap(({ Type, Source }) => (Type === 'volume' && Source ? [Source] : []));
+    .flatMap(({ Type, Source }) => (Type === 'volume' && Source && !isRebuilt(Source) ? [Source] : []));
   if (volumes.length > 0)
     throw machineError(
       name,
@@ -105,19 +118,13 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
     );
 }
 
-/** Returns the names of the required volumes and host paths on a node, whether or not a service uses them. Global services need no copy. */
-async function requiredData(cluster: DaemonAddress, { ID }: Node): Promise<string[]> {
+/** Returns the records of the volumes and host paths on a node, whether or not a service uses them. */
+async function recordsOn(cluster: DaemonAddress, { ID }: Node): Promise<VolumeRecordInfo[]> {
   const response = await callApi(cluster, v1('GET /volume-records'));
   // Version 0.3 has no records.
   if (!response.ok && response.status === 404) return [];
   if (!response.ok) throw responseError(response);
-  const records = response.body;
-  return records
-    .filter(
-      ({ NodeID, IsRequired, Replicas }) =>
-        NodeID === ID && IsRequired && !Replicas.some((replica) => replica.endsWith(`.${ID}`)),
-    )
-    .map(({ Name }) => Name);
+  return response.body.filter(({ NodeID }) => NodeID === ID);
 }
 
 async function dataReplicas(cluster: DaemonAddress, { ID }: Node): Promise<readonly DataReplica[]> {

@@ -1,6 +1,6 @@
 import { formatBytes, formatShellArgument, formatTimestamp, unreachable } from '../base/index.ts';
 import type { ClusterStatus, RecoveryProgress } from '../contract/index.ts';
-import { findRepository, type MissingVolume, missingVolumes } from '../control/index.ts';
+import { canRebuild, findRepository, type MissingVolume, missingVolumes } from '../control/index.ts';
 import { CLUSTER_RESTORE_ID, type ClusterProblem, describeVolumes, nameOf, type Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -57,15 +57,19 @@ export function recoveryNotes(view: View, permissions: Permissions | undefined):
     notes.push({
       Message: `this cluster is a rehearsal with the backups of ${formatTimestamp(restore.SavedAt)}; it takes no backups, orders no certificates and runs no scheduled jobs`,
     });
-  if (findRepository(view) === undefined || permissions?.viewsAllStacks === false) return notes;
+  if (permissions?.viewsAllStacks === false) return notes;
   for (const node of view.list('node')) {
     if (node.Status.State !== 'down') continue;
-    if (![...view.find('volumeRecord', 'node', node.ID)].some(({ LastBackup }) => LastBackup)) continue;
+    const records = [...view.find('volumeRecord', 'node', node.ID)];
+    const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
+    const hasBackup = findRepository(view) !== undefined && records.some(({ LastBackup }) => LastBackup);
+    if (!isReplicated && !hasBackup) continue;
     const name = nameOf('node', node);
     const reference = view.byName('node', name).length === 1 ? formatShellArgument(name) : node.ID;
-    notes.push({
-      Message: `${name} is down and has data; if it will not return, continue from its backups with: ruche node rm ${reference} --restore`,
-    });
+    const advice = isReplicated
+      ? `rebuild its replicas on another node with: ruche node rm ${reference}`
+      : `continue from its backups with: ruche node rm ${reference} --restore`;
+    notes.push({ Message: `${name} is down and has data; if it will not return, ${advice}` });
   }
   return notes;
 }

@@ -58,7 +58,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     Labels: { ...Object.fromEntries(labels), ...swarmLabels(task, template, name) },
     ...optionalField('Cmd', nonEmpty(spec.Args)),
     ...optionalField('Entrypoint', nonEmpty(spec.Command)),
-    ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...genericResourceEnv(task.GenericResources ?? [])])),
+    ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...taskEnv(task)])),
     ...optionalField('Hostname', nonEmptyString(spec.Hostname)),
     ...optionalField('User', nonEmptyString(spec.User)),
     ...optionalField('WorkingDir', nonEmptyString(spec.Dir)),
@@ -115,4 +115,9 @@ function swarmLabels(task: AssignedTask, template: TaskTemplate, name: string): 
     [SERVICE_NAME_LABEL]: template.ServiceName,
     ...(task.LogSignature !== undefined && { [LOG_SIGNATURE_LABEL]: task.LogSignature }),
   };
+}
+
+function taskEnv({ GenericResources = [], Volumes = [] }: AssignedTask): string[] {
+  const awaitsDump = Volumes.some(({ AwaitsDump }) => AwaitsDump);
+  return [...genericResourceEnv(GenericResources), ...(awaitsDump ? ['RUCHE_AWAITS_DUMP=true'] : [])];
 }

@@ -231,6 +231,9 @@ export class StepRunner {
     const { describe } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
+    // The volume of another stack must be refused before its data is set aside.
+    if (target.task.Volumes?.some(({ StartsEmpty }) => StartsEmpty))
+      await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
     if (target.task.Volumes !== undefined) await this.#requireData(target.task.Volumes, signal);
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     return this.#withProjectMounts('create', target, plan, signal, (provided) =>

@@ -10,6 +10,7 @@ import {
   type Node,
   nameOf,
   type RestoredDump,
+  rebuildsVolumes,
   STACK_LABEL,
   stackId,
 } from '../../model/index.ts';
@@ -37,6 +38,7 @@ export function findLoader(
   view: View,
   replicas: readonly Replica[],
   snapshot: BackupSnapshot,
+  node: Node | undefined,
 ): { readonly replica: Replica; readonly Dump: RestoredDump } {
   const { ID, Path, SizeBytes, Stack, VolumeIDs = [] } = snapshot;
   const records = VolumeIDs.flatMap((id) => view.get('volumeRecord', id) ?? []);
@@ -46,8 +48,9 @@ export function findLoader(
       records.length > 0 &&
       records.every((record) => findClaim(record, key)),
   );
-  const replica =
+  const owner =
     findNamesake(claimants, snapshot) ?? claimants.find(commandOf) ?? findNamesake(replicas, snapshot) ?? claimants[0];
+  const replica = owner && chooseMember(view, replicas, owner, node);
   if (replica?.slot === undefined || isJob(replica.service.Spec))
     throw impossible(
       `the dump needs ${snapshot.Service} as a replicated service with a local volume; deploy that first, ${ALTERNATIVE}`,
@@ -67,6 +70,19 @@ export function findLoader(
     throw impossible(`the stack ${Stack} is being deployed; wait for that, or run: ruche stack cancel ${Stack}`);
   const { SpecVersion } = service.Internal;
   return { replica, Dump: { Snapshot: { ID, Path, SizeBytes }, ServiceID: service.ID, Slot, SpecVersion, Command } };
+}
+
+/** Returns the replicas that have the same data as `replica`, starting with itself. */
+export function membersOf(replicas: readonly Replica[], replica: Replica): Replica[] {
+  if (!rebuildsVolumes(replica.service.Spec)) return [replica];
+  return [replica, ...replicas.filter((other) => other !== replica && other.service === replica.service)];
+}
+
+/** Any member can load a dump, so this prefers one that need not move. */
+function chooseMember(view: View, replicas: readonly Replica[], owner: Replica, node: Node | undefined): Replica {
+  const isInPlace = ({ nodeId = '' }: { readonly nodeId: string | undefined }) =>
+    node === undefined ? view.get('node', nodeId)?.Status.State === 'ready' : nodeId === node.ID;
+  return membersOf(replicas, owner).find(isInPlace) ?? owner;
 }
 
 /** Only the user knows which of several volumes a dump covers. Another one may have uploaded files, for example. */
@@ -89,7 +105,8 @@ export function chooseEmptiedVolumes(replica: Replica, node: Node, chosen: reado
 
 export function dumpWarnings(replica: Replica): string[] {
   const { Spec } = replica.service;
-  return desiredReplicas(Spec) > 1
-    ? [`the replicas of ${Spec.Name} that have other volumes keep their current data`]
-    : [];
+  if (desiredReplicas(Spec) <= 1) return [];
+  return rebuildsVolumes(Spec)
+    ? [`the other replicas of ${Spec.Name} then set their data aside too, and copy the restored data`]
+    : [`the replicas of ${Spec.Name} that have other volumes keep their current data`];
 }

@@ -8,6 +8,7 @@ import {
   type DumpPhase,
   describeVolumes,
   type RestoredDump,
+  rebuildsVolumes,
   type VolumeRecord,
   type VolumeRestore,
 } from '../../model/index.ts';
@@ -15,7 +16,7 @@ import type { Change, Transaction, View } from '../../store/index.ts';
 import { holdRelease } from '../holds/index.ts';
 import { allOf } from '../runtime/writes.ts';
 import { isAssigned, isKnownReady, isLive } from '../tasks/index.ts';
-import { findVolumeRecord, RecordWrites } from '../volumes/index.ts';
+import { emptyOtherCopies, findVolumeRecord, RecordWrites } from '../volumes/index.ts';
 import type { WriteContext } from '../writes/write.ts';
 import { impossible, storedError } from './errors.ts';
 import { releaseAll, replicaHold, restoreFailure, restoreUpdate } from './restore-status.ts';
@@ -129,7 +130,8 @@ export function phaseCompletion(
   }
 }
 
-function startCompletion(view: View, restore: VolumeRestore, { now }: WriteContext): Transaction | undefined {
+function startCompletion(view: View, restore: VolumeRestore, context: WriteContext): Transaction | undefined {
+  const { now } = context;
   const { Phase, KeptVolumes = [] } = restore.Status;
   const start = startOfReplica(view, restore);
   const fail = (reason: string) =>
@@ -140,7 +142,23 @@ function startCompletion(view: View, restore: VolumeRestore, { now }: WriteConte
       ? undefined
       : fail(`the task was not ready within ${formatMs(START_TIMEOUT_MS)} (${start.detail})`);
   if (Phase === 'starting') return enter(restore, { Phase: 'loading', ContainerID: start.containerId }, now);
-  return restoreUpdate(restore, { Phase: 'complete', KeptVolumes, FinishedAt: now }, releaseAll(view, restore));
+  const completion = restoreUpdate(
+    restore,
+    { Phase: 'complete', KeptVolumes, FinishedAt: now },
+    releaseAll(view, restore),
+  );
+  return allOf([completion, ...memberResets(view, restore, context)]);
+}
+
+/** The other members keep their data until the restore can no longer fail, and they lose it in the transaction that releases them. */
+function memberResets(view: View, restore: VolumeRestore, context: WriteContext): Transaction[] {
+  const service = view.get('service', dumpOf(restore).ServiceID);
+  if (service === undefined || !rebuildsVolumes(service.Spec)) return [];
+  const { NodeID, Volumes } = restore.Spec;
+  const loaded = Volumes.flatMap(({ Volume }) => findVolumeRecord(view, NodeID, Volume.Name) ?? []);
+  const writes = new RecordWrites(view, context);
+  emptyOtherCopies(writes, service, loaded);
+  return writes.transactions();
 }
 
 /** Ends a restore whose node cannot put the previous data back. No task accepts what that node has now. */

@@ -6,6 +6,7 @@ import {
   matchesConstraints,
   type Node,
   nameOf,
+  rebuildsVolumes,
   type Service,
   STACK_LABEL,
   VOLUME_NAME,
@@ -24,7 +25,7 @@ import {
   replicasWithVolumes,
   volumeMountsOn,
 } from '../volumes/index.ts';
-import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake } from './dump-plan.ts';
+import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
 import { impossible } from './errors.ts';
 
 /** Each moved slot is one change in the last transaction of a restore. */
@@ -97,17 +98,18 @@ function planDump(
 ): RestorePlan {
   if (request.snapshots.length > 1) throw impossible('a dump must be restored on its own');
   if (request.name !== undefined) throw impossible('--as does not work with a dump; save it to a file with --output');
-  const { replica, Dump } = findLoader(view, replicas, snapshot);
+  const { replica, Dump } = findLoader(view, replicas, snapshot, request.node);
   const node = request.node ?? defaultNode(view, replica, snapshot);
   const names = chooseEmptiedVolumes(replica, node, request.volumes);
   const { Stack: stack } = snapshot;
-  const plan = planReplacement(replicas, { node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
+  const plan = planSwap(replicas, { node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
   // The task must be able to start even if it stays on its node.
   checkMove(replica, node, []);
   const ofStack = stack === undefined ? [] : [...view.find('service', 'stack', stack)];
+  const HeldSlots = [...new Set([...plan.spec.HeldSlots, ...membersOf(replicas, replica).map(({ key }) => key)])];
   return {
     ...plan,
-    spec: { ...plan.spec, Dump },
+    spec: { ...plan.spec, HeldSlots, Dump },
     services: [...new Set([replica.service, ...plan.services, ...ofStack])],
     warnings: [...plan.warnings, ...dumpWarnings(replica)],
   };
@@ -126,10 +128,19 @@ interface Replacement {
  *
  * @throws {RucheError} `restore-impossible`
  */
-export function planReplacement(
-  replicas: readonly Replica[],
-  { node, origin, stack, volumes }: Replacement,
-): RestorePlan {
+export function planReplacement(replicas: readonly Replica[], replacement: Replacement): RestorePlan {
+  const plan = planSwap(replicas, replacement);
+  const isWriter = ({ ID }: Service) => plan.spec.MovedSlots.some(({ ServiceID }) => ServiceID === ID);
+  const replicating = plan.services.find((service) => isWriter(service) && rebuildsVolumes(service.Spec));
+  // A member that returns to older files has forgotten writes that it has confirmed to the others.
+  if (replicating !== undefined)
+    throw impossible(
+      `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name`,
+    );
+  return plan;
+}
+
+function planSwap(replicas: readonly Replica[], { node, origin, stack, volumes }: Replacement): RestorePlan {
   const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);

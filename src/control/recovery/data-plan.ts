@@ -7,11 +7,12 @@ import {
   type LostVolume,
   parseInstant,
   type Recovery,
+  type Service,
   STACK_LABEL,
   type VolumeRecord,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isLeftBehind, servicesOfRecord } from '../volumes/index.ts';
+import { findVolumeSites, isLeftBehind, replicatingService, servicesOfRecord } from '../volumes/index.ts';
 
 export type PlannedRecovery = Pick<Recovery, 'Stack' | 'Volumes'>;
 
@@ -34,9 +35,12 @@ export function planRecoveries(
   const warnings: string[] = [];
   for (const record of records) {
     const { ID: RecordID, Name, NodeID: FormerNodeID, Hostname, Claims } = record;
-    const history = snapshotsOfRecord(record, snapshots);
+    const replicating = replicatingService(view, record);
+    const history = replicating ? dumpsOfMembers(view, replicating, snapshots) : snapshotsOfRecord(record, snapshots);
     const Snapshot = history.at(-1);
-    const reason = reasonToSkip(record, Snapshot);
+    const reason = replicating
+      ? reasonToRebuild(view, replicating, record, records, Snapshot)
+      : reasonToSkip(record, Snapshot);
     if (reason !== undefined) {
       warnings.push(`${describeVolumes([Name])} of ${Hostname} is not restored, because ${reason}`);
       continue;
@@ -66,6 +70,33 @@ function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly BackupSnaps
   const isMerelyMounted = ({ Kind, VolumeIDs = [], Service }: BackupSnapshot) =>
     Kind === 'dump' && VolumeIDs.length > 1 && all.some((other) => other.Kind === 'files' && other.Service !== Service);
   return all.filter((snapshot) => !isMerelyMounted(snapshot));
+}
+
+/** A rebuilt member has a new record, so the service identifies the earlier dumps. The records identify those from before a rename. */
+function dumpsOfMembers(view: View, service: Service, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const ids = Array.from(view.find('volumeRecord', 'service', service.ID), ({ ID }) => ID);
+  return snapshots.filter(
+    ({ Kind, ServiceID, VolumeIDs = [] }) =>
+      Kind === 'dump' && (ServiceID === service.ID || VolumeIDs.some((id) => ids.includes(id))),
+  );
+}
+
+/** A member that survives has newer data than any backup, even if it is down. Without one, only the lowest slot gets the dump. */
+function reasonToRebuild(
+  view: View,
+  service: Service,
+  record: VolumeRecord,
+  lost: readonly VolumeRecord[],
+  dump: BackupSnapshot | undefined,
+): string | undefined {
+  const isLost = (nodeId: string) => lost.some(({ NodeID }) => NodeID === nodeId);
+  const sites = findVolumeSites(view, service.ID);
+  const survivor = sites.find(({ NodeID }) => !isLost(NodeID) && view.get('node', NodeID) !== undefined);
+  if (survivor !== undefined)
+    return `it is rebuilt from the newer data on ${survivor.Hostname}, once that replica is ready`;
+  const loader = sites.find(({ NodeID }) => isLost(NodeID));
+  const isLoader = loader === undefined || loader.NodeID === record.NodeID;
+  return dump === undefined || isLoader ? undefined : 'it is rebuilt from the replica that loads the dump';
 }
 
 function reasonToSkip(record: VolumeRecord, snapshot: BackupSnapshot | undefined): string | undefined {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { job, type RequestedService, StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import {
   type BackupSnapshot,
@@ -6,6 +6,7 @@ import {
   CLUSTER_RESTORE_ID,
   DEFAULT_RETENTION,
   isRestoreFinished,
+  type NodeId,
   type ServiceSpec,
   type VolumeRestore,
 } from '../../model/index.ts';
@@ -14,7 +15,9 @@ import {
   backupJob,
   backupStateOf,
   maintenanceJob,
+  planRestore,
   repositoryUpdate,
+  restoreCreation,
   restoreJob,
   stateBackupRequest,
 } from '../backups/index.ts';
@@ -361,4 +364,141 @@ test('makes the user choose between the clusters of a repository', () => {
   expect(() => chooseState(snapshots)).toThrow(/--cluster: abc .*, xyz/);
   expect(chooseState(snapshots, 'a').ID).toBe('2');
   expect(() => chooseState(snapshots, 'q')).toThrow('no matching backup');
+});
+
+describe('a service with ruche.volume.rebuild', () => {
+  function members(rebuild = 'true') {
+    const world = new RecoveryWorld([web]);
+    for (const { ID } of [...world.view.list('node')].slice(3)) world.removeNode(ID);
+    const db = stateful('db', ['data'], {
+      Labels: { 'ruche.volume.rebuild': rebuild },
+      Mode: { Replicated: { Replicas: 3 } },
+      TaskTemplate: { Placement: { MaxReplicas: 1 } },
+    });
+    expect(world.deploy([db, web]).State).toBe('succeeded');
+    const tasks = () => world.running(world.named('db').ID).toSorted((a, b) => a.Slot - b.Slot);
+    const [first, second, third] = tasks().map(({ NodeID }) => NodeID) as [NodeId, NodeId, NodeId];
+    const restore = () => {
+      const { spec } = planRestore(world.view, {
+        snapshots: world.snapshots.filter(({ Slot }) => Slot === 1),
+        node: undefined,
+        name: undefined,
+      });
+      world.commit(restoreCreation(world.view, 'r', spec, world.clock.now()));
+    };
+    const emptied = () =>
+      tasks()
+        .filter(({ Internal }) => Internal.Volumes?.[0]?.StartsEmpty)
+        .map(({ Slot }) => Slot);
+    return { world, tasks, first, second, third, restore, emptied };
+  }
+
+  test.each([
+    ['true', [1]],
+    ['false', []],
+  ])('with the value %s, rebuilds the replicas %j after their node was removed', (value, rebuilt) => {
+    const { world, first, emptied } = members(value);
+    world.loseNode(first);
+    world.addNode();
+    world.run(300);
+    expect(emptied()).toEqual([]);
+    world.removeNode(first);
+    world.run(30);
+    expect([emptied(), world.counts('db')]).toEqual([rebuilt, [2 + rebuilt.length]]);
+    expect(world.view.count('volumeRecord')).toBe(3);
+  });
+
+  test('gets an empty volume only while another replica is ready', () => {
+    const { world, first, second, third, emptied } = members();
+    world.removeNode(first);
+    world.run(30);
+    for (const id of [second, third]) world.setState(id, 'down');
+    world.addNode();
+    world.run(120);
+    const waiting = world.live(world.named('db').ID).find(({ Slot }) => Slot === 1);
+    expect(waiting?.Status.Err).toContain('rebuilt when another replica is ready');
+    world.setState(second, 'ready');
+    world.run(30);
+    expect(emptied()).toEqual([1]);
+  });
+
+  test('never takes the node of a replica that is restarting', () => {
+    const { world, tasks, first, second, third } = members();
+    world.removeNode(first);
+    world.setAvailability(second, 'drain');
+    world.run(30);
+    world.setAvailability(second, 'active');
+    world.run(30);
+    expect(tasks().map(({ Slot, NodeID }) => [Slot, NodeID])).toEqual([
+      [2, second],
+      [3, third],
+    ]);
+  });
+
+  test('empties the other replicas after one has loaded a dump, including one that is down', () => {
+    const { world, first, restore, emptied } = members();
+    world.save('db', 'dump', 'data');
+    world.setState(first, 'down');
+    restore();
+    world.work();
+    world.setState(first, 'ready');
+    world.run(30);
+    const loaders = world.tasks(world.named('db').ID).filter(({ Internal }) => Internal.Volumes?.[0]?.AwaitsDump);
+    expect(loaders).toMatchObject([{ DesiredState: 'shutdown' }]);
+    expect(emptied()).toEqual([1, 2, 3].filter((slot) => slot !== loaders[0]?.Slot));
+    expect(emptied()).toContain(1);
+  });
+
+  test('empties the copies that a scale-down has released', () => {
+    const { world, restore, emptied } = members();
+    const scale = (Replicas: number) => {
+      world.updateService(world.named('db').ID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } }));
+      world.run(30);
+    };
+    scale(1);
+    world.save('db', 'dump', 'data');
+    restore();
+    world.work();
+    scale(3);
+    expect(emptied()).toHaveLength(2);
+  });
+
+  test('keeps the data of all replicas if a dump fails to load', () => {
+    const { world, restore, emptied } = members();
+    world.save('db', 'dump', 'data');
+    restore();
+    world.work(({ Status }) => Status.Phase === 'loading');
+    expect([emptied(), world.counts('db')]).toEqual([[], [3]]);
+  });
+
+  test('refuses to replace the files of one replica', () => {
+    const { world, restore } = members();
+    world.save('db', 'files', 'data');
+    expect(restore).toThrow('the files of one replica cannot be replaced');
+  });
+
+  test('recovers a node from a backup only if it has the last copy', () => {
+    const { world, first, second, third } = members();
+    world.save('db', 'dump', 'data');
+    const plan = () => planRecoveries(world.view, [...world.view.find('volumeRecord', 'node', third)], world.snapshots);
+    world.setState(second, 'down');
+    world.removeNode(first);
+    expect(plan()).toEqual({ recoveries: [], warnings: [expect.stringContaining('rebuilt from the newer data')] });
+    world.removeNode(second);
+    expect(plan().recoveries).toMatchObject([{ Volumes: [{ Snapshot: world.snapshots.at(-1) }] }]);
+  });
+
+  test('restores a cluster from one dump, even if the replicas were rebuilt since', () => {
+    const { world, first, second, third, emptied } = members();
+    world.save('db', 'dump', 'data');
+    for (const id of [first, second, third]) {
+      world.addNode();
+      world.removeNode(id);
+      world.run(30);
+    }
+    world.restoreOn(3);
+    world.work();
+    expect([world.view.count('volumeRestore'), emptied()]).toEqual([1, [2, 3]]);
+    expect(unreadyServices(world.view)).toEqual([]);
+  });
 });

@@ -1,11 +1,17 @@
 import { unreachable } from '../../base/index.ts';
-import type { Service, Task, VolumeNotice } from '../../model/index.ts';
+import { rebuildsVolumes, type Service, type Task, type VolumeNotice } from '../../model/index.ts';
 import type { Precondition, View } from '../../store/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { put, specUnchanged, taskUnchanged, withDesiredState } from '../tasks/index.ts';
-import { areClaimsOutdated, hasVolumeRecords, hostnameOfData } from '../volumes/index.ts';
+import {
+  areClaimsOutdated,
+  effectiveSpec,
+  hasOtherMember,
+  hasVolumeRecords,
+  hostnameOfData,
+} from '../volumes/index.ts';
 import type { Candidate } from './candidate.ts';
 import {
   assignWithVolumes,
@@ -18,7 +24,7 @@ import {
   withChooser,
 } from './place.ts';
 import { type Group, withTolerated } from './request.ts';
-import { describeVolumePlan, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
+import { describeVolumePlan, MEMBER_POLL_MS, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
 
 const CLAIMS_POLL_MS = 100;
 
@@ -85,6 +91,21 @@ function placeAnywhere(
 ): Decision {
   const { context } = pass;
   const { candidate, chooser } = withChooser(pass, group, (chooser) => ({ candidate: chooser.best(), chooser }));
+  const view = pass.boundView();
+  if (
+    candidate !== undefined &&
+    rebuildsVolumes(effectiveSpec(view, task)) &&
+    hasOtherMember(view, task, candidate.node)
+  ) {
+    const status = {
+      Message: PENDING_MESSAGE,
+      Err: noSuitableNode('it needs a node without the data of another replica'),
+    };
+    return chargedFor(pass, chooser, {
+      transactions: stayPending(task, status, context),
+      recheckAt: context.now + MEMBER_POLL_MS,
+    });
+  }
   if (candidate !== undefined)
     return chargedFor(pass, chooser, assign(pass, group, withNotice(task, moved), candidate, conditions));
   group.blocked = explainBlocked(pass, group, chooser, false);

@@ -21,6 +21,7 @@ import type { View } from '../../store/index.ts';
 import { evictionPauseEnd } from '../eviction-pause/index.ts';
 import { blockingConditions, isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
 import {
+  canRebuild,
   dataQueryOf,
   describeSplit,
   findAwaitedRestore,
@@ -32,6 +33,7 @@ import {
   hasVolumeRecords,
   hostnameOfData,
   locateData,
+  replicatingService,
   siteOfRecords,
 } from '../volumes/index.ts';
 import { Candidate } from './candidate.ts';
@@ -43,6 +45,8 @@ import { ServiceStates } from './service-states.ts';
 
 /** How long after a node goes down a task waits for it, if the node has its data. This covers a typical reboot. */
 export const VOLUME_WAIT_MS = 60_000;
+/** The scheduler does not follow readiness, so a task that waits for another replica is examined at this interval. */
+export const MEMBER_POLL_MS = 2_000;
 
 /** What volume affinity means for a task that is about to be scheduled. */
 export type VolumePlan =
@@ -119,6 +123,12 @@ function planForRecords(view: View, query: VolumeQuery): VolumePlan | undefined 
   const site = siteOfRecords(records);
   if (site === undefined) return undefined;
   if (data.kind === 'split') return { kind: 'await-node', site, reason: describeSplit(view, data) };
+  const isLost = view.get('node', site.NodeID) === undefined;
+  if (isLost && records.every((record) => replicatingService(view, record)?.ID === query.service.ID)) {
+    if (records.every((record) => canRebuild(view, record))) return undefined;
+    const reason = 'node was removed; the data is rebuilt when another replica is ready';
+    return { kind: 'await-node', site, reason, until: query.now + MEMBER_POLL_MS };
+  }
   return afterFormerWriters(view, query, records, planForSite(view, query, site));
 }
 

@@ -44,6 +44,7 @@ export {
   satisfiesConstraints,
 } from './placement.ts';
 export { describeRecordProblem, volumeRecordProblems } from './problems.ts';
+export { canRebuild, emptyOtherCopies, hasOtherMember, replicatingService } from './rebuild.ts';
 export { volumeRecordLoop } from './record-loop.ts';
 export {
   describeVolumeRecord,

@@ -76,3 +76,10 @@ export function isLoadingDump(view: View, { ServiceID, Slot }: Pick<Task, 'Servi
     ({ Spec: { Dump }, Status }) => Dump?.ServiceID === ServiceID && Dump.Slot === Slot && isDumpPhase(Status.Phase),
   );
 }
+
+/** Reports whether a task is in a slot whose volumes have been emptied for a dump that has yet to be loaded. */
+export function isAwaitingDump(view: View, { ServiceID, Slot }: Task): boolean {
+  return activeDumpRestores(view).some(
+    ({ Spec: { Dump }, Status }) => Dump?.ServiceID === ServiceID && Dump.Slot === Slot && Status.Phase === 'starting',
+  );
+}

@@ -9,6 +9,7 @@ import {
   matchesConstraints,
   type Node,
   type NodeId,
+  rebuildsVolumes,
   type ServiceId,
   type ServiceSpec,
   type Task,
@@ -21,6 +22,7 @@ import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { allOf, unchanged } from '../runtime/writes.ts';
 import { constraintsOf, isLive, parseSlotKey, type SlotKey, slotKey, slotKeyOf, slotRefOf } from '../tasks/index.ts';
 import type { WriteContext } from '../writes/write.ts';
+import { isAwaitingDump } from './operations.ts';
 import {
   describeVolumeRecord,
   findClaim,
@@ -196,7 +198,11 @@ export function bindVolumes(
 ): { readonly task: Task; readonly transaction: Transaction } {
   const writes = new RecordWrites(view, context);
   const key = slotKeyOf(task);
-  const IsRequired = volumeAffinityOf(effectiveSpec(view, task)) === 'require';
+  const spec = effectiveSpec(view, task);
+  const IsRequired = volumeAffinityOf(spec) === 'require';
+  const isRebuilt =
+    rebuildsVolumes(spec) && recordsOfSlot(view, key).some(({ NodeID }) => view.get('node', NodeID) === undefined);
+  const AwaitsDump = rebuildsVolumes(spec) && isAwaitingDump(view, task);
   for (const record of [...view.find('volumeRecord', 'slot', key)])
     if (record.NodeID !== node.ID && findClaim(record, key)?.IsPending) writes.release(record, key, 'left-behind');
   const Volumes: VolumeBinding[] = [];
@@ -207,10 +213,13 @@ export function bindVolumes(
     if (existing !== undefined) preconditions.push(unchanged('volumeRecord', existing));
     // The user may have deleted what a failed first attempt has left, and the node would then miss it under the old ID.
     const isAbandoned = use.isWritable && existing?.Claims.length === 0 && !mayHaveData(view, existing);
-    const reused = isAbandoned ? undefined : existing;
-    const record = reused ?? writes.create({ ...namedAfter(use), ...placeOf(node), State: 'new', IsRequired });
+    // The node may have been a member before, and what it has kept is outdated.
+    const StartsEmpty = isRebuilt && use.isWritable && !isHostPath(use.name) && !existing?.Claims.length;
+    const reused = isAbandoned || StartsEmpty ? undefined : existing;
+    const fields = { ...namedAfter(use), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
+    const record = reused ?? writes.create({ ...fields, State: 'new' });
     if (use.isWritable) writes.claim(record, key, 'pending');
-    Volumes.push({ ...bindingOf(record), IsRequired });
+    Volumes.push({ ...bindingOf(record), IsRequired, ...(AwaitsDump && { AwaitsDump }) });
   }
   const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
   return { task: { ...task, Internal: { ...task.Internal, Volumes } }, transaction };

@@ -282,6 +282,15 @@ export const labelRegistry = {
     description:
       'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
   },
+  'ruche.volume.rebuild': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_4,
+    privilege: 'none',
+    default: 'false',
+    description:
+      'Declares that the replicas copy their data from each other. A replica whose node was removed starts with empty volumes on another node, while another replica is ready. A dump is restored into one replica, and the others then start empty. It implies ruche.volume.affinity=require.',
+  },
   ...containerOptionLabels,
   ...portLabels,
   ...probeLabels,

@@ -128,7 +128,12 @@ export function hasRequiredData(spec: ServiceSpec): boolean {
 
 /** Returns how strongly the service's tasks are tied to the nodes that have their local volumes. */
 export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
-  return labelValue(spec, 'ruche.volume.affinity');
+  return rebuildsVolumes(spec) ? 'require' : labelValue(spec, 'ruche.volume.affinity');
+}
+
+/** Reports whether a replica that starts with empty volumes copies its data from the others. */
+export function rebuildsVolumes(spec: ServiceSpec): boolean {
+  return labelValue(spec, 'ruche.volume.rebuild');
 }
 
 /** Returns a phrase such as `volume data` or `volumes data, logs`. */

@@ -74,6 +74,8 @@ export interface VolumeRecord extends Meta {
   readonly Origin?: VolumeOrigin;
   /** The ID of the record whose data was given up for this one. */
   readonly Replaces?: string;
+  /** While the record is `new`, the node sets aside any other data that it has under this name. */
+  readonly StartsEmpty?: true;
   /** The nodes with an earlier generation that they have not marked as superseded yet. */
   readonly OldCopies?: readonly NodeId[];
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
@@ -84,10 +86,14 @@ export interface VolumeRecord extends Meta {
 }
 
 /** Tells a node which data is expected under a name. A node enforces the binding of a task only if it is required. */
-export type VolumeBinding = Pick<VolumeRecord, 'ID' | 'Name' | 'Generation' | 'State' | 'IsRequired'>;
+export interface VolumeBinding
+  extends Pick<VolumeRecord, 'ID' | 'Name' | 'Generation' | 'State' | 'IsRequired' | 'StartsEmpty'> {
+  /** The task is about to load a dump, so it must initialize its data instead of waiting for other members. */
+  readonly AwaitsDump?: true;
+}
 
-export function bindingOf({ ID, Name, Generation, State, IsRequired }: VolumeRecord): VolumeBinding {
-  return { ID, Name, Generation, State, IsRequired };
+export function bindingOf({ ID, Name, Generation, State, IsRequired, StartsEmpty }: VolumeRecord): VolumeBinding {
+  return { ID, Name, Generation, State, IsRequired, ...(State === 'new' && StartsEmpty && { StartsEmpty }) };
 }
 
 /** What a node has found for a binding. */

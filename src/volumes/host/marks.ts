@@ -4,7 +4,7 @@ import { equalCanonical, type VolumeBinding, type VolumeCheck } from '../../mode
 const UNKNOWN_ID = '';
 
 /** What a node has noted about one of its volumes. It is not a label, because engines cannot add one to an existing volume. */
-export interface VolumeMark extends Omit<VolumeBinding, 'State'> {
+export interface VolumeMark extends Pick<VolumeBinding, 'ID' | 'Name' | 'Generation' | 'IsRequired'> {
   /** It differs for a volume that was deleted and created again. */
   readonly Fingerprint: string;
   /** A later generation is on another node. */
@@ -31,7 +31,8 @@ export class VolumeMarks {
   }
 
   /** Compares a volume with a binding, and marks it if the binding is `unmarked`. A `new` volume that does not exist is `missing` too. */
-  async check({ State, ...expected }: VolumeBinding, signal: AbortSignal): Promise<VolumeCheck> {
+  async check({ State, ID, Name, Generation, IsRequired }: VolumeBinding, signal: AbortSignal): Promise<VolumeCheck> {
+    const expected = { ID, Name, Generation, IsRequired };
     const Fingerprint = await this.#storage.fingerprint(expected.Name, signal);
     return await this.#lock.run(async (): Promise<VolumeCheck> => {
       const mark = await this.#storage.read(expected.Name);

@@ -8,7 +8,7 @@ import { chmod, chown, mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { validateTar } from '../../images/tar/index.ts';
-import { normalPath, type VolumeReference } from '../../model/index.ts';
+import { normalPath, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
   isEmptyHostDirectory,
@@ -252,6 +252,24 @@ export async function swap(
     keptVolumes.push(Name);
   }
   return { keptVolumes };
+}
+
+/** Empties a volume for a new record, and keeps its files as `swap` does. A volume that is already marked with that record stays as it is. */
+export async function setAside(
+  engines: HostEngines,
+  limits: SpaceLimits,
+  marks: VolumeMarks,
+  binding: VolumeBinding,
+  signal: AbortSignal,
+): Promise<void> {
+  const { ID: operationId, Name } = binding;
+  const found = await engines.engine.findVolume(Name, signal);
+  if (found === undefined || (await marks.markOf(Name, signal))?.ID === binding.ID) return;
+  const volume = { Name, Labels: found.labels ?? {} };
+  const receipt = await stageEmpty(engines, limits, { operationId, volume, sizeBytes: 0 }, signal);
+  const result = await swap(engines, marks, { operationId, volumes: [{ volume, receipt }], startsEmpty: true }, signal);
+  if ('refusal' in result) throw refused(result.refusal);
+  await marks.check({ ...binding, State: 'unmarked' }, signal);
 }
 
 async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal): Promise<void> {

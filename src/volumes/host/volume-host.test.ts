@@ -381,3 +381,25 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
     );
   });
 });
+
+test(
+  'sets data aside once for a record that starts empty',
+  skipUnless(process.getuid?.() === 0, 'requires root'),
+  async () => {
+    const { host, engines, pathOf } = await open();
+    vi.spyOn(engines.volumes, 'containersOf').mockResolvedValue([]);
+    const binding = {
+      ID: 'next',
+      Name: volume.Name,
+      Generation: 1,
+      State: 'new',
+      IsRequired: true,
+      StartsEmpty: true,
+    } as const;
+    expect(await host.checkForTask(binding, never)).toEqual({});
+    await writeFile(join(pathOf(volume.Name), 'copied'), '');
+    expect(await host.checkForTask(binding, never)).toEqual({});
+    expect(await readdir(pathOf(volume.Name))).toEqual(['copied']);
+    expect(await readdir(pathOf('shop_data-before-next'))).toEqual(['old']);
+  },
+);

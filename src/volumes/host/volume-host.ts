@@ -7,11 +7,13 @@ import {
   isNodeLocal,
   STACK_LABEL,
   VOLUME_CLAIM_LABEL,
+  type VolumeBinding,
+  type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
 import { failed, refused } from '../errors.ts';
 import { CONTENT_VOLUME } from '../project/task-mounts.ts';
-import { withStallTimeout } from '../streams.ts';
+import { resultOf, withStallTimeout } from '../streams.ts';
 import {
   type NodeVolume,
   type OperationStream,
@@ -34,6 +36,7 @@ import {
   discard,
   receiveStaged,
   revert,
+  setAside,
   stage,
   stageEmpty,
   stageImport,
@@ -142,6 +145,15 @@ export class VolumeHost {
       default:
         return unreachable(request);
     }
+  }
+
+  /** Compares a volume with the binding of a task that is about to use it. If it must start empty, its former data is set aside first. */
+  async checkForTask(binding: VolumeBinding, signal: AbortSignal): Promise<VolumeCheck> {
+    if (binding.State === 'new' && binding.StartsEmpty)
+      await resultOf(
+        this.#step(binding.ID, signal, (inner) => setAside(this.#engines, this.#limits, this.marks, binding, inner)),
+      );
+    return await this.marks.check(binding, signal);
   }
 
   /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */

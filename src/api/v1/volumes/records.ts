@@ -3,6 +3,7 @@ import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../../contract/index.ts';
 import {
   allOf,
+  canRebuild,
   controlError,
   describeRecordProblem,
   describeVolumeRecord,
@@ -71,6 +72,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
       Generation,
       IsRequired,
       Replicas,
+      ...(canRebuild(view, record) && { CanRebuild: true }),
       ...(Problem && { Problem }),
       ...(LastBackup && { LastBackup }),
     };
