@@ -1,9 +1,10 @@
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import type { Service, Task } from '../model/index.ts';
 import { cliError } from './errors.ts';
+import { readInventory } from './inventory.ts';
 
 /**
- * Returns the container name of a service's running task, preferring the lowest slot. If none is running, it uses a
+ * Returns the container name of a service's running task, preferring its primary and then the lowest slot. If none is running, it uses a
  * task that still waits for its health check or its readiness probe. For a task ID, it returns the container ID.
  * Any other name is returned unchanged, for the daemon to resolve as a task or container.
  * Rejects if the service has no such task.
@@ -31,9 +32,21 @@ export async function pickContainer(daemon: DaemonAddress, name: string): Promis
   const candidates = (await fetchApi<Array<Omit<Task, 'Slot'> & { Slot?: number }>>(daemon, `/tasks?${filters}`))
     .filter(({ Status, DesiredState }) => startedContainerOf(Status) && ['running', 'complete'].includes(DesiredState))
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0) || a.ID.localeCompare(b.ID));
-  const task = candidates.find(({ Status }) => Status.State === 'running') ?? candidates[0];
+  const hasPrimary = Spec.TaskTemplate?.ContainerSpec?.Labels?.['ruche.probe.primary'] !== undefined;
+  const primaryId = hasPrimary ? await findPrimaryId(daemon, ID) : undefined;
+  const task =
+    candidates.find((candidate) => candidate.ID === primaryId) ??
+    candidates.find(({ Status }) => Status.State === 'running') ??
+    candidates[0];
   if (task === undefined) throw cliError('target-has-no-task', { name: Spec.Name ?? name });
   return `${Spec.Name}.${task.Slot || task.NodeID}.${task.ID}`;
+}
+
+/** Docker's API does not have the roles of tasks. */
+async function findPrimaryId(daemon: DaemonAddress, serviceId: string): Promise<string | undefined> {
+  const { objects } = await readInventory(daemon, ['task']);
+  const tasks = [...objects.values()].filter((object) => object.Kind === 'task');
+  return tasks.find(({ ServiceID, Role }) => ServiceID === serviceId && Role === 'primary')?.ID;
 }
 
 /** A task stays in the `starting` state until it is first ready, although its container already runs. */
