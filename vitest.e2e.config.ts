@@ -11,6 +11,7 @@ const MAX_WORKERS = 8;
 
 /** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
 const SLOWEST = [
+  'recipes/postgres-recovery',
   'conformance/differential',
   'services/volume-moves',
   'services/volume-backups',
@@ -42,6 +43,8 @@ const ALONE = [
   // The recording allows a rollback of three tasks 7 s in addition to its monitor period. dockerd needs 2 s on an idle
   // machine, but all 7 s next to a cluster of busy daemons.
   'test/e2e/conformance/recorded-responses.test.ts',
+  // A starved member would lose its lease, and the test counts the failovers.
+  'test/e2e/recipes/postgres-failover.test.ts',
   // These attacks would starve the daemons of other files.
   'test/e2e/security/hostile-clients.test.ts',
   'test/e2e/security/hostile-containers.test.ts',

@@ -30,6 +30,7 @@ function sourceFingerprint(): string {
     'package.json',
     'tsconfig.json',
     'node_modules/.package-lock.json',
+    ...listFiles('recipes'),
     ...listFiles('src'),
     ...listFiles('tools'),
     ...listFiles('web'),

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, zstdCompress } from 'node:zlib';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { RECIPES, readRecipe } from '../src/cli/recipe/recipes.ts';
 import { type BundledHelpers, HELPER_ENTRIES, readScript, SCRIPT_NAMES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
 import { RUNTIME } from './compiled-code.ts';
@@ -93,6 +94,9 @@ const common = {
 /** The definition that `readScript` needs in a bundle. */
 export const BUNDLED_SCRIPTS = JSON.stringify(Object.fromEntries(SCRIPT_NAMES.map((name) => [name, readScript(name)])));
 
+/** The definition that `readRecipe` needs in a bundle. */
+const BUNDLED_RECIPES = JSON.stringify(Object.fromEntries(RECIPES.map((recipe) => [recipe.name, readRecipe(recipe)])));
+
 /** Wraps a program in a function expression, as `withCompiledCode` expects. */
 const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { js: '})' } };
 
@@ -176,6 +180,7 @@ function bundleProgram(name: string, entry: string, outfile: string, plugins: Pl
       BUNDLED_HELPERS: 'embedded.helpers',
       BUNDLED_DASHBOARD: 'embedded.dashboard',
       BUNDLED_SCRIPTS,
+      BUNDLED_RECIPES,
     },
     sourcemap: 'external',
   });
@@ -275,7 +280,7 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     ...asFunction,
     entryPoints: ['src/cli/package-main.ts'],
     plugins: [undiciSubset, ...plugins],
-    define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS },
+    define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS, BUNDLED_RECIPES },
   });
   const program = await withCompiledCode('ruche-package', outputFiles[0]?.text ?? '', 'require, bundleUrl');
   await writeFile(outfile, `${prelude}\n${program}`, { mode: 0o755 });

@@ -16,6 +16,16 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ cause }: { cause: unknown }) => `the project in this directory cannot be read: ${messageOf(cause)}`,
   },
+  'recipe-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `there is no recipe named ${name}; to list the recipes, run: ruche recipe ls`,
+  },
+  'recipe-directory-exists': {
+    kind: 'invalid',
+    message: ({ directory }: { directory: string }) =>
+      `${directory} already exists, and it may have passwords that are in use; choose another place with --directory`,
+  },
   'service-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>

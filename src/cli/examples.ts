@@ -37,6 +37,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche secret rotate shop_api_key new-key.txt',
     'openssl rand -hex 32 | ruche secret rotate shop_session_key -',
   ],
+  'ruche recipe add': ['ruche recipe add postgres', 'ruche recipe add postgres --directory deploy/db'],
   'ruche config rotate': ['ruche config rotate site nginx.conf'],
   'ruche run': ['ruche run shop_web sh', 'ruche run shop_migrate', 'ruche run shop_web npm run import < products.csv'],
   'ruche ingress enable': [

@@ -22,6 +22,7 @@ import { writeOutput } from './output.ts';
 import { registerPortForward } from './port-forward.ts';
 import { acceptShortServiceNames } from './project.ts';
 import { registerRebalance } from './rebalance.ts';
+import { registerRecipe } from './recipe/command.ts';
 import { registerRegistry } from './registry.ts';
 import { registerRollout } from './rollout.ts';
 import { createRoot } from './root.ts';
@@ -76,6 +77,7 @@ function buildProgram(node: NodeCommands): Command {
   registerRollout(program);
   registerCron(program);
   registerRebalance(program);
+  registerRecipe(program);
 
   program.commandsGroup('Monitor and troubleshoot:');
   registerTop(program);

@@ -11,7 +11,7 @@ import { log, type Shop } from './shop.ts';
 import type { InjectedFault } from './verdicts.ts';
 
 /** Each function injects a fault, and returns the function that ends it. */
-const injectors: Record<FaultKind, (swarm: LabSwarm, host: string) => Promise<() => Promise<unknown>>> = {
+export const injectors: Record<FaultKind, (swarm: LabSwarm, host: string) => Promise<() => Promise<unknown>>> = {
   'power failure': async (swarm, host) => {
     await killHosts(swarm.lab, [findHost(swarm.lab, host)]);
     return () => swarm.start(host);
