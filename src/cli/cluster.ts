@@ -5,6 +5,7 @@ import {
   addNodes,
   createCluster,
   Packages,
+  planReboot,
   prepareMachines,
   removeNode,
   SshSession,
@@ -18,7 +19,8 @@ import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
 import { collect, parseTime, quietOption } from './options.ts';
-import { printable, writeError, writeOutput } from './output.ts';
+import { printable, printPlain, writeError, writeOutput } from './output.ts';
+import { confirm } from './prompt.ts';
 import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
 import { recoverNode } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
@@ -100,6 +102,11 @@ export function registerCluster(program: Command): void {
       const packages = await Packages.open(flags.packages, flags.packagesKey);
       await withSession(async (session) => upgradeCluster(session, await resolveDaemon(flags), names, packages));
     });
+  withConnection(cluster.command('reboot [nodes...]'))
+    .description('Drain, reboot and reactivate all nodes, or the named ones, one at a time')
+    .option('--dry-run', 'Only show the plan')
+    .option('-y, --yes', 'Do not prompt after the plan')
+    .action(reboot);
   registerSettings(cluster);
   registerFeatureLevel(cluster);
 
@@ -131,6 +138,18 @@ export function registerCluster(program: Command): void {
     )
     .option('-y, --yes', 'Do not prompt before a move or a restore')
     .action(remove);
+}
+
+async function reboot(names: string[], flags: ConnectionOptions & { dryRun?: true; yes?: true }): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  await withSession(async (session) => {
+    const plan = await planReboot(session, daemon, names);
+    printPlain('The nodes reboot in this order:', ...plan.lines.map((line) => `  ${line}`));
+    if (flags.dryRun) return;
+    if (!flags.yes) await confirm('Reboot them?');
+    await plan.apply();
+    printPlain('The nodes are back. To spread the tasks over them again, run: ruche rebalance');
+  });
 }
 
 interface RemoveFlags extends ConnectionOptions {

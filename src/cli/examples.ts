@@ -21,6 +21,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche cluster restore /mnt/backups --password-file password --lab rehearsal',
   ],
   'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
+  'ruche cluster reboot': ['ruche cluster reboot --dry-run', 'ruche cluster reboot server2 server3'],
   'ruche cluster update': ['ruche cluster update --label-add ruche.eviction.pause=2m'],
   'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],
   'ruche node rm': ['ruche node rm server4', 'ruche node rm server4 --move-to server5'],

@@ -4,7 +4,7 @@ import { callApi, type DaemonAddress, responseError } from '../client/index.ts';
 import { type Explanation, type NodePlacement, type Problem, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { paint, printable, printResult } from './output.ts';
+import { alignColumns, paint, printable, printResult } from './output.ts';
 
 export type FullExplanation = Explanation & { readonly Nodes: readonly NodePlacement[] };
 
@@ -66,6 +66,7 @@ export function formatExplanation(explanation: FullExplanation, showsAll = false
   const omitted = listed.length < Nodes.length ? `\nand ${Nodes.length - listed.length} more (use --all)` : '';
   return [
     [formatHeadline(explanation), ...formatProbes(explanation)].join('\n'),
+    ...formatMembers(explanation),
     ...Problems.map(formatProblem),
     ...(OmittedProblems > 0 ? [`and ${plural(OmittedProblems, 'more problem')}`] : []),
     `${paint('bold', `${fitting} of ${plural(Nodes.length, 'node')} can take another task:`)}\n${formatPlacement(listed)}${omitted}`,
@@ -85,6 +86,16 @@ function formatHeadline({ Service, Task, Image }: Explanation): string {
   const unready = UnreadyTasks === undefined ? '' : `, ${UnreadyTasks} not ready`;
   const skipped = Service.Skipped ? '\nA rollback of the stack restored this job without running it again.' : '';
   return paint('bold', `Service ${Name}: ${counts}${unready}`) + skipped + image + rollout;
+}
+
+function formatMembers({ Service, Members = [] }: Explanation): string[] {
+  const rows = Members.map(({ Task: { Slot, Role = '-', State, Unready }, Node }) => [
+    `${Service?.Name}.${Slot}`,
+    Role,
+    Unready ? 'not ready' : State,
+    Node,
+  ]);
+  return rows.length === 0 ? [] : [alignColumns([['MEMBER', 'ROLE', 'STATE', 'NODE'], ...rows]).join('\n')];
 }
 
 function formatProbes({ Service, Probes = [] }: Explanation): string[] {

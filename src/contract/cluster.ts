@@ -223,6 +223,9 @@ export const explanationSchema = named('Explanation', {
   Task: optional(taskSummary),
   Image: optional(text("The service's image, and what its tag is pinned to.")),
   Probes: optional(list(Type.Object({ Result: text(), Count: integer('The number of tasks with this result.') }))),
+  Members: optional(
+    list(Type.Object({ Task: taskSummary, Node: text() }), 'The current tasks of a service with a primary probe.'),
+  ),
   Problems: list(problem),
   OmittedProblems: integer('The number of problems beyond the limit of the list.'),
 });
@@ -250,7 +253,7 @@ const drainEffect = named('DrainEffect', {
 export type DrainEffect = Type.Static<typeof drainEffect>;
 
 const risk = named('Risk', {
-  Kind: oneOf('quorum', 'data', 'down', 'unplaced', 'ingress'),
+  Kind: oneOf('quorum', 'data', 'down', 'unplaced', 'ingress', 'blocked'),
   Critical: flag('False if the service keeps running with fewer replicas than it should have.'),
   ServiceID: optional(text()),
   Message: text(),

@@ -10,6 +10,7 @@ export {
 export { type JoinTokens, readJoinTokens } from './join-tokens.ts';
 export { type Machine, type Membership, type Report, SshSession } from './machine.ts';
 export { Packages } from './packages.ts';
+export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';
 export { tearDown } from './teardown.ts';
 export { upgradeCluster } from './upgrade.ts';

@@ -48,15 +48,7 @@ export async function removeNode(
 
   session.report(name, 'draining');
   await updateNode(cluster, node.ID, () => ({ Availability: 'drain' }));
-  const advice = 'check the cluster with: ruche status';
-  await waitUntilClear({ failure: `${name} was not drained`, advice, timeoutMs: DRAIN_TIMEOUT_MS }, async () => {
-    // A node that is down cannot report that its tasks have stopped.
-    if ((await getNode(cluster, node.ID)).Status.State === 'down') return undefined;
-    const tasks = await liveTasks(cluster, node);
-    const error = tasks.find(({ Status }) => Status.Err)?.Status.Err;
-    if (error !== undefined) return `it still has tasks: ${error}`;
-    return tasks.length > 0 ? 'it still has tasks' : undefined;
-  });
+  await waitUntilDrained(cluster, node, (message) => session.report(name, message));
   if (isManager(node)) session.report(name, 'demoting');
   await demoteNode(cluster, node.ID);
   await machine?.call('/swarm/leave?force=true', {});
@@ -64,6 +56,26 @@ export async function removeNode(
   const isForced = force || machine !== undefined || node.Status.State !== 'down';
   await fetchApi(cluster, `/nodes/${node.ID}?force=${isForced}`, { method: 'DELETE' });
   session.report(name, 'removed');
+}
+
+/** Waits until the tasks of a drained node have stopped. */
+export async function waitUntilDrained(
+  cluster: DaemonAddress,
+  node: Node,
+  report: (message: string) => void,
+): Promise<void> {
+  const advice = 'check the cluster with: ruche status';
+  await waitUntilClear(
+    { failure: `${nameOf(node)} was not drained`, advice, timeoutMs: DRAIN_TIMEOUT_MS, report },
+    async () => {
+      // A node that is down cannot report that its tasks have stopped.
+      if ((await getNode(cluster, node.ID)).Status.State === 'down') return undefined;
+      const tasks = await liveTasks(cluster, node);
+      const error = tasks.find(({ Status }) => Status.Err)?.Status.Err;
+      if (error !== undefined) return `it still has tasks: ${error}`;
+      return tasks.length > 0 ? 'it still has tasks' : undefined;
+    },
+  );
 }
 
 /** Makes a node a worker, and waits until it has left the Raft group. */

@@ -9,7 +9,7 @@ import type { Packages } from './packages.ts';
 import { mapAll, waitUntilClear } from './wait.ts';
 
 /** A node stays `ready` for 15 seconds after its daemon has stopped, even if it never reconnects. */
-const RESTART_GRACE_MS = 20_000;
+export const RESTART_GRACE_MS = 20_000;
 
 /**
  * Sorts nodes for an upgrade: followers, the leader, and then workers. Unhealthy nodes come first within their role, so
@@ -76,7 +76,8 @@ export async function upgradeCluster(
   }
 }
 
-function waitForOtherManagers(cluster: DaemonAddress, node: Node): Promise<void> {
+/** Waits until all other managers are healthy, so that `node` can stop. */
+export function waitForOtherManagers(cluster: DaemonAddress, node: Node): Promise<void> {
   const failure = `restarting ${nameOf(node)} would endanger the quorum`;
   return waitUntilClear({ failure, advice: 'repair or remove that manager first' }, async () =>
     (await listNodes(cluster))
@@ -87,8 +88,11 @@ function waitForOtherManagers(cluster: DaemonAddress, node: Node): Promise<void>
 }
 
 /** Unlocks a locked manager. Returns the daemon's state unless it is active. */
-async function resumeMembership(machine: Machine, UnlockKey: string): Promise<string | undefined> {
+export async function resumeMembership(machine: Machine, UnlockKey: string): Promise<string | undefined> {
   const { LocalNodeState: state, Error: error } = await machine.membership();
-  if (state === 'locked') await machine.call('/swarm/unlock', { UnlockKey });
+  if (state === 'locked') {
+    await machine.call('/swarm/unlock', { UnlockKey });
+    return 'it is being unlocked';
+  }
   return state === 'active' ? undefined : error || `its state is ${state}`;
 }

@@ -13,6 +13,7 @@ const PREVIEW_MS = 10_000;
 const LISTED_RISKS = 5;
 
 const riskLabels: Record<Risk['Kind'], string> = {
+  blocked: 'Blocked drain',
   quorum: 'Quorum lost',
   data: 'Data unavailable',
   down: 'Service down',

@@ -29,6 +29,7 @@ export function taskState({ nodeById }: Cluster, task: TaskSummary): State {
   if (nodeById.get(task.NodeID)?.State === 'down') return { tone: 'bad', label: 'Lost' };
   if (!isActive(task)) return { tone: 'idle', label: 'Stopping' };
   if (task.Unready) return { tone: 'warn', label: 'Not ready' };
+  if (task.Role !== undefined) return { tone: 'good', label: sentence(task.Role) };
   return { tone: task.State === 'running' ? 'good' : task.State === 'pending' ? 'warn' : 'busy', label };
 }
 

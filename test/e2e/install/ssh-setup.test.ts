@@ -174,6 +174,27 @@ test('a repeated upgrade only starts and unlocks a stopped manager', slow, async
   expect(output).toContain('server3 now runs');
 });
 
+test('reboots and unlocks one node at a time, and keeps a service with its data', slow, async () => {
+  const mount = '--mount source=notes,target=/data';
+  await docker(`service create -q --no-resolve-image --init --name notes ${mount} busybox sleep 9999`);
+  await ruche('exec notes mkdir /data/marker');
+  expect(await ruche('cluster reboot --yes', 1)).toContain('notes would start elsewhere with empty volumes');
+  await docker('service update -d --label-add ruche.volume.affinity=require notes');
+  await docker('service update -d --label-add ruche.max-unavailable=1 web');
+
+  const bootIds = () => Promise.all(SERVERS.map((index) => machines.on(index, 'cat /run/boot-id')));
+  const before = await bootIds();
+  const restarts = SERVERS.map((index) => machines.restartAfterShutdown(index));
+  const [output] = await Promise.all([ruche('cluster reboot --yes'), ...restarts]);
+  expect(output.match(/interrupts \w+/g)).toEqual(['interrupts notes']);
+  expect(output.match(/draining|was rebooted/g)).toEqual(SERVERS.flatMap(() => ['draining', 'was rebooted']));
+  expect(new Set([...before, ...(await bootIds())]).size).toBe(2 * SERVERS.length);
+  expect(await nodes('{{.Status}},{{.Availability}}')).toEqual(SERVERS.map(() => 'Ready,Active'));
+  expect(await ruche('exec notes ls /data')).toContain('marker');
+  await docker('service rm notes');
+  await expect.poll(() => ruche('volume rm --yes notes')).toContain('notes');
+});
+
 test('removes a manager after draining it, and adds it again as a worker', slow, async () => {
   // The upgrades have restarted every manager, so the client may have moved to any of them.
   const connected = await docker('info --format {{.Name}}');

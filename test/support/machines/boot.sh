@@ -15,6 +15,8 @@ root=$directory/root
 
 mount_root() {
   mkdir -p "$root" "$directory/upper" "$directory/work"
+  # A volatile overlay leaves a marker that prevents the next mount.
+  rm -rf "$directory/work/work/incompat"
   mount -t overlay -o "volatile,lowerdir=/,upperdir=$directory/upper,workdir=$directory/work" overlay "$root"
   for path in run root home dev; do mount -t tmpfs -o mode=755 tmpfs "$root/$path"; done
   mount -t tmpfs tmpfs "$root/tmp"
@@ -66,9 +68,9 @@ configure_system() {
     /usr/sbin/policy-rc.d /etc/apt/sources.list /etc/apt/sources.list.d /var/lib/man-db/auto-update /etc/needrestart \
     /etc/apt/apt.conf.d/*needrestart /etc/dpkg/dpkg.cfg.d/*
   echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/test
-  mkdir -p /etc/ruche /etc/sudoers.d /run/lock
+  mkdir -p /etc/ruche /etc/sudoers.d
   # The root is an overlay, so it cannot hold the overlays of containers.
-  echo "{\"stateDirectory\": \"$directory/state\"}" >/etc/ruche/ruche.json
+  echo "{\"stateDirectory\": \"$directory/state\", \"bootIdFile\": \"/run/boot-id\"}" >/etc/ruche/ruche.json
   rm -f /etc/hostname /etc/hosts /etc/machine-id
   echo "$name" >/etc/hostname
   printf '127.0.0.1 localhost %s\n' "$name" >/etc/hosts
@@ -102,8 +104,13 @@ umount --lazy .
 cd /
 # A real server's mounts are shared. These have no peers outside the server.
 mount --make-rshared /
-configure_system
-configure_units
+if [ ! -e "$directory/configured" ]; then
+  configure_system
+  configure_units
+  touch "$directory/configured"
+fi
+mkdir -p /run/lock /home/deploy
+cat /proc/sys/kernel/random/uuid >/run/boot-id
 # These capabilities act on the whole kernel.
 dropped=-sys_module,-sys_time,-sys_boot,-sys_rawio,-syslog,-wake_alarm,-mac_admin,-audit_control,-audit_read
 exec unshare --cgroup setpriv --bounding-set "$dropped" \

@@ -66,6 +66,20 @@ export class Machines {
     return `/proc/${this.#servers.get(`server${index}`)?.pid}/root/run/ruche/ruche.sock`;
   }
 
+  /** Waits until a server has shut itself down, and then starts it again with its disk and a new network stack. */
+  async restartAfterShutdown(index: number): Promise<void> {
+    const name = `server${index}`;
+    const server = this.#servers.get(name);
+    if (server === undefined) throw new Error(`${name} is not running`);
+    await once(server, 'exit');
+    if (!this.#servers.has(name)) return;
+    const namespace = `${this.#namespace}-${name}`;
+    await removeCgroups([namespace]);
+    await this.succeed(['ip', 'link', 'delete', name]);
+    await succeed('ip', ['netns', 'delete', namespace]);
+    await this.#boot(index);
+  }
+
   /** Turns a server off, and deletes its disk. */
   async destroy(name: string): Promise<void> {
     const server = this.#servers.get(name);

@@ -1,6 +1,6 @@
 import { messageOf, withTimeout } from '../../../base/index.ts';
 import type { Explanation, Problem } from '../../../contract/index.ts';
-import { isLive } from '../../../control/tasks/index.ts';
+import { isLive, needsPrimary } from '../../../control/tasks/index.ts';
 import { describeProbes, type Task } from '../../../model/index.ts';
 import {
   budgetProblems,
@@ -38,10 +38,12 @@ export function explainHandlers(ports: ApiPorts) {
         ...serviceProblems(view, service, now()),
         ...imageProblems(view, service),
       ];
+      const tasks = [...view.tasksOfService(service.ID)].filter(isLive);
       return json({
         Service,
+        ...(needsPrimary(service) && { Members: describeMembers(view, tasks) }),
         ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
-        ...probeResults([...view.tasksOfService(service.ID)].filter(isLive)),
+        ...probeResults(tasks),
         ...(await withLogs(ports, view, problems, exchange.signal)),
       });
     },
@@ -56,6 +58,16 @@ export function explainHandlers(ports: ApiPorts) {
       });
     },
   } satisfies Handlers;
+}
+
+function describeMembers(view: View, tasks: readonly Task[]): NonNullable<Explanation['Members']> {
+  return tasks
+    .toSorted((a, b) => a.Slot - b.Slot)
+    .map((task) => {
+      const node = view.get('node', task.NodeID ?? '');
+      const name = node?.Description?.Hostname ?? '';
+      return { Task: summarizeTask(view, task), Node: node?.Status.State === 'down' ? `${name} (down)` : name };
+    });
 }
 
 /** Counts the tasks by the last reported result of each probe. The most common results come first. */

@@ -1,7 +1,24 @@
 import { formatList } from '../../../base/index.ts';
 import type { Risk, ServiceForecast, WhatIf } from '../../../contract/index.ts';
-import type { Prediction, ReplicaOutcome, Scenario, ServiceOutcome } from '../../../control/index.ts';
-import { describeVolumes, isJob, type NodeId, nameOf, restartPolicy } from '../../../model/index.ts';
+import {
+  AvailabilityBudget,
+  type Prediction,
+  type ReplicaOutcome,
+  type Scenario,
+  type ServiceOutcome,
+  visibleView,
+} from '../../../control/index.ts';
+import { needsPrimary } from '../../../control/tasks/index.ts';
+import {
+  describeVolumes,
+  desiredReplicas,
+  imageReferenceOf,
+  isJob,
+  type NodeId,
+  nameOf,
+  type Permissions,
+  restartPolicy,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { DomainAnalysis } from './domains.ts';
 
@@ -11,13 +28,18 @@ export function describePrediction(
   { lose = [], drain = [] }: Scenario,
   prediction: Prediction,
   domains: DomainAnalysis,
+  permissions: Permissions | undefined,
 ): Omit<WhatIf, 'Unconverged'> {
   const nodeName = (id: NodeId) => {
     const node = view.get('node', id);
     return node === undefined ? id : nameOf('node', node);
   };
   const { managers, remaining, holds } = prediction.quorum;
-  const Risks = [...domains.risks(lose), ...findRisks(prediction)];
+  const Risks = [
+    ...domains.risks(lose),
+    ...findRisks(prediction),
+    ...blockedDrains(visibleView(view, permissions), drain, prediction),
+  ];
   const Domains = domains.predict(lose, prediction);
   return {
     Survives: !Risks.some(({ Critical }) => Critical),
@@ -62,6 +84,31 @@ export function findRisks({ quorum, services }: Prediction): Risk[] {
   ];
 }
 
+/** Lists the services whose availability budget keeps tasks on the drained nodes. */
+function blockedDrains(view: View, drain: readonly NodeId[], { services }: Prediction): Risk[] {
+  const isDrained = (id: NodeId | undefined) => id !== undefined && drain.includes(id);
+  const ids = new Set(drain.flatMap((node) => Array.from(view.tasksOfNode(node), ({ ServiceID }) => ServiceID)));
+  return [...ids].flatMap((ServiceID): Risk[] => {
+    const service = view.get('service', ServiceID);
+    const budget = service && AvailabilityBudget.of(view, service);
+    if (service === undefined || budget === undefined) return [];
+    const slots = budget.members.filter(({ task }) => isDrained(task.NodeID)).map(({ task }) => task.Slot);
+    const replicas = services.find((outcome) => outcome.service.ID === ServiceID)?.replicas ?? [];
+    const obstacle = budget.obstacle(slots);
+    if (obstacle === undefined || replicas.filter(({ from }) => isDrained(from)).length >= slots.length) return [];
+    const Message = `the drain waits for ${nameOf('service', service)}: ${obstacle}`;
+    return [
+      {
+        Kind: 'blocked',
+        Critical: false,
+        ServiceID,
+        Message,
+        Fix: 'Repair its members, and drain one node at a time.',
+      },
+    ];
+  });
+}
+
 function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk[] {
   if (holds) return [];
   const Fix =
@@ -85,8 +132,24 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean): Risk[] {
   // A task that waits for its data needs no further explanation.
   const otherCause = replicas.find(({ reason, lostData }) => reason !== undefined && lostData === undefined);
   const withoutNode = pending.filter(({ lostData }) => lostData === undefined);
+  if (needsPrimary(service) && after > 0 && after < before && withData.length > 0) {
+    const members = `${after} of its ${desiredReplicas(service.Spec)} members`;
+    if (!hasQuorum)
+      return risk('down', `${name} keeps ${members}, but a new primary gets no traffic`, 'Keep the quorum.');
+    if (2 * after <= desiredReplicas(service.Spec))
+      return risk(
+        'down',
+        `${name} keeps only ${members}, too few to elect a primary`,
+        'Place its members so that a majority survives this failure.',
+      );
+    return risk(
+      'unplaced',
+      `${name} continues with ${members}`,
+      'Bring the node back, or replace it, before another one fails.',
+    );
+  }
   const risks: Risk[] = [];
-  if (withData.length > 0) risks.push(...risk('data', describeLostData(name, withData, isDown), DATA_FIX));
+  if (withData.length > 0) risks.push(...risk('data', describeLostData(name, withData, isDown), dataFix(outcome)));
   if (isDown && otherCause !== undefined)
     risks.push(...risk('down', `${name} goes down: ${otherCause.reason}`, outageFix(outcome, hasQuorum)));
   else if (withoutNode.length > 0) {
@@ -96,8 +159,16 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean): Risk[] {
   return risks;
 }
 
-const DATA_FIX =
-  'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
+function dataFix({ service }: ServiceOutcome): string {
+  const hasPostgresMount = service.Spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Target }) =>
+    Target?.startsWith('/var/lib/postgresql'),
+  );
+  const isPostgres = hasPostgresMount === true || /postgres|postgis/.test(imageReferenceOf(service.Spec));
+  return isPostgres && !needsPrimary(service)
+    ? 'Replicate it with "ruche recipe add postgres". The guide "Run PostgreSQL with failover" shows how to move the data.'
+    : 'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
+}
+
 const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';
 
 function describeLostData(name: string, replicas: readonly ReplicaOutcome[], isDown: boolean): string {

@@ -67,7 +67,10 @@ export function whatIfHandlers(ports: ApiPorts) {
         const domains = new DomainAnalysis(view, visibleView(view, permissions));
         return function* (forecast) {
           const prediction = onlyVisible(yield* forecast.predict(scenario), permissions);
-          return { ...describePrediction(forecast.view, scenario, prediction, domains), Unconverged } satisfies WhatIf;
+          return {
+            ...describePrediction(forecast.view, scenario, prediction, domains, permissions),
+            Unconverged,
+          } satisfies WhatIf;
         };
       }),
     'GET /resilience': (exchange) =>

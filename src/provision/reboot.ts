@@ -1,0 +1,196 @@
+/** Reboots the nodes of a cluster one at a time. The managers enforce the availability budgets, as in every drain. */
+import { readFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { formatList, messageOf, plural, trueFirst } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { type ServiceSummary, v1, type WhatIf } from '../contract/index.ts';
+import type { Node } from '../model/index.ts';
+import { undefinedIfNotFound } from '../os/index.ts';
+import { machineError } from './errors.ts';
+import type { Machine, SshSession } from './machine.ts';
+import {
+  connectToNode,
+  getNode,
+  healthProblem,
+  isManager,
+  listNodes,
+  nameOf,
+  requireSameNode,
+  updateNode,
+} from './nodes.ts';
+import { waitUntilDrained } from './remove.ts';
+import { RESTART_GRACE_MS, resumeMembership, upgradeOrder, waitForOtherManagers } from './upgrade.ts';
+import { mapAll, waitUntilClear } from './wait.ts';
+
+/** A node has this label while it is drained for a reboot. It holds the earlier availability, so that another run can restore it. */
+const REBOOT_LABEL = 'ruche.reboot';
+/** A reboot empties /run. */
+const MARKER_FILE = '/run/ruche-reboot';
+/** The limit for each step. The firmware of a large server can take ten minutes. */
+const STEP_TIMEOUT_MS = 20 * 60_000;
+
+interface Step {
+  readonly cluster: DaemonAddress;
+  readonly node: Node;
+  readonly machine: Machine;
+}
+
+interface RebootPlan {
+  /** Describes each node in the order of the reboots, with the services that it interrupts. */
+  readonly lines: readonly string[];
+  /** Rejects at the first node that does not come back, or whose services do not. */
+  apply(): Promise<void>;
+}
+
+/**
+ * Checks that the named nodes, or all nodes, can be rebooted. It changes nothing.
+ *
+ * @throws {RucheError} If a machine is unreachable, or if a drain would start a service without its data.
+ */
+export async function planReboot(
+  session: SshSession,
+  cluster: DaemonAddress,
+  names: readonly string[],
+): Promise<RebootPlan> {
+  const all = await listNodes(cluster);
+  const named = await mapAll(names, (name) => getNode(cluster, name));
+  const selected = all.filter((node) => names.length === 0 || named.some(({ ID }) => ID === node.ID));
+  const nodes = upgradeOrder(selected).sort((a, b) => trueFirst(isUnfinished(a), isUnfinished(b)));
+  const steps = await mapAll(nodes, async (node) => ({ cluster, node, machine: await connect(session, node) }), 1);
+  const managers = all.filter(isManager).length;
+  const lines = await mapAll(steps, async (step) => {
+    const effects = describeDrain(await predictDrain(step));
+    if (isManager(step.node) && managers < 3)
+      effects.push(`the cluster has no leader meanwhile, because it has only ${plural(managers, 'manager')}`);
+    return `${nameOf(step.node)}: ${effects.join('; ') || 'no service is interrupted'}`;
+  });
+  const apply = async () => {
+    for (const step of steps) await rebootNode(step);
+  };
+  return { lines, apply };
+}
+
+const isUnfinished = ({ Spec }: Node) => Spec.Labels?.[REBOOT_LABEL] !== undefined && Spec.Availability === 'drain';
+
+async function connect(session: SshSession, node: Node): Promise<Machine> {
+  const machine = await connectToNode(session, node);
+  const { NodeID, LocalNodeState } = await machine.membership();
+  // A run that was interrupted can leave a manager locked.
+  if (!NodeID && !(LocalNodeState === 'locked' && isUnfinished(node)))
+    throw machine.error(`its identity cannot be checked, because its state is ${LocalNodeState}`);
+  requireSameNode(machine, NodeID, node);
+  await machine.run('systemctl is-enabled ruche', 'Ruche would not start after a reboot; run: systemctl enable ruche');
+  const identity = await machine.run('cat /etc/machine-id; uname -n', 'it has no machine ID');
+  const ownId = await readFile('/etc/machine-id', 'utf8').catch(undefinedIfNotFound);
+  if (identity.trim() === `${ownId}${hostname()}`)
+    throw machine.error('this command runs on it; run it on another machine, or name only the other nodes');
+  return machine;
+}
+
+/** Rejects if the drain would separate a service from its data. */
+async function predictDrain({ cluster, node }: Step): Promise<WhatIf> {
+  const prediction = await fetchApi(cluster, v1('GET /what-if', { query: { drain: [node.ID] } }));
+  const effects = await fetchApi(cluster, v1('GET /nodes/{id}/drain-preview', { id: node.ID }));
+  const names = effects
+    .filter(({ Outcome }) => Outcome === 'moves-without-data')
+    .map(({ ServiceID }) => prediction.Services.find(({ ID }) => ID === ServiceID)?.Name ?? ServiceID);
+  if (names.length === 0) return prediction;
+  throw machineError(
+    nameOf(node),
+    `${formatList(names)} would start elsewhere with empty volumes; to make a service wait for its data, run: docker service update --label-add ruche.volume.affinity=require ${names[0]}`,
+  );
+}
+
+function describeDrain({ Services, Risks }: WhatIf): string[] {
+  const stopped = Services.filter(({ Before, After }) => Before > 0 && After === 0).map(({ Name }) => Name);
+  const replaced = Services.filter(({ Interrupted }) => Interrupted).map(({ Name }) => Name);
+  return [
+    ...(stopped.length > 0 ? [`interrupts ${formatList(stopped)}`] : []),
+    ...(replaced.length > 0 ? [`restarts all tasks of ${formatList(replaced)} on other nodes`] : []),
+    ...Risks.filter(({ Kind }) => Kind === 'blocked').map(({ Message }) => Message),
+  ];
+}
+
+async function rebootNode(step: Step): Promise<void> {
+  const { cluster, node, machine } = step;
+  const name = nameOf(node);
+  const { UnlockKey } = await fetchApi<{ UnlockKey: string }>(cluster, '/swarm/unlockkey');
+  const readyBefore = new Map((await unconverged(cluster)).map((service) => [service.ID, readyTasks(service)]));
+  if (isManager(node)) await waitForOtherManagers(cluster, node);
+  await wait(step, `${name} cannot be drained`, async () => {
+    const { Risks } = await predictDrain(step);
+    return Risks.find(({ Kind }) => Kind === 'blocked')?.Message;
+  });
+
+  machine.report('draining');
+  await updateNode(cluster, node.ID, (current) => {
+    const { Labels, Availability = 'active' } = current.Spec;
+    return isUnfinished(current) ? {} : { Availability: 'drain', Labels: { ...Labels, [REBOOT_LABEL]: Availability } };
+  });
+  try {
+    await waitUntilDrained(cluster, node, machine.report);
+    if (isManager(node)) await waitForOtherManagers(cluster, node);
+  } catch (error) {
+    await reactivate(step);
+    throw error;
+  }
+
+  await restartMachine(step, UnlockKey);
+  await reactivate(step);
+  // A service that was broken before must not hold up the other nodes.
+  const isWorse = (service: ServiceSummary) =>
+    readyTasks(service) < Math.min(service.DesiredTasks, readyBefore.get(service.ID) ?? service.DesiredTasks);
+  await wait(step, `the services did not recover after the reboot of ${name}`, async () => {
+    const names = (await unconverged(cluster)).filter(isWorse).map(({ Name }) => Name);
+    return names.length === 0 ? undefined : `not all tasks of ${formatList(names)} are ready`;
+  });
+  machine.report(`${name} was rebooted`);
+}
+
+async function restartMachine(step: Step, unlockKey: string): Promise<void> {
+  const { cluster, node, machine } = step;
+  machine.report('rebooting');
+  await machine.run(`touch ${MARKER_FILE}`, 'cannot write to /run');
+  // The reboot can close the connection before the command has ended, so an error matters only while the machine stays up.
+  const refusal = await machine
+    .run('systemctl --no-block reboot', 'the reboot failed')
+    .then(() => undefined, messageOf);
+  const failure = `${nameOf(node)} did not come back, and stays drained`;
+  let lastSeenMs = performance.now();
+  await wait(step, failure, async () => {
+    const marker = await machine.run(`ls ${MARKER_FILE} || true`, 'it is starting').catch(() => undefined);
+    if (marker === undefined) return 'it does not accept SSH connections';
+    if (marker === '') return undefined;
+    lastSeenMs = performance.now();
+    return refusal ?? 'it is shutting down';
+  });
+  await wait(step, failure, async () => {
+    const problem = await resumeMembership(machine, unlockKey);
+    if (problem !== undefined) return problem;
+    if (performance.now() < lastSeenMs + RESTART_GRACE_MS) return 'it has just started';
+    // A manager responds only after it has caught up with the leader.
+    return healthProblem(await getNode(isManager(node) ? machine.daemon : cluster, node.ID));
+  });
+}
+
+function reactivate(step: Step): Promise<void> {
+  return wait(step, `${nameOf(step.node)} stays drained`, async () => {
+    await updateNode(step.cluster, step.node.ID, ({ Spec }) => {
+      const { [REBOOT_LABEL]: earlier, ...Labels } = Spec.Labels ?? {};
+      return earlier === 'active' || earlier === 'pause' ? { Labels, Availability: earlier } : { Labels };
+    });
+    return undefined;
+  });
+}
+
+function wait({ machine }: Step, failure: string, obstacle: () => Promise<string | undefined>): Promise<void> {
+  const advice = 'check the cluster with: ruche status';
+  return waitUntilClear({ failure, advice, timeoutMs: STEP_TIMEOUT_MS, report: machine.report }, obstacle);
+}
+
+async function unconverged(cluster: DaemonAddress): Promise<ServiceSummary[]> {
+  const { Services } = await fetchApi(cluster, v1('GET /status'));
+  return Services.Unconverged.map(({ Service }) => Service).filter(({ Mode }) => !Mode.endsWith('job'));
+}
+
+const readyTasks = ({ RunningTasks, UnreadyTasks = 0 }: ServiceSummary) => RunningTasks - UnreadyTasks;
