@@ -25,12 +25,19 @@ async function limitTasks(count: number): Promise<void> {
 
 const autoscaled = service('shop_x', 1, {}, { Resources: { Reservations: { NanoCPUs: 1e8 } } });
 const autoscaleLabels = { 'ruche.autoscale.max': '1000', 'ruche.autoscale.cpu': '50' };
+const Mounts = Array.from({ length: 20 }, (_, at) => ({
+  Type: 'volume',
+  Source: `shop_${at}-{{.Task.Slot}}`,
+  Target: `/${at}`,
+  VolumeOptions: { Labels: { 'com.docker.stack.namespace': 'shop' } },
+}));
 
 test.for([
   ['replicas', 'stack-tasks', service('shop_x', 1_001)],
   ['completions', 'stack-tasks', { ...service('shop_x', 1), Mode: { ReplicatedJob: { TotalCompletions: 5_000 } } }],
   ['autoscaling', 'stack-tasks', { ...autoscaled, Labels: { ...autoscaled.Labels, ...autoscaleLabels } }],
   ['a large spec', 'stack-tasks', service('shop_x', 200, { Env: [`A=${'a'.repeat(100_000)}`] })],
+  ['volumes for each replica', 'stack-tasks', service('shop_x', 900, { Mounts })],
   ['addresses', 'stack-addresses', { ...service('shop_x', 300), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }],
   ['unlimited processes', 'task-pids', service('shop_x', 1, {}, { Resources: { Limits: { Pids: -1 } } })],
 ] as const)('an operator cannot exceed a default limit with %s', async ([, limit, spec]) => {

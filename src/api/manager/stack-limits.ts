@@ -7,6 +7,7 @@
 import { addressUsage, networksOfService, stackOf } from '../../control/index.ts';
 import {
   autoscalePolicy,
+  dataMounts,
   desiredReplicas,
   encodeJson,
   isJob,
@@ -21,9 +22,10 @@ import {
 import type { View } from '../../store/index.ts';
 import { denied } from '../http/errors.ts';
 
-/** Managers and nodes process a spec for each of its tasks, and a task for each of its networks. */
+/** Managers and nodes process a spec for each of its tasks, and a task for each of its networks and volumes. */
 const SPEC_BYTES_PER_TASK = 16 * 1024;
 const NETWORKS_PER_TASK = 4;
+const VOLUMES_PER_TASK = 8;
 
 const advice = (label: string) =>
   `an administrator can raise the limit with: ruche cluster update --label-add ${label}=VALUE`;
@@ -47,7 +49,9 @@ export function checkStackLimits(view: View, before: readonly ServiceSpec[], aft
   const tasks = weightedTasks(view, after);
   if (tasks > maxTasks && tasks > weightedTasks(view, before)) {
     const large = after.find((spec) => weightOf(spec) > 1);
-    const note = large ? ` (a task of ${large.Name} counts as ${weightOf(large)} for its size or its networks)` : '';
+    const note = large
+      ? ` (a task of ${large.Name} counts as ${weightOf(large)} for its size, networks or volumes)`
+      : '';
     throw denied(
       `the stack could have ${tasks} tasks${note}, but the limit is ${maxTasks}; ${advice('ruche.limits.stack-tasks')}`,
     );
@@ -103,8 +107,10 @@ function weightOf(spec: ServiceSpec): number {
   if (cached !== undefined) return cached;
   const bySize = Math.ceil(encodeJson(spec).length / SPEC_BYTES_PER_TASK);
   const byNetworks = Math.max(1, Math.ceil(taskNetworks(spec).length / NETWORKS_PER_TASK));
-  weights.set(spec, bySize * byNetworks);
-  return bySize * byNetworks;
+  const byVolumes = Math.ceil(dataMounts(spec).length / VOLUMES_PER_TASK);
+  const weight = bySize * Math.max(byNetworks, byVolumes);
+  weights.set(spec, weight);
+  return weight;
 }
 
 /** Counts the addresses of tasks and VIPs in each network that is not the stack's own. */

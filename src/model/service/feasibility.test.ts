@@ -12,12 +12,18 @@ const accept = (task: TaskSpec) =>
 const container = (ContainerSpec: ContainerSpec): TaskSpec => ({ ContainerSpec });
 const mount = (options: Mount) => container({ Mounts: [{ Type: 'volume', Source: 'v1', Target: '/t', ...options }] });
 const bind = (options: Mount) => mount({ Type: 'bind', Source: '/s', ...options });
+const volumes = (length: number, options: Mount = {}) =>
+  container({
+    Mounts: Array.from({ length }, (_, at) => ({ Type: 'volume', Source: `v${at}`, Target: `/${at}`, ...options })),
+  });
 const log = (Options: Record<string, string>, Name = 'json-file'): TaskSpec => ({ LogDriver: { Name, Options } });
 
 test.each<[string, TaskSpec]>([
   ['at least 6MiB', { Resources: { Limits: { MemoryBytes: 5 * 1024 * 1024 } } }],
   ['at most 256 placement constraints', { Placement: { Constraints: Array(257).fill('node.role==worker') } }],
   ['at most 256 networks', { Networks: Array(257).fill({ Target: 'net' }) }],
+  ['at most 256 mounts', volumes(257, { ReadOnly: true })],
+  ['at most 64 volumes', volumes(65)],
   ['at most 1024 characters', { Placement: { Constraints: [`node.id==${'a'.repeat(1024)}`] } }],
   ['at least 0.01', { Resources: { Limits: { NanoCPUs: 5_000_000 } } }],
   ['unknown log option max-files', log({ 'max-files': '3' }, 'local')],
@@ -78,4 +84,9 @@ test('rejects a service label that is set only on the container, where it would 
     acceptContainerLabels(acceptServiceSpec({ Name: 'web', Labels: relaxed, TaskTemplate }, 51)),
   ).not.toThrow();
   expect(() => acceptContainerLabels(accept(container({ Labels: { 'traefik.enable': 'true' } })))).not.toThrow();
+});
+
+test('only distinct writable volumes count as data', () => {
+  for (const task of [volumes(64), volumes(100, { ReadOnly: true }), volumes(100, { Source: 'shared' })])
+    expect(() => accept(task)).not.toThrow();
 });

@@ -2,6 +2,7 @@ import { modelError } from '../errors.ts';
 import { parseAddress } from '../network/address.ts';
 import { CDI_RESOURCE_PREFIX } from '../node/generic-resources.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
+import { dataMounts } from './local-volumes.ts';
 import { logOptionsProblem } from './log-options.ts';
 import { mountsProblem } from './mount-checks.ts';
 import { taskNetworks } from './policies.ts';
@@ -16,6 +17,8 @@ const MAX_REPLICAS = 100_000;
 /** The limits on the lists that the scheduler and the allocator go through for each node or task, and on their entries. */
 const MAX_LIST_ENTRIES = 256;
 const MAX_EXPRESSION_LENGTH = 1_024;
+/** One transaction of at most 200 changes assigns a task, and it can release, remove and create a record for each of these mounts. */
+const MAX_DATA_MOUNTS = 64;
 /** The smallest limits that an engine can apply. Swarm's own checks allow smaller ones. */
 const MIN_MEMORY_LIMIT_BYTES = 6 * 1024 * 1024;
 const MIN_CPU_LIMIT_NANOS = 10_000_000;
@@ -42,6 +45,7 @@ export function checkFeasible(spec: ServiceSpec): void {
   }
   const task = spec.TaskTemplate ?? {};
   checkListSizes(spec);
+  checkDataMounts(spec);
   checkRollback(spec);
   checkResources(task.Resources ?? {});
   checkLogDriver(task.LogDriver ?? {});
@@ -64,6 +68,7 @@ function checkListSizes(spec: ServiceSpec): void {
     'generic resources': Resources?.Reservations?.GenericResources ?? [],
     networks: taskNetworks(spec),
     'network aliases': [...new Set(taskNetworks(spec).flatMap(({ Aliases = [] }) => Aliases))],
+    mounts: spec.TaskTemplate?.ContainerSpec?.Mounts ?? [],
     'name servers': spec.TaskTemplate?.ContainerSpec?.DNSConfig?.Nameservers ?? [],
   };
   for (const [what, { length }] of Object.entries(lists)) {
@@ -72,6 +77,14 @@ function checkListSizes(spec: ServiceSpec): void {
   const expressions = [...Constraints, ...Preferences.map(({ Spread }) => Spread?.SpreadDescriptor ?? '')];
   if (expressions.some(({ length }) => length > MAX_EXPRESSION_LENGTH))
     rejectSpec(`a placement constraint or preference may have at most ${MAX_EXPRESSION_LENGTH} characters`);
+}
+
+function checkDataMounts(spec: ServiceSpec): void {
+  const count = new Set(dataMounts(spec).map(({ Source }) => Source)).size;
+  if (count > MAX_DATA_MOUNTS)
+    rejectSpec(
+      `a service may write to at most ${MAX_DATA_MOUNTS} volumes and host paths, not ${count}: make some read-only, or list them in the label ruche.volume.ignore`,
+    );
 }
 
 function rejectSpec(reason: string): never {
