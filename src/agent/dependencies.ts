@@ -115,6 +115,8 @@ export interface NetworkStatus {
   nodeEndpoints(): readonly NodeNetworkAttachment[];
   /** The subnets of local networks that the host's routes do not reveal. The cluster avoids them. */
   localRanges?(): readonly NodeRange[];
+  /** Whether the last attempt to separate the tasks on a Docker Engine's default bridge failed. */
+  isBridgeUnfiltered?(): boolean;
   /** The node's WireGuard public keys, or `undefined` if it does not support encrypted networks. */
   tunnelKeys(): readonly TunnelKey[] | undefined;
   /** Ingress ports, such as `tcp/22`, that this node cannot publish because a process on the host uses them. */

@@ -61,6 +61,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly ConflictingPorts?: readonly string[];
     /** Set if the node cannot join overlay networks and forwards its published ports by itself. */
     readonly OverlayUnsupported?: true;
+    /** Set if the node has failed to separate the tasks on its Docker Engine's default bridge. */
+    readonly BridgeUnfiltered?: true;
     /** Set while the node is low on disk space. It accepts no new tasks. */
     readonly DiskPressure?: DiskPressure;
     /** What else the node cannot do. Read it with `conditionsOf`. */

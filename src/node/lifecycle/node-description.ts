@@ -61,6 +61,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(TunnelKeys !== undefined && { TunnelKeys }),
       ...(ConflictingPorts.length > 0 && { ConflictingPorts }),
       ...(!network.status.supportsOverlay && { OverlayUnsupported: true }),
+      ...(network.status.isBridgeUnfiltered?.() && { BridgeUnfiltered: true }),
       ...(DiskPressure !== undefined && { DiskPressure }),
       ...(Conditions.length > 0 && { Conditions }),
       ...(UnreachablePeers !== undefined && { UnreachablePeers }),

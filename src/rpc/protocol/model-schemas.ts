@@ -177,6 +177,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       TunnelKeys: tunnelKeys,
       ConflictingPorts: list(matching('a protocol and a port', /^(tcp|udp|sctp)\/\d{1,5}$/), MAX_PORT_CONFLICTS),
       OverlayUnsupported: oneOf(true),
+      BridgeUnfiltered: oneOf(true),
       DiskPressure: object({ Path: displayLine, Resource: oneOf('space', 'inodes') }),
       Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),

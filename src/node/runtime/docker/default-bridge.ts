@@ -17,9 +17,15 @@ export function isolatedMacAddress(taskId: TaskId): string {
 export class DefaultBridgeFilter {
   readonly #run: RunWithInput;
   #applying: Promise<unknown> | undefined;
+  #hasFailed = false;
 
   constructor(run: RunWithInput) {
     this.#run = run;
+  }
+
+  /** Whether the last call of `apply` failed. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
   }
 
   /** Creates or repairs the rules. Tasks that start together share one call of nft. */
@@ -33,7 +39,13 @@ export class DefaultBridgeFilter {
     ]).finally(() => {
       this.#applying = undefined;
     });
-    await this.#applying;
+    try {
+      await this.#applying;
+      this.#hasFailed = false;
+    } catch (error) {
+      this.#hasFailed = true;
+      throw error;
+    }
   }
 
   async remove(): Promise<void> {

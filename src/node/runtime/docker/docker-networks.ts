@@ -145,7 +145,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     close: () => networks.close(),
   };
   return {
-    network: { tasks, dataPlane, status },
+    network: { tasks, dataPlane, status: { ...status, isBridgeUnfiltered: () => bridgeFilter.hasFailed } },
     useAttachments: (port) => {
       attachments = port;
       if (port === undefined) return;
