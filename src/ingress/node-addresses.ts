@@ -2,7 +2,7 @@
  * Every container connects to a proxy from the address of its node. A range in an allowlist or among the trusted proxies
  * therefore does not cover the nodes in it. Only an entry for that single address does.
  */
-import { overlaps, parsePrefix } from '../model/index.ts';
+import { isSingleAddress, overlaps, parsePrefix } from '../model/index.ts';
 import { SUBSTITUTE_CLIENTS } from '../network/index.ts';
 import { parseRanges, type Routing } from './plan.ts';
 
@@ -25,7 +25,7 @@ export function renderNodeList({ settings, backends }: Routing): string {
  * alternatives, so `also` is the place for further terms.
  */
 export function matchClients(name: string, sample: string, ranges: readonly string[]) {
-  const singles = ranges.filter((range) => range.endsWith(range.includes(':') ? '/128' : '/32'));
+  const singles = ranges.filter(isSingleAddress);
   // A line can have only 64 words.
   const acls = [
     ...ranges.map((range) => `acl ${name} ${sample} -m ip ${range}`),

@@ -202,11 +202,13 @@ export {
   routesOfHost,
 } from './ingress/routes.ts';
 export {
+  allowsRange,
   type CheckedPort,
   checkedPortOf,
   claimedRoutes,
   filterRouteAddresses,
   hasRouteAddress,
+  isSingleAddress,
   matchRoute,
   type RouteAddress,
   type RouteTarget,

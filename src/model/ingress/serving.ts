@@ -58,6 +58,16 @@ export function claimedRoutes({ Spec, Internal }: RoutedService): readonly HttpR
   return Internal.RouteTransfer === undefined ? routes : [...routes, ...Internal.RouteTransfer.Retained];
 }
 
+/** Whether a range in CIDR notation has only one address. */
+export function isSingleAddress(range: string): boolean {
+  return range.endsWith(range.includes(':') ? '/128' : '/32');
+}
+
+/** Whether an allowlist of a service has a range, from which the proxies must exclude the nodes. */
+export function allowsRange(service: RoutedService | undefined): boolean {
+  return service !== undefined && claimedRoutes(service).some(({ Allow }) => !Allow.every(isSingleAddress));
+}
+
 const servedDuringTransfer = new WeakMap<RoutedService, readonly HttpRoute[]>();
 
 /** Returns the routes whose requests the proxies send to a service. Their names are unique. */

@@ -22,6 +22,7 @@ import {
   isIngressNode,
   isPredefinedNetwork,
   isReady,
+  isSingleAddress,
   isTerminal,
   LEVEL_0_4,
   MIN_DATA_PATH_MTU,
@@ -86,16 +87,25 @@ function proxyOfRecord(view: View): ProxySettings | undefined {
   const settings = proxySettings(view.cluster()?.Spec);
   const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
   if (settings === undefined || account === undefined) return undefined;
-  const reported = new Set([...view.list('node')].flatMap(reportedAddresses));
-  const NodeAddresses = [...reported].flatMap((address) => unicastAddress(address) ?? []).sort();
   const proxy = {
     ...settings,
     AcmeThumbprint: account.Spec.Thumbprint,
-    ...(hasFeatureLevel(view, LEVEL_0_4) && { NodeAddresses }),
+    ...(needsNodeAddresses(view, settings) && { NodeAddresses: nodeAddresses(view) }),
   };
   if (settings.FloatingAddress === undefined) return proxy;
   const nodes = candidateNodes(view.cluster()?.Spec, view.list('node'));
   return { ...proxy, Candidates: nodes.map(({ ID, Spec }) => ({ ID, IsDrained: Spec.Availability === 'drain' })) };
+}
+
+/** Each new node resends the addresses to all nodes, so they are omitted unless a proxy must exclude them from a range. */
+function needsNodeAddresses(view: View, { TrustedProxies }: ProxySettings): boolean {
+  const [withRange] = view.find('service', 'has', 'allowedRange');
+  return hasFeatureLevel(view, LEVEL_0_4) && (withRange !== undefined || !TrustedProxies.every(isSingleAddress));
+}
+
+function nodeAddresses(view: View): readonly string[] {
+  const reported = new Set([...view.list('node')].flatMap(reportedAddresses));
+  return [...reported].flatMap((address) => unicastAddress(address) ?? []).sort();
 }
 
 /** Returns the addresses under which the cluster knows a node. They have not been validated. */

@@ -4,7 +4,15 @@ import { type FakeAgent, node, setUp } from '../../../../test/support/manager/di
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
 import { attach as attachContainer } from '../../../control/index.ts';
-import type { Network, NetworkId, NodeId, ServiceSpec, Task } from '../../../model/index.ts';
+import {
+  ACME_ACCOUNT_ID,
+  LEVEL_0_4,
+  type Network,
+  type NetworkId,
+  type NodeId,
+  type ServiceSpec,
+  type Task,
+} from '../../../model/index.ts';
 
 const demo = 'demo' as NetworkId;
 const attached = (last: number) => [{ Network: demo, Addresses: [`10.0.1.${last}/24`] }];
@@ -247,4 +255,55 @@ test('detaches the standalone containers of a leaving node, and no others', asyn
   await settle();
   expect(containers.map((id) => store.get('task', id)?.DesiredState)).toEqual(['remove', 'running']);
   expect(agent.closed).toBe('this node is leaving the swarm');
+});
+
+test('sends the addresses of all nodes only while the proxies must exclude them from a range', async () => {
+  const { attach, join, store } = world();
+  const [cluster, service] = [store.cluster(), store.get('service', 'service1')];
+  if (cluster === undefined || service === undefined) throw new Error('the fixture is incomplete');
+  const trust = (range: string) => {
+    const Labels = { 'ruche.ingress.enabled': 'true', 'ruche.ingress.trusted-proxies': range };
+    const object = {
+      ...cluster,
+      Spec: { ...cluster.Spec, Labels },
+      Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_4 },
+    };
+    write(store, [{ kind: 'put', table: 'cluster', object }]);
+  };
+  const allow = (range: string) => {
+    const Labels = { 'ruche.http.host': 'a.test', 'ruche.http.port': '80', 'ruche.http.allow': range };
+    write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels } })]);
+  };
+  // The fake agent cannot join at a higher feature level.
+  const agent = await join('node1');
+  trust('192.0.2.99');
+  const ingress = networkObject({ Name: 'ingress', Driver: 'overlay', Ingress: true });
+  const { Version, CreatedAt, UpdatedAt } = ingress;
+  const account = {
+    ID: ACME_ACCOUNT_ID,
+    Version,
+    CreatedAt,
+    UpdatedAt,
+    Spec: { Thumbprint: 'a' },
+    Internal: { Revision: 0, Key: '' },
+  };
+  write(store, [
+    { kind: 'put', table: 'network', object: ingress },
+    { kind: 'put', table: 'acmeAccount', object: account },
+  ]);
+  await settle();
+  agent.received.length = 0;
+  const listsAfter = async (change: () => void) => {
+    change();
+    await settle();
+    return agent.received
+      .splice(0)
+      .flatMap((message) => (message.kind === 'assignments' ? (message.assignments.records ?? []) : []))
+      .flatMap((record) => (record.Kind === 'network' ? [record.Proxy?.NodeAddresses] : []));
+  };
+  expect(await listsAfter(() => attach('node2', 2))).toEqual([]);
+  expect(await listsAfter(() => allow('192.0.2.0/24'))).toEqual([expect.arrayContaining(['192.0.2.2'])]);
+  expect(await listsAfter(() => attach('node3', 3))).toEqual([expect.arrayContaining(['192.0.2.3'])]);
+  expect(await listsAfter(() => allow('192.0.2.7'))).toEqual([undefined]);
+  expect(await listsAfter(() => trust('192.0.2.0/24'))).toEqual([expect.arrayContaining(['192.0.2.3'])]);
 });

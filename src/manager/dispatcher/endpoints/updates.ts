@@ -1,4 +1,5 @@
 import {
+  allowsRange,
   type Cluster,
   type EndpointRecord,
   endpointRecordKey,
@@ -63,6 +64,8 @@ export class EndpointUpdates {
       changed.table === 'node' &&
       reportedAddresses(changed.before).join() !== reportedAddresses(changed.after).join()
     )
+      this.#putIngressRecord();
+    if (changed.table === 'service' && allowsRange(changed.before) !== allowsRange(changed.after))
       this.#putIngressRecord();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
     if (changed.table === 'volumeRestore') this.#checkDumpRestore(changed.before, changed.after);
