@@ -23,7 +23,7 @@ function status(Services: Entry[], Rollback: Entry[] = []): DeploymentStatus {
 
 function open(terminal: object = {}) {
   const writes: string[] = [];
-  return { writes, display: progressDisplay({ ...terminal, write: (text: string) => writes.push(text) }, {}) };
+  return { writes, display: progressDisplay('shop', { ...terminal, write: (text: string) => writes.push(text) }, {}) };
 }
 
 beforeEach(() => void vi.useFakeTimers());
@@ -76,4 +76,16 @@ test('a frame fits in the terminal and keeps the active services, and the last o
   expect(writes.at(-1)).toMatch(/web +updating +0\/2 +x{1,20}…/);
   display.close();
   expect(writes.at(-1)?.match(/\n/g)).toHaveLength(10);
+});
+
+test.each([{}, { isTTY: true }])('a deployment without progress says once how to end the wait (%j)', (terminal) => {
+  const { writes, display } = open(terminal);
+  const noticesAfter = (fields: Partial<Entry>) => {
+    display.update(status([entry('web', { Desired: 3, ...fields })]));
+    vi.advanceTimersByTime(30_000);
+    return writes.filter((text) => text.includes('ruche stack cancel shop')).length;
+  };
+  const steps = [{ Ready: 0 }, { Ready: 1 }, { Ready: 1, Message: 'the check failed' }, { Ready: 2 }, { Ready: 2 }];
+  expect(steps.map(noticesAfter)).toEqual([0, 0, 1, 1, 1]);
+  display.close();
 });

@@ -11,6 +11,8 @@ const SPINNER = '⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏';
 const HEARTBEAT_MS = 30_000;
 /** A log gets the message about a starting task once it has been the same for this long. */
 const ROUTINE_MS = 4_000;
+/** After this long without progress, the user learns how to end the wait. */
+const STALL_MS = 40_000;
 /** The length of the longest state. */
 const STATE_WIDTH = 'interrupted'.length;
 
@@ -37,15 +39,18 @@ interface Renderer {
   close(): void;
 }
 
-export function progressDisplay(screen: Screen, env = process.env): ProgressDisplay {
+export function progressDisplay(stack: string, screen: Screen, env = process.env): ProgressDisplay {
   const startedAt = performance.now();
   // Some CI systems provide a terminal, but they record every frame.
   const isLive = screen.isTTY === true && env.TERM !== 'dumb' && !env.CI;
   const open = () => (isLive ? new LiveTable(screen, startedAt) : new AppendedLines(screen, startedAt));
   let renderer: Renderer = open();
   let isRollback = false;
+  const stall = new StallNotice(stack, (line) => renderer.announce(line));
   return {
-    update({ Revision, Services, Rollback }) {
+    update(status) {
+      stall.update(status);
+      const { Revision, Services, Rollback } = status;
       const hasRollback = Rollback.length > 0;
       const hasEnded = !isInProgress(Revision.State);
       if (!isRollback) {
@@ -69,8 +74,49 @@ export function progressDisplay(screen: Screen, env = process.env): ProgressDisp
         );
     },
     announce: (line) => renderer.announce(line),
-    close: () => renderer.close(),
+    close() {
+      stall.close();
+      renderer.close();
+    },
   };
+}
+
+/** Explains a long wait once. A task that never becomes healthy looks like one that initializes a database, so only the user can tell. */
+class StallNotice {
+  readonly #stack: string;
+  readonly #announce: (line: string) => void;
+  #progress = '';
+  #timer: NodeJS.Timeout | undefined;
+  #wasShown = false;
+
+  constructor(stack: string, announce: (line: string) => void) {
+    this.#stack = stack;
+    this.#announce = announce;
+  }
+
+  update({ Revision, Services, Suspended }: DeploymentStatus): void {
+    const isDeploying = Revision.State === 'deploying' && Revision.Failure === undefined && !Suspended;
+    const unready = Services.filter(
+      ({ State, Ready, Desired }) => isDeploying && State === 'rolling' && Ready < Desired,
+    );
+    const progress = unready.map(({ Name, Ready }) => `${Name} ${Ready}`).join();
+    if (this.#wasShown || progress === this.#progress) return;
+    this.#progress = progress;
+    clearTimeout(this.#timer);
+    const [first] = unready;
+    if (first !== undefined) this.#timer = setTimeout(() => this.#show(printable(first.Name)), STALL_MS).unref();
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #show(service: string): void {
+    this.#wasShown = true;
+    this.#announce(`${service} may only be slow, so the deployment waits until its --timeout (10 minutes by default).`);
+    this.#announce(`  To see its output:  ruche logs ${service}`);
+    this.#announce(`  To stop waiting:    ruche stack cancel ${this.#stack}`);
+  }
 }
 
 function rowOf(...args: Parameters<typeof progressRow>): Row {

@@ -53,7 +53,7 @@ export async function followDeployment(
   revision: number | undefined,
   flags: OutputFlags = {},
 ): Promise<DeploymentStatus | undefined> {
-  const display = progressDisplay(screenOf(flags));
+  const display = progressDisplay(name, screenOf(flags));
   const restoreNotices = redirectNotices((notice) => display.announce(notice));
   const stopListening = detachOnInterrupt(() => {
     display.close();
