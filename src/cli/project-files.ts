@@ -35,6 +35,7 @@ export const localFiles: ProjectFiles = {
         kind: kindOf(stats),
         sizeBytes: stats.size,
         mode: modeOf(stats) & 0o777,
+        owner: { uid: stats.uid, gid: stats.gid },
       };
     }),
   read: (path) => reading(path, () => readFileSync(path)),

@@ -6,6 +6,8 @@ export interface FileInfo {
   readonly sizeBytes: number;
   /** The permission bits. */
   readonly mode: number;
+  /** It is absent for a file that is not on a disk. */
+  readonly owner?: { readonly uid: number; readonly gid: number };
 }
 
 /** The only files that a project can see. All paths are absolute and normalized. */

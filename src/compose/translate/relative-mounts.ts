@@ -1,5 +1,5 @@
 /** The nodes do not have the project's directory. See docs/reference/compose.md#relative-bind-mounts for what they get instead. */
-import { cleanPath, isWithinPath, type Mount } from '../../model/index.ts';
+import { cleanPath, type FileOwner, isWithinPath, type Mount } from '../../model/index.ts';
 import { baseName, type FileInfo, parentOf, relativePath } from '../files.ts';
 import type { ComposeMount } from '../load/schema.ts';
 import type { Place, Translation } from './context.ts';
@@ -119,8 +119,22 @@ export class RelativeMounts {
       const spec = { Name: name, Labels: translation.labels({}) };
       return content && { kind: 'managed', name, spec, content, origin: 'mount' };
     });
+    const { owner, mode } = info;
+    if (kind === 'secret') {
+      // PostgreSQL and MongoDB refuse a key that others can read.
+      if (owner !== undefined && this.#isContainerUser(owner))
+        return { kind, name, file: { Name: target, UID: `${owner.uid}`, GID: `${owner.gid}`, Mode: mode } };
+      place.note(`Every user in the container can read ${target}. For another owner or mode, list it under "secrets".`);
+    }
     const isExecutable = (info.mode & 0o111) !== 0;
     return { kind, name, file: { Name: target, UID: '0', GID: '0', Mode: isExecutable ? 0o555 : 0o444 } };
+  }
+
+  /** The owner of the project differs between checkouts. Any other one was chosen for a container. */
+  #isContainerUser({ uid, gid }: FileOwner): boolean {
+    const { files, directory } = this.#translation;
+    const project = files.stat(directory)?.owner;
+    return uid === 0 ? gid !== 0 && gid !== project?.gid : uid !== project?.uid;
   }
 
   #directory(kind: StackDirectory['kind'], source: string, volume: string, { location }: Place): StackDirectory {
