@@ -6,6 +6,7 @@ import {
   matchesConstraints,
   type Node,
   nameOf,
+  projectDirectories,
   rebuildsVolumes,
   type Service,
   STACK_LABEL,
@@ -255,6 +256,11 @@ function warningsFor(replica: Replica, node: Node, names: readonly string[]): st
     const effect = replica.nodeId === node.ID ? 'keeps the current data in' : 'moves without the data in';
     warnings.push(`${name} ${effect} ${describeVolumes(others)}`);
   }
+  for (const { Path, Volume, Image } of projectDirectories(replica.service.Spec.TaskTemplate))
+    if (Image !== undefined && names.includes(Volume))
+      warnings.push(
+        `this also replaces the project's files in ${Path} of ${name}, and a deployment sends such a file again only after you change it`,
+      );
   if (volumeAffinityOf(replica.service.Spec) === 'none')
     warnings.push(`${name} has the label ruche.volume.affinity=none, so it may restart on another node`);
   return warnings;
