@@ -258,7 +258,7 @@ export {
   parseSize,
 } from './labels/option-types.ts';
 export type { ProbeTarget } from './labels/probe-labels.ts';
-export { PROJECT_DIRECTORIES_LABEL, type ProjectDirectory } from './labels/project-labels.ts';
+export { PROJECT_DIRECTORIES_LABEL, type ProjectDirectory, UNTRACKED_FILES_LABEL } from './labels/project-labels.ts';
 export { labelRegistry } from './labels/registry.ts';
 export type { LabelRule } from './labels/rule.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { succeed } from '../../../test/support/command.ts';
+import { skipUnless } from '../../../test/support/skip.ts';
 import { readStack } from '../deploy-project.ts';
 import { chooseLocalData } from './transfer.ts';
 
@@ -90,3 +91,35 @@ test('without Git, the directory of a database is local data, and an error if it
   ]);
   await expect(read('./db:/db:ro')).rejects.toThrow(/compose.yaml:1: services.app.volumes\[0\]: .*ruche volume import/);
 });
+
+test('untracked files are named before their volume exists, and copied with their owners on request', async () => {
+  write('uploads/photo', 'a');
+  const { directories } = await read('./uploads:/uploads');
+  expect(await chooseLocalData(directories, new Set(), {})).toEqual({
+    copied: [],
+    warnings: [expect.stringContaining('make Git ignore them')],
+  });
+  const flags = { localData: ['copy'] };
+  expect((await chooseLocalData(directories, new Set(), flags)).copied).toEqual(directories);
+  const existing = new Set(directories.map(({ volume }) => volume));
+  expect(await chooseLocalData(directories, existing, flags)).toEqual({ copied: [], warnings: [] });
+});
+
+test(
+  'a private file keeps an owner that was chosen for a container',
+  skipUnless(process.getuid?.() === 0, 'requires root'),
+  async () => {
+    for (const name of ['user', 'group', 'mine']) write(name, 'key', 0o640);
+    fs.chownSync(join(root, 'user'), 999, 999);
+    fs.chownSync(join(root, 'group'), 0, 70);
+    const { stack } = await read('./user:/a:ro', './group:/b:ro', './mine:/c:ro');
+    const files = stack.services[0]?.spec.TaskTemplate?.ContainerSpec?.Secrets?.map(({ File }) => File);
+    expect(files).toEqual(
+      expect.arrayContaining([
+        { Name: '/a', UID: '999', GID: '999', Mode: 0o640 },
+        { Name: '/b', UID: '0', GID: '70', Mode: 0o640 },
+        { Name: '/c', UID: '0', GID: '0', Mode: 0o444 },
+      ]),
+    );
+  },
+);

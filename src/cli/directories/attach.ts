@@ -20,6 +20,7 @@ import {
   payloadFiles,
   privateFilePrefix,
   STACK_LABEL,
+  UNTRACKED_FILES_LABEL,
 } from '../../model/index.ts';
 import { GitFiles } from './git.ts';
 import { packDirectory } from './pack.ts';
@@ -59,6 +60,11 @@ export async function attachDirectories(stack: Stack, projectDirectory: string):
   );
   const secrets = new Map([...stack.secrets, ...added].map((secret) => [secret.name, secret]));
   return { stack: { ...stack, services, secrets: [...secrets.values()] }, directories };
+}
+
+/** Reports whether a writable directory sends files that may be data, because Git neither tracks nor ignores them. */
+export function sendsUntrackedFiles({ kind, isVersioned, entries }: PackedDirectory): boolean {
+  return kind === 'data' && !isVersioned && entries.some((entry) => entry.kind !== 'directory');
 }
 
 async function pack(stack: string, directory: StackDirectory, mountPoints: MountPoints, context: ScanContext) {
@@ -140,5 +146,8 @@ function withDirectories(stack: string, service: StackService, directories: read
     Labels: { ...container.Labels, [PROJECT_DIRECTORIES_LABEL]: JSON.stringify(listed) },
     ...(references.length > 0 && { Secrets: [...(container.Secrets ?? []), ...references] }),
   };
-  return { ...service, spec: { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } } };
+  // This is a service label, so that committing the files replaces no task.
+  const untracked = directories.filter(sendsUntrackedFiles).map(({ volume }) => volume);
+  const Labels = { ...spec.Labels, ...(untracked.length > 0 && { [UNTRACKED_FILES_LABEL]: untracked.join() }) };
+  return { ...service, spec: { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } } };
 }

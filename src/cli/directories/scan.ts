@@ -104,12 +104,13 @@ class Scanner {
     }
     for (const [path, kind] of this.#mountPoints) this.#addMountPoint(path, kind);
     const examples = this.#skipped.slice(0, 3).join(', ');
+    const detail = examples === this.#directory.path ? '' : `, such as ${examples}`;
     return {
       entries: [...this.#entries.values()].sort((a, b) => compareText(a.path, b.path)),
       sources: this.#sources,
       privateFiles: this.#privateFiles,
       isVersioned: this.#isVersioned,
-      localData: examples === '' ? undefined : `files that Git ignores, such as ${examples}`,
+      localData: examples === '' ? undefined : `files that Git ignores${detail}`,
     };
   }
 

@@ -9,7 +9,7 @@ import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable, printNote } from '../output.ts';
 import { choose } from '../prompt.ts';
 import { importNewVolume } from '../volume/transfer.ts';
-import type { PackedDirectory, PackedStack } from './attach.ts';
+import { type PackedDirectory, type PackedStack, sendsUntrackedFiles } from './attach.ts';
 import { directoryError } from './errors.ts';
 
 const choices = ['copy', 'skip'] as const;
@@ -58,16 +58,27 @@ export async function chooseLocalData(
   const copied: PackedDirectory[] = [];
   const warnings: string[] = [];
   const findings: string[] = [];
-  for (const directory of directories.filter(({ localData }) => localData !== undefined)) {
+  for (const directory of directories) {
     const { path, volume, localData } = directory;
-    const finding = printable(`${path} has ${localData}.`);
-    if (existingVolumes.has(volume)) {
+    let choice = chosen.get(path) ?? chosen.get(undefined);
+    if (localData === undefined) {
+      if (!sendsUntrackedFiles(directory) || existingVolumes.has(volume)) continue;
+      // Only a copy keeps all owners and modification times.
+      if (choice === 'copy') copied.push(directory);
       warnings.push(
-        `${finding} They are not sent, because the volume ${volume} exists. To send a file of settings, track it with "git add --force".`,
+        `${printable(path)} has files that are not in Git. They are sent with every release. If they are data, make Git ignore them.`,
       );
       continue;
     }
-    let choice = chosen.get(path) ?? chosen.get(undefined);
+    const finding = printable(`${path} has ${localData}.`);
+    if (existingVolumes.has(volume)) {
+      const advice =
+        choice === 'copy'
+          ? `To replace its data, run "ruche volume import ${volume} ${printable(path)}".`
+          : 'To send a file of settings, track it with "git add --force".';
+      warnings.push(`${finding} They are not sent, because the volume ${volume} exists. ${advice}`);
+      continue;
+    }
     if (process.stdin.isTTY && !flags.dryRun && !flags.yes)
       choice ??= await choose(`${finding}\nCopy them to the cluster, or start without them?`, choices);
     if (choice === 'copy') {

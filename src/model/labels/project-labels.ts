@@ -4,9 +4,10 @@ import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { findViolation } from '../json/validate.ts';
 import { VOLUME_NAME } from '../volume/volume-reference.ts';
 import type { LabelRule } from './rule.ts';
-import type { LabelType } from './value-types.ts';
+import { type LabelType, textType } from './value-types.ts';
 
 export const PROJECT_DIRECTORIES_LABEL = 'ruche.project.directories';
+export const UNTRACKED_FILES_LABEL = 'ruche.project.untracked';
 const MAX_DIRECTORIES = 100;
 
 const directorySchema = Type.Object(
@@ -49,5 +50,13 @@ export const projectLabels = {
     privilege: 'none',
     description:
       'Names the uploaded files of the relative bind mounts of a Compose project. The command ruche deploy sets it.',
+  },
+  [UNTRACKED_FILES_LABEL]: {
+    scope: 'service',
+    type: textType,
+    level: LEVEL_0_4,
+    privilege: 'none',
+    description:
+      'Lists the volumes that got files which Git does not track, so that a checkout without those files does not delete them. The command ruche deploy sets it.',
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

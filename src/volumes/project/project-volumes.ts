@@ -121,10 +121,13 @@ export class ProjectVolumes {
       const deleted = changes
         .filter(({ before, after }) => before.some(isFile) && !isFile(after))
         .map(({ path }) => path);
-      const conflicts = protectsFiles ? deleted : await runHelper({ operation: 'compare', directory, changes }, signal);
+      const protectedPaths = new Set(protectsFiles ? deleted : []);
+      const modified = await runHelper({ operation: 'compare', directory, changes }, signal);
+      const conflicts = [...new Set([...modified, ...protectedPaths])];
       if (resolution !== undefined) {
         // Without a base, the files count as those of the application.
-        const bases = protectsFiles && resolution === 'keep' ? [NO_FILES] : state.bases;
+        const bases =
+          resolution === 'keep' ? state.bases.map((base) => withoutPaths(base, protectedPaths)) : state.bases;
         await this.#save(volume.Name, { ...state, bases, choice: { version: next.version, resolution } });
       }
       return {
@@ -200,6 +203,10 @@ export class ProjectVolumes {
       if (entry.users === 0) this.#locks.delete(name);
     }
   }
+}
+
+function withoutPaths({ version, entries }: FileListing, paths: ReadonlySet<string>): FileListing {
+  return { version, entries: entries.filter(({ path }) => !paths.has(path)) };
 }
 
 function changesSince({ bases }: VolumeState, next: FileListing): FileChange[] {

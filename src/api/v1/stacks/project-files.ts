@@ -4,10 +4,12 @@ import { controlError, hostnameOfData, type ProjectFileUpdate, projectFileUpdate
 import {
   type ConflictResolution,
   type FileComparison,
+  labelValue,
   type PayloadFile,
   payloadOf,
   projectFileSets,
   type ServiceSpec,
+  UNTRACKED_FILES_LABEL,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -21,6 +23,7 @@ export interface FilePolicy {
   readonly resolution: ConflictResolution | undefined;
   /** The volumes whose directories have files that Git does not track. */
   readonly unversioned: readonly string[];
+  readonly isRollback?: true;
 }
 
 export interface FileReport {
@@ -64,6 +67,8 @@ export async function checkProjectFiles(
     const isUnversioned = policy.unversioned.includes(Volume);
     // The directory may have been the data of a server, which this client does not have.
     const hasVanished = isUnversioned && Image === undefined;
+    // The same goes for files that an earlier deployment sent, if Git now ignores them or this checkout never had them.
+    const lacksUntracked = !isUnversioned && !policy.isRollback && mayHaveUntrackedFiles(update);
     for (const record of update.copies) {
       const subject = `${sanitizeLine(Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
@@ -72,15 +77,16 @@ export async function checkProjectFiles(
         );
         continue;
       }
-      const found = await compare(update, record, hasVanished);
+      const found = await compare(update, record, hasVanished || lacksUntracked);
       if (found.written + found.deleted === 0) continue;
       const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
       if (isUnversioned) report.questions.push(`${summary}, and not all of its files are in Git`);
       else report.notes.push(summary);
       if (found.conflictCount === 0) continue;
-      const cause = hasVanished
-        ? 'the project no longer has any file there, which would delete'
-        : 'the application has also created or changed';
+      let cause = 'the application has also created or changed';
+      if (hasVanished) cause = 'the project no longer has any file there, which would delete';
+      else if (lacksUntracked && found.deleted > 0)
+        cause = 'the volume may have files that are not in Git, and the project would delete or replace';
       const conflict = `${subject}: ${cause} ${listConflicts(found)}`;
       if (policy.resolution === undefined) unresolved.push(conflict);
       else if (policy.resolution === 'keep') report.warnings.push(`${conflict}; the volume's version stays`);
@@ -90,6 +96,11 @@ export async function checkProjectFiles(
   if (unresolved.length === 0) return report;
   const advice = `to leave these files as they are, add "--file-conflicts keep", or to apply the project's changes, add "--file-conflicts overwrite"`;
   throw controlError('stack-conflict', { reason: [...unresolved, advice].join('; ') });
+}
+
+/** For a volume that no service mounts, it is unknown where the files came from. */
+function mayHaveUntrackedFiles({ current, volume }: ProjectFileUpdate): boolean {
+  return current === undefined || (labelValue(current, UNTRACKED_FILES_LABEL) ?? '').split(',').includes(volume.Name);
 }
 
 function listConflicts({ conflicts, conflictCount }: FileComparison): string {

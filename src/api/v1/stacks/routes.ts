@@ -115,7 +115,7 @@ async function rollBack(submit: Submit, exchange: Exchange, body: RequestOf<'POS
   const { Revision, TimeoutSeconds } = body;
   return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
-    filePolicy: { resolution: 'keep', unversioned: [] },
+    filePolicy: { resolution: 'keep', unversioned: [], isRollback: true },
     candidateOf(view, context) {
       const stack = findStack(view, exchange);
       const number = rollbackTarget(view, stack, Revision === undefined ? undefined : findRecord(stack, `${Revision}`));
