@@ -16,6 +16,7 @@ options='--datadir=/data --innodb-log-file-size=4M --innodb-use-native-aio=0 --s
 [ -d /data/mysql ] || mariadb-install-db $options --auth-root-authentication-method=normal --skip-test-db --force
 echo "CREATE DATABASE IF NOT EXISTS $MARIADB_DATABASE;
 ALTER USER root@localhost IDENTIFIED BY '$MARIADB_ROOT_PASSWORD';" > /tmp/init.sql
+[ -z "$MARIADB_USER" ] || echo "GRANT ALL ON $MARIADB_DATABASE.* TO $MARIADB_USER IDENTIFIED BY '$MARIADB_PASSWORD';" >> /tmp/init.sql
 exec mariadbd $options --init-file=/tmp/init.sql
 `;
 

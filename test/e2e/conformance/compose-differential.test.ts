@@ -1,0 +1,134 @@
+// Runs the same projects under Compose 5 on Docker 26 and under `ruche deploy`.
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { labHostAddress } from '../../../src/lab/index.ts';
+import { commandsOn } from '../../support/backups.ts';
+import { importImages } from '../../support/busybox.ts';
+import { run, succeed, waitFor } from '../../support/command.ts';
+import {
+  IDLE,
+  runInContainer,
+  runInTask,
+  trackFiles,
+  writeProjectFile,
+} from '../../support/compose/project-directory.ts';
+import { OBSERVER_DOCKERFILE, RandomProject } from '../../support/compose/random-project.ts';
+import { hasMicromamba, requiresMicromamba } from '../../support/conda.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import {
+  REFERENCE_DOCKER_TIMEOUT_MS,
+  type ReferenceDocker,
+  requiresReferenceDocker,
+  startReferenceDocker,
+} from '../../support/reference-docker.ts';
+import { repetitions } from '../../support/tier.ts';
+import { firstBlock, parseSteps } from '../../support/tutorial.ts';
+
+const SEEDS = process.env.SEED?.split(',').map(Number) ?? Array.from({ length: repetitions(2) }, (_, at) => at + 1);
+
+/** Turns a line from Compose into the one from Ruche. docs/reference/compose.md must list each of these differences. */
+function withAcceptedDifferences(line: string): string {
+  return line.replace(/^(\/m\/settings|\/run\/secrets\/token) \d+:\d+ 644/, '$1 0:0 444');
+}
+
+/** Only Ruche mounts a config with `content`, and each private file of a read-only directory. */
+const EXTRA_MOUNT = /^mount \/m\/(inline|sites\/.+|space\/.+) ro$/;
+
+describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : requiresMicromamba, () => {
+  let root: string;
+  let swarm: LabSwarm;
+  let reference: ReferenceDocker;
+  const socket = () => swarm.socketOf('node1');
+  const { ruche, docker } = commandsOn(socket);
+  const referenceDocker = (line: string) => succeed('docker', line.split(' '), { env: reference.env });
+
+  beforeAll(async () => {
+    root = mkdtempSync(join(tmpdir(), 'ruche-e2e-compose-'));
+    reference = await startReferenceDocker('compose');
+    swarm = await LabSwarm.up(`compose-${process.pid}`, { managers: 1, workers: 0, heartbeat: 'long' });
+    const build = `build --network=none -t observer ${dirname(writeProjectFile(root, 'image/Dockerfile', OBSERVER_DOCKERFILE))}`;
+    await Promise.all([docker(build), referenceDocker(build)]);
+  }, REFERENCE_DOCKER_TIMEOUT_MS);
+  afterAll(async () => {
+    await Promise.all([swarm?.down(), reference?.dockerd.stop()]);
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  test.each(SEEDS)('containers observe the same files, variables, names, starts and data (seed %i)', async (seed) => {
+    const name = `seed${seed}`;
+    const [ours, theirs] = [join(root, 'ruche', name), join(root, 'compose', name)];
+    const project = new RandomProject(seed, [ours, theirs]);
+    const compose = (line: string) => referenceDocker(`compose -f ${theirs}/compose.yaml ${line}`);
+    const inBoth = (server: string, script: string) =>
+      Promise.all([
+        runInContainer(socket(), `server=${name}/${server}`, script),
+        runInContainer(reference.dockerd.socket, `server=${name}/${server}`, script),
+      ]);
+    onTestFinished(async () => void (await Promise.all([compose('down'), ruche(`stack rm ${name} --yes`)])));
+
+    async function deployAndCompare(step: string): Promise<void> {
+      await trackFiles(ours);
+      await Promise.all([compose('up --detach'), ruche(`deploy --pull never -f ${ours}/compose.yaml`)]);
+      for (const server of project.servers) await inBoth(server, 'until test -e /tmp/ready; do sleep 0.2; done');
+      for (const server of project.servers) {
+        const [actual, expected] = await inBoth(server, project.observer);
+        expect(expected).toContain(`${server} resolves`);
+        const facts = actual.split('\n').filter((line) => !EXTRA_MOUNT.test(line));
+        expect.soft(facts, `${server} after ${step}`).toEqual(expected.split('\n').map(withAcceptedDifferences));
+      }
+    }
+
+    await project.create();
+    await deployAndCompare('the first deployment');
+    await deployAndCompare('no change');
+    project.changeOneServer();
+    await deployAndCompare('a change of one service');
+    await project.changeFiles();
+    await deployAndCompare('a change of the files');
+    // Compose starts a completed service again at each `up`.
+    expect(await inBoth(project.servers[0] ?? '', 'xargs < /journal/setup')).toEqual(['1 2', '1 1 1 2']);
+  });
+
+  test('the guide moves a running project with all its data, also after a rehearsal', async () => {
+    const guide = readFileSync('docs/guides/from-compose.md', 'utf8');
+    const project = dirname(writeProjectFile(root, 'shop/compose.yaml', firstBlock(guide, 'yaml')));
+    writeProjectFile(project, '.env', 'POSTGRES_PASSWORD=secret');
+    writeProjectFile(project, 'config/settings', 'settings');
+    const idle = [`CMD ${JSON.stringify(['sh', '-c', IDLE])}`];
+    for (const engine of [reference.dockerd, { socket: socket() }])
+      await importImages(engine, { 'postgres:17': idle, 'example/shop:latest': idle });
+    const preamble = `cd ${project}; ruche() { '${process.execPath}' '${resolve('dist/ruche.mjs')}' "$@"; }`;
+    const bash = (script: string) => ['-eo', 'pipefail', '-c', `${preamble}; exec 2>&1\n${script}`];
+    const shell = (script: string) => succeed('bash', bash(script), { env: reference.env });
+
+    const fingerprint = /sha256:\w+/.exec(await ruche('endpoint enable'))?.[0];
+    const password = `--password-file ${writeProjectFile(root, 'password', 'correct horse battery')}`;
+    await ruche(`user create alice --role admin ${password}`);
+    const login = `ruche login https://${labHostAddress(swarm.lab, { name: 'node1' })}:2378 --fingerprint ${fingerprint} -u alice ${password}`;
+    await waitFor('the login', async () => (await run('bash', bash(login), { env: reference.env })).status === 0);
+
+    const data = Object.entries({ db: '/var/lib/postgresql/data', web: '/app/uploads /app/sessions' });
+    const list = (paths: string) => `find ${paths} -exec stat -c '%n %u:%g %a' {} + | sort; grep -r . ${paths} | sort`;
+    const steps = parseSteps(guide).map(({ script }) => script.replace('stack rm', '$& --yes'));
+    await shell('docker compose up --detach');
+    for (const round of ['rehearsal', 'final']) {
+      const expected = await Array.fromAsync(data, ([service, paths]) => {
+        const write = `for path in ${paths}; do echo row > $path/${round}; chown -R 999:998 $path; chmod 700 $path; done`;
+        return runInContainer(
+          reference.dockerd.socket,
+          `com.docker.compose.service=${service}`,
+          `${write}; ${list(paths)}`,
+        );
+      });
+      await shell(steps.slice(0, -1).join('\n'));
+      const actual = await Array.fromAsync(data, ([service, paths]) =>
+        runInTask(socket(), `shop_${service}`, list(paths)),
+      );
+      expect(actual).toEqual(expected);
+      if (round === 'rehearsal') await shell(steps.slice(-1).join());
+    }
+    expect(await shell('rm -r uploads; ruche deploy --context ruche')).toContain('is unchanged');
+  });
+});

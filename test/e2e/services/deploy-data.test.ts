@@ -1,0 +1,88 @@
+// The data of Compose projects, on one node that starts with version 0.3. The tests build on each other.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { commandsOn } from '../../support/backups.ts';
+import { importImages } from '../../support/busybox.ts';
+import { succeed, waitFor } from '../../support/command.ts';
+import { IDLE, runInTask, trackFiles, writeProjectFile } from '../../support/compose/project-directory.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
+import { lab } from '../../support/lab.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
+
+const LAB = `data-${process.pid}`;
+
+describe('a cluster that is upgraded from 0.3', withRelease('0.3.0'), () => {
+  let root: string;
+  let swarm: LabSwarm;
+  let oldProgram: string;
+  const socket = () => swarm.socketOf('node1');
+  const { ruche, tryRuche } = commandsOn(socket);
+  const write = (path: string, content: string, mode?: number) => writeProjectFile(root, path, content, mode);
+  const inside = async (stack: string, script: string) =>
+    (await runInTask(socket(), `${stack}_app`, script)).replaceAll('\n', ' ');
+
+  /** Writes a project with one service, and returns the command that deploys it. */
+  function project(stack: string, volumes: readonly string[]): string {
+    const app = { image: 'app:1', command: ['sh', '-c', IDLE], volumes };
+    return `deploy --pull never -f ${write(`${stack}/compose.yaml`, JSON.stringify({ services: { app }, volumes: { data: {} } }))}`;
+  }
+
+  beforeAll(async () => {
+    root = mkdtempSync(join(tmpdir(), 'ruche-e2e-data-'));
+    oldProgram = await buildPreviousRelease('0.3.0');
+    await succeed(process.execPath, [oldProgram, 'lab', 'up', '--lab', LAB, '--managers', '1', '--workers', '0']);
+    swarm = await LabSwarm.attach(LAB);
+    await setHeartbeat(socket(), 'long');
+    await importImages({ socket: socket() }, { 'app:1': ['VOLUME /declared'] });
+  });
+  afterAll(async () => {
+    await lab(['down', '--lab', LAB]);
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  test('a stack that 0.3 deployed keeps its data through a deployment and a rollback to its old revision', async () => {
+    write('old/conf/site', 'site\n');
+    write('old/conf/key', 'key\n', 0o600);
+    write('old/settings', 'settings\n');
+    write('host/row', '');
+    const mounts = ['data:/named', '/anonymous', `${root}/host:/host`, './conf:/conf:ro', './settings:/settings'];
+    await succeed(process.execPath, [oldProgram, ...project('old', mounts).split(' ')], {
+      env: { DOCKER_HOST: `unix://${socket()}` },
+    });
+    await inside('old', 'for name in named anonymous declared host; do echo $name > /$name/row; done');
+    const read = () => inside('old', 'cat /*/row /conf/* /settings');
+    const expected = 'anonymous declared host named key site settings';
+
+    await swarm.restart();
+    await waitFor('the volume is adopted', async () => (await tryRuche('volume inspect old_data')).status === 0);
+    await ruche(project('old', mounts));
+    expect(await read()).toBe(expected);
+    // The directory ./data must not be taken for the volume "data".
+    await ruche(project('old', [...mounts, './data:/relative']));
+    expect(await read()).toBe(expected);
+    await ruche('stack rollback old 1 --yes');
+    expect(await read()).toBe(expected);
+  });
+
+  test('untracked files that were sent are not deleted when Git starts to ignore them', async () => {
+    const deploy = project('site', ['./data:/data']);
+    write('site/data/settings', '1\n');
+    await trackFiles(join(root, 'site'));
+    write('site/data/photo', 'photo\n');
+    await ruche(deploy, '--local-data copy');
+    write('site/.gitignore', 'photo');
+    write('site/data/settings', '2\n');
+    await expect(ruche(deploy, '--yes')).rejects.toThrow(/would delete or replace photo; .*--file-conflicts keep/);
+    await ruche(deploy, '--file-conflicts keep');
+    expect(await inside('site', 'cat /data/*')).toBe('photo 2');
+  });
+
+  test("the plan of an import warns that it replaces the project's files", async () => {
+    expect(await ruche(`volume import site_data-d872e2a5 ${root}/host --dry-run`)).toContain(
+      "replaces the project's files in ./data",
+    );
+  });
+});
