@@ -81,13 +81,13 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
   };
 }
 
-/** Explains a long wait once. A task that never becomes healthy looks like one that initializes a database, so only the user can tell. */
+/** Explains a long wait once. A task that never becomes healthy cannot be distinguished from one that initializes a database. */
 class StallNotice {
   readonly #stack: string;
   readonly #announce: (line: string) => void;
   #progress = '';
   #timer: NodeJS.Timeout | undefined;
-  #wasShown = false;
+  #wasPrinted = false;
 
   constructor(stack: string, announce: (line: string) => void) {
     this.#stack = stack;
@@ -100,7 +100,7 @@ class StallNotice {
       ({ State, Ready, Desired }) => isDeploying && State === 'rolling' && Ready < Desired,
     );
     const progress = unready.map(({ Name, Ready }) => `${Name} ${Ready}`).join();
-    if (this.#wasShown || progress === this.#progress) return;
+    if (this.#wasPrinted || progress === this.#progress) return;
     this.#progress = progress;
     clearTimeout(this.#timer);
     const [first] = unready;
@@ -112,7 +112,7 @@ class StallNotice {
   }
 
   #show(service: string): void {
-    this.#wasShown = true;
+    this.#wasPrinted = true;
     this.#announce(`${service} may only be slow, so the deployment waits until its --timeout (10 minutes by default).`);
     this.#announce(`  To see its output:  ruche logs ${service}`);
     this.#announce(`  To stop waiting:    ruche stack cancel ${this.#stack}`);

@@ -75,8 +75,8 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
       for (const server of project.servers) {
         const [actual, expected] = await inBoth(server, project.observer);
         expect(expected).toContain(`${server} resolves`);
-        const facts = actual.split('\n').filter((line) => !EXTRA_MOUNT.test(line));
-        expect.soft(facts, `${server} after ${step}`).toEqual(expected.split('\n').map(withAcceptedDifferences));
+        const lines = actual.split('\n').filter((line) => !EXTRA_MOUNT.test(line));
+        expect.soft(lines, `${server} after ${step}`).toEqual(expected.split('\n').map(withAcceptedDifferences));
       }
     }
 
