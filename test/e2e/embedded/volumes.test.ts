@@ -184,6 +184,17 @@ test('populates a volume from the image atomically, so that a crash cannot leave
   await daemon.dockerOk(['volume', 'rm', volume]);
 });
 
+test('populates an empty volume that another container has mounted, but keeps an owner that it has set', async () => {
+  const [files, owned] = [uniqueVolumeName(), uniqueVolumeName()];
+  const docker = (line: string) => daemon.dockerOk(line.split(' '));
+  const first = await docker(`run -d -v ${files}:/files -v ${owned}:/owned busybox sleep 1000`);
+  await docker(`exec ${first} chown 1234 /owned`);
+  await docker(`run --rm -v ${files}:/bin -v ${owned}:/home busybox true`);
+  expect(await docker(`exec ${first} stat -c %u /files/busybox /owned`)).toBe('0\n1234');
+  await docker(`rm -f ${first}`);
+  await docker(`volume rm ${files} ${owned}`);
+});
+
 describe('volumes with a device', () => {
   test('shares a tmpfs volume between running containers and empties it after the last one stops', async () => {
     const volume = uniqueVolumeName();

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, rename, rmdir } from 'node:fs/promises';
+import { mkdir, readdir, rename, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, compareText, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
@@ -145,12 +145,18 @@ export class VolumeStore {
     }
   }
 
-  /** Copies the image's content at the mount target into an empty volume. The copy is all or nothing. */
+  /** Copies the image's content at the mount target into an empty volume. The copy is all or nothing, unless the volume is shared. */
   populate(name: string, source: CopySource): Promise<void> {
     return this.withLock(name, async () => {
       const target = this.path(name);
       // An administrator may have mounted a file share on the directory.
       if (!(await isEmptyHostDirectory(target))) return;
+      if (this.references(name).length > 1) {
+        // Another container may have mounted the directory, so it cannot be replaced. An owner or a mode that it has set must stay.
+        const { uid, gid, mode } = await stat(target);
+        if (uid === 0 && gid === 0 && (mode & 0o022) === 0) await this.populateAt(name, source, target);
+        return;
+      }
       const copy = join(this.#directory, name, '_copy');
       await removeTree(copy);
       await mkdir(copy);

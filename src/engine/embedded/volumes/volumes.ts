@@ -135,10 +135,13 @@ export class Volumes implements LocalVolumes {
     return record;
   }
 
-  /** Copies the image's content at the mount target into an empty volume, if no other container uses the volume. */
+  /** Copies the image's content at the mount target into an empty volume. */
   async populate(name: string, container: ContainerId, source: CopySource): Promise<void> {
     const record = this.#store.find(name);
-    if (record === undefined || this.#store.references(name).some((user) => user !== container)) return;
+    if (record === undefined) return;
+    if (!hasPlugin(record) && !needsMount(record)) return await this.#store.populate(name, source);
+    // Mounting is slow, so only the first container of such a volume does it.
+    if (this.#store.references(name)[0] !== container) return;
     if (hasPlugin(record)) {
       try {
         await this.#pluginVolumes.mount(record, container);
@@ -147,7 +150,6 @@ export class Volumes implements LocalVolumes {
         this.#pluginVolumes.unmount(record, container);
       }
     }
-    if (!needsMount(record)) return await this.#store.populate(name, source);
     // The content of a tmpfs would be lost when it is unmounted after the copy.
     if (record.options.type === 'tmpfs') return;
     await this.#mounts.mount([name], container);
