@@ -12,7 +12,14 @@ export { evictionPauseWarnings } from './eviction-pause.ts';
 export { findingsOf } from './findings.ts';
 export { floatingReportOf } from './floating-address.ts';
 export { catalogImages, describeUpload, visibleUses } from './images.ts';
-export { certificateContext, type IngressEnvironment, ingressStatus, routeStatuses, urlStatuses } from './ingress.ts';
+export {
+  certificateContext,
+  type IngressEnvironment,
+  ingressStatus,
+  routeNeedsTasks,
+  routeStatuses,
+  urlStatuses,
+} from './ingress.ts';
 export { certificateStatus } from './ingress-certificates.ts';
 export { subjectName, visibleMoves } from './moves.ts';
 export { describeNoLeader } from './no-leader.ts';

@@ -254,11 +254,14 @@ function describeDeadRoute(view: View, { ID, Spec }: Service, route: HttpRoute):
   return isReady(refusing.Status) ? `${problem}; ${KEPT_PORT_NOTE}` : problem;
 }
 
+/** Reports whether the requests of a route go to its tasks, and not to another service, the maintenance page or a redirect. */
+export function routeNeedsTasks({ Withheld, Maintenance, RedirectTo }: RouteStatus): boolean {
+  return !(Withheld || Maintenance || RedirectTo);
+}
+
 /** Returns one problem for each service that has a route without a working task. */
 function deadRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] {
-  const dead = routes.filter(
-    ({ Tasks, Withheld, Maintenance, RedirectTo }) => Tasks === 0 && !(Withheld || Maintenance || RedirectTo),
-  );
+  const dead = routes.filter((route) => route.Tasks === 0 && routeNeedsTasks(route));
   return Array.from(
     Map.groupBy(dead, ({ ServiceID }) => ServiceID),
     ([id, ofService]) => {

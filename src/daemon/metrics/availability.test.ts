@@ -27,3 +27,12 @@ test('a route without tasks has a sample', () => {
   world.createService(web(0, { Labels: { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80' } }));
   expect(routeMetric(world.view)).toMatchObject({ samples: [{ labels: { route: 'shop.test/' }, value: 0 }] });
 });
+
+test.each([
+  [{ 'ruche.http.maintenance': 'true' }, []],
+  [{ 'ruche.http.redirect-from': 'www.shop.test' }, ['shop.test/']],
+])('a route that the proxy serves by itself has no sample: %j', (labels, routes) => {
+  const world = new World();
+  world.createService(web(0, { Labels: { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', ...labels } }));
+  expect(routeMetric(world.view)).toMatchObject({ samples: routes.map((route) => ({ labels: { route } })) });
+});

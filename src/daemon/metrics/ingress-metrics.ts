@@ -1,7 +1,7 @@
 import { desiredCertificate } from '../../control/index.ts';
 import { hostClaims } from '../../model/index.ts';
 import type { ServiceTraffic } from '../../node/index.ts';
-import { routeStatuses } from '../../status/index.ts';
+import { routeNeedsTasks, routeStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric, Sample } from './text-format.ts';
@@ -50,11 +50,11 @@ export function certificateMetrics(view: View): Metric[] {
   ];
 }
 
-/** Returns the number of tasks behind each route, without the routes that another service has taken over. */
+/** Returns the number of tasks behind each route that needs any. */
 export function routeMetric(view: View): Metric {
   const samples = [...view.list('service')]
     .flatMap((service) => routeStatuses(view, service, () => undefined))
-    .filter(({ Withheld }) => !Withheld)
+    .filter(routeNeedsTasks)
     .map(({ Host, Path, Service, Stack = '', Tasks }) => ({
       labels: { route: Host + Path, service: Service, stack: Stack },
       value: Tasks,
