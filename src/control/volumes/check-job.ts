@@ -18,6 +18,11 @@ const CHECK_INTERVAL_MS = 60_000;
 const PROBLEM_INTERVAL_MS = 5_000;
 /** The other results are stored after the next check, which the changed input starts at once. */
 const MAX_WRITES_PER_CHECK = 100;
+/**
+ * Half of what a node may report. A forged generation must leave room for later moves and restores. Otherwise, every response of the
+ * volume's next node would be invalid, and none of that node's volumes would be checked.
+ */
+const MAX_ADOPTED_GENERATION = 2 ** 30;
 
 /** The I/O of the checks. Both methods are safe to repeat. */
 export interface VolumeCheckIo {
@@ -127,6 +132,7 @@ function recordCheck(writes: RecordWrites, record: VolumeRecord, { problem, gene
     writes.create({ ...kept, State: 'unmarked', Replaces: ID });
   } else if (record.State !== 'new') {
     const State = problem === undefined ? 'marked' : record.State;
-    writes.update(record, { State, Problem: problem, Generation: Math.max(record.Generation, generation) });
+    const Generation = Math.max(record.Generation, Math.min(generation, MAX_ADOPTED_GENERATION));
+    writes.update(record, { State, Problem: problem, Generation });
   }
 }

@@ -341,3 +341,12 @@ test('warns about a stack of version 0.3 until it is deployed again, even withou
   world.deploy(services);
   expect([untrackedDataWarnings(world.view, undefined), world.taskIds('db')]).toEqual([[], tasks]);
 });
+
+test('the highest generation that a node can report leaves room for later moves', () => {
+  const world = new DataWorld();
+  world.deploy([stateful('db', { on: 'host1' })]);
+  world.report('host1', { generation: 7 });
+  expect(world.records).toMatchObject([{ Generation: 7 }]);
+  world.report('host1', { generation: 2 ** 31 });
+  expect(world.records).toMatchObject([{ Generation: 2 ** 30 }]);
+});
