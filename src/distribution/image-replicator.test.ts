@@ -197,6 +197,23 @@ test('a worker gets neither an image nor a layer that its tasks do not use', asy
   await expect(read(v1.id)).rejects.toThrow('No such image');
 });
 
+test('a worker gets the files of a project only with a task that mounts them', async () => {
+  const label = 'ruche.project.directories';
+  const ContainerSpec = {
+    Image: 'web',
+    Labels: { [label]: JSON.stringify([{ Path: './html', Volume: 'html', Kind: 'content', Image: v1.id }]) },
+    EnabledLabels: [label] as [typeof label],
+    Mounts: [{ Type: 'volume' as const, Source: 'html', Target: '/html' }],
+  };
+  write(store, [put('service', serviceObject({ spec: { TaskTemplate: { ContainerSpec } } }))]);
+  write(store, [put('task', taskObject(store, { node: idOf('b') }, 1))]);
+  await replicated(v1.id);
+  const read = () => Array.fromAsync(from('a', v1.id).read(computeDigest(top1), signal));
+  await expect(read()).rejects.toThrow('no task on this node uses image');
+  write(store, [put('task', taskObject(store, { node: idOf('w') }, 2))]);
+  expect(Buffer.concat(await read())).toEqual(top1);
+});
+
 test.each([
   ['other bytes', layer('owl'), 'verification failed'],
   ['too many bytes', Buffer.concat([top1, top1]), 'is larger than'],

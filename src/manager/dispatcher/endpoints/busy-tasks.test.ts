@@ -7,8 +7,9 @@ import { BusyTasks } from './busy-tasks.ts';
 const ROUTES = ['a.test/'];
 
 /** Runs a release until its old task, which has a grace period of 40 seconds and a request in progress, is due to stop. */
-function stopping(next: RequestedService) {
+function stopping(next: RequestedService, settings: Record<string, string> = {}) {
   const world = new RouteWorld();
+  world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true', ...settings } });
   world.agents.setBehavior('app:1', { stopMs: 100_000 });
   world.deploy([routed('web', 'app:1', ROUTES, { container: { StopGracePeriod: 40e9 } })]);
   const { ID: taskId, NodeID: nodeId } = world.assignedTask(world.named('web').ID);
@@ -60,5 +61,10 @@ test('the report of a node that is down delays nothing', () => {
 
 test('a request does not prolong the outage of a stop-first update', () => {
   const { isDrainedAfter } = stopping(routed('web', 'app:2', ROUTES, { UpdateConfig: { Order: 'stop-first' } }));
+  expect(isDrainedAfter(0)).toBe(true);
+});
+
+test('the report of a node that is not an ingress node delays nothing', () => {
+  const { isDrainedAfter } = stopping(routed('web', 'app:2', ROUTES), { 'ruche.ingress.node-label': 'edge=true' });
   expect(isDrainedAfter(0)).toBe(true);
 });

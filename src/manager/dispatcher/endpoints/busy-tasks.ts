@@ -3,6 +3,7 @@ import { hasSubstitute, STOP_WAIT_MS } from '../../../control/index.ts';
 import {
   hasFeatureLevel,
   hasRequiredData,
+  isIngressNode,
   isTerminal,
   LEVEL_0_4,
   localVolumeMounts,
@@ -43,7 +44,10 @@ export class BusyTasks {
   /** Takes tasks that get no new connections, and notifies their nodes at once or when their requests have ended. */
   release(tasks: readonly StoppingTask[]): void {
     const { view, clock, notifyDrained } = this.#options;
-    const proxies = [...view.find('node', 'has', 'busyTasks')].filter(({ Status }) => Status.State !== 'down');
+    const spec = view.cluster()?.Spec;
+    const proxies = [...view.find('node', 'has', 'busyTasks')].filter(
+      (node) => node.Status.State !== 'down' && isIngressNode(spec, node),
+    );
     const busy = new Set(proxies.flatMap(({ Description }) => Description?.Internal?.Proxy?.BusyTasks ?? []));
     for (const task of tasks) {
       // A new session repeats the drain, which must not extend the wait.

@@ -150,3 +150,20 @@ test('disconnects an agent that sends too many statuses', async () => {
   await settle(40);
   expect(last()).toMatchObject({ kind: 'sessionEnded', reason: 'the agent sent too many task statuses' });
 });
+
+test.each([
+  ['its own task with a primary probe', 'a', ['ruche.probe.primary'], 'passing'],
+  ['its own task without one', 'a', [], undefined],
+  ["another node's task", 'd', ['ruche.probe.primary'], undefined],
+] as const)('a node claims the primary role for %s', async (_name, taskId, labels, stored) => {
+  const ContainerSpec = { Image: 'db', Labels: { 'ruche.probe.primary': 'tcp://:80' }, EnabledLabels: [...labels] };
+  const { store, join } = setUp({ ...onNode1, service: { spec: { TaskTemplate: { ContainerSpec } } } });
+  const agent = await join('node1');
+  const Probes = { Primary: { State: 'passing', Message: 'm' } } as const;
+  const status = { State: 'running', Message: 'm', Timestamp: '2026-01-01T00:00:00Z', Probes } as const;
+  const statuses = [{ taskId: taskId as TaskId, status }];
+  agent.send({ kind: 'statuses', sessionId: agent.joinedSessionId, batch: 1, statuses });
+  await settle();
+  expect(agent.take()).toEqual(['ack 1']);
+  expect(store.get('task', taskId)?.Status.Probes?.Primary?.State).toBe(stored);
+});

@@ -2,6 +2,7 @@ import { type Clock, type Instant, isRetryable, messageOf, RucheError, sleep } f
 import {
   compareStates,
   equalCanonical,
+  hasPrimaryProbe,
   isTerminal,
   maxUnavailable,
   reasonOf,
@@ -199,10 +200,11 @@ function mergeReports(batches: readonly StatusBatch[]): Report[] {
 }
 
 function transactionFor(view: View, report: Report, now: Instant): Transaction | undefined {
-  const { taskId, session, status } = report;
+  const { taskId, session } = report;
   const task = view.get('task', taskId);
-  if (task === undefined || task.NodeID !== session.nodeId || !shouldStore(task, status)) return undefined;
-  if (isSuperseded(view, session)) return undefined;
+  if (task === undefined || task.NodeID !== session.nodeId) return undefined;
+  const status = withoutForgedRole(view, task, report.status);
+  if (!shouldStore(task, status) || isSuperseded(view, session)) return undefined;
   const service = status.Probes && view.get('service', task.ServiceID);
   const hasBudget = service !== undefined && maxUnavailable(service.Spec) !== undefined;
   const object: Task = { ...task, Status: status, Internal: reportedAt(task, status, now, hasBudget) };
@@ -210,6 +212,15 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
     preconditions: [{ kind: 'revision', table: 'task', id: taskId, revision: task.Internal.Revision }],
     changes: [{ kind: 'put', table: 'task', object }],
   };
+}
+
+/** Drops the result of a primary probe that the task does not have. A primary is chosen for `ruche exec` and survives a scale-down. */
+function withoutForgedRole(view: View, task: Task, status: TaskStatus): TaskStatus {
+  if (status.Probes?.Primary === undefined) return status;
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  if (hasPrimaryProbe(template?.Spec.ContainerSpec)) return status;
+  const { Primary: _primary, ...Probes } = status.Probes;
+  return { ...status, Probes };
 }
 
 /**
