@@ -94,7 +94,9 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
 
   const containerId = runningTask?.Status.ContainerStatus?.ContainerID;
   if (runningTask === undefined || !containerId) return 'is not running, so the backup command cannot run';
-  // The command was authorized together with the current spec. An earlier spec may have had more privileges.
-  if (isOutdated(view, service, runningTask)) return 'runs an earlier spec; the backup command runs once it is updated';
+  // A command is authorized together with its spec. An earlier spec may have had more privileges, so it must have had this command too.
+  const Labels = view.template(service.ID, runningTask.Internal.SpecVersion)?.ServiceLabels ?? {};
+  if (isOutdated(view, service, runningTask) && labelValue({ Labels }, 'ruche.backup.command') !== command)
+    return 'runs an earlier spec; the new backup command runs once it is updated';
   return { node, slot, volumes, dump: { containerId, command } };
 }

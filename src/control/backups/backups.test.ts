@@ -224,7 +224,7 @@ describe('the plan of a backup', () => {
     });
   });
 
-  test('runs no command in a task of an earlier spec, which may have more privileges', () => {
+  test('runs no new command in a task of an earlier spec, which may have more privileges', () => {
     const { world, ID, apply } = start(database());
     const task = world.assignedTask(ID);
     const object = {
@@ -236,6 +236,8 @@ describe('the plan of a backup', () => {
     world.updateService(ID, () => database(labels));
     expect(planBackup(world.view, world.service(ID), false).targets).toMatchObject([{ dump: { command: 'dump' } }]);
     world.updateService(ID, () => database(labels, 1, 'other'));
+    expect(planBackup(world.view, world.service(ID), false).targets).toMatchObject([{ dump: { command: 'dump' } }]);
+    world.updateService(ID, () => database({ 'ruche.backup.command': 'new' }, 1, 'other'));
     expect(planBackup(world.view, world.service(ID), false).errors).toEqual([expect.stringContaining('earlier spec')]);
   });
 });
