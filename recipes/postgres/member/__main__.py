@@ -15,6 +15,7 @@ import time
 from contextlib import ExitStack
 
 import database
+import failover
 import membership
 import replication
 import server
@@ -42,6 +43,7 @@ def run():
         stalls = replication.StallDetector()
         while patroni.poll() is None:
             membership.check_etcd(etcd)
+            failover.check_primary()
             stalls.check()
             time.sleep(CHECK_SECONDS)
         sys.exit(f"Patroni has exited with status {patroni.returncode}")

@@ -76,7 +76,7 @@ def discard_interrupted_rewind():
 def load():
     """Loads the output of pg_dumpall from the standard input into an empty database."""
     if query("SELECT pg_is_in_recovery()")[0]:
-        sys.exit("this member is a standby; find the primary with: patronictl list")
+        sys.exit("this member is a standby; run the command in the primary, with: ruche exec db")
     for database in query("SELECT datname FROM pg_database WHERE datallowconn"):
         if query("SELECT 1 FROM pg_stat_user_tables LIMIT 1", database=database):
             sys.exit(f"the database {database} already has tables, so nothing was loaded")

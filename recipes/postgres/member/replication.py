@@ -73,6 +73,11 @@ def relay_log(lines):
             sys.stderr.buffer.write(line)
 
 
+def address_of(member):
+    """Returns the address that a member has registered, or None if its lease has expired."""
+    return urlsplit(store.get(f"members/{member}").get("api_url", "")).hostname
+
+
 def is_primary():
     try:
         call("/primary")
@@ -150,7 +155,7 @@ def find_stall():
     sync = store.get("sync")
     if not sync.get("leader") or NAME in (sync["leader"], *(sync.get("sync_standby") or "").split(",")):
         return None
-    host = urlsplit(store.get(f"members/{sync['leader']}").get("api_url", "")).hostname
+    host = address_of(sync["leader"])
     if host is None:
         return None
     request(host, API_PORT, "/primary")

@@ -22,10 +22,17 @@ def encode(text):
     return base64.b64encode(text.encode()).decode()
 
 
+def entry(key):
+    """Returns one of Patroni's keys with its revision and lease, or None. This fails unless the server is a voter with a quorum."""
+    return call("kv/range", {"key": encode(KEY_PREFIX + key)}).get("kvs", [None])[0]
+
+
+def value_of(found):
+    return json.loads(base64.b64decode(found["value"])) if found else {}
+
+
 def get(key):
-    """Returns one of Patroni's JSON keys, or an empty object. This fails unless the server is a voter with a quorum."""
-    entries = call("kv/range", {"key": encode(KEY_PREFIX + key)}).get("kvs")
-    return json.loads(base64.b64decode(entries[0]["value"])) if entries else {}
+    return value_of(entry(key))
 
 
 def put(key, value):

@@ -134,15 +134,25 @@ test.each(
   expect(await lostOrders()).toEqual([]);
 });
 
-test('loses no order while a primary whose Patroni is frozen keeps running beside its successor', async () => {
-  const { primary } = await database.waitForCopies();
+const overlaps = [
+  { cause: 'frozen Patroni', isFrozen: true, isAlarmed: false },
+  { cause: 'false alarm', isFrozen: false, isAlarmed: true },
+  ...(isSoak ? [{ cause: 'false alarm about a frozen Patroni', isFrozen: true, isAlarmed: true }] : []),
+];
+
+test.each(overlaps)('loses no order while two primaries run after a $cause', async ({ cause, isFrozen, isAlarmed }) => {
+  const { primary, standbys } = await database.waitForCopies();
   const signal = (name: string) =>
     database.exec(primary, `kill -${name} $(grep -lx patroni /proc/[0-9]*/comm | cut -d / -f 3)`);
   // Ruche stops sending orders there, so this writer is inside the container.
   const insert = "INSERT INTO orders (item) VALUES ('direct-' || gen_random_uuid()) RETURNING item";
   const direct = database.exec(primary, `printf '%s\\n' "${insert} \\watch 0.05" | psql -qAt || true`);
-  await reportPause('frozen Patroni', async () => {
-    await signal('STOP');
+  const alarm = `cd /opt/member; python3 -c "import failover; failover.take_lock('${await database.exec(primary, 'hostname')}')" 2>&1`;
+  const [synchronous = '', other = ''] = standbys;
+  await reportPause(cause, async () => {
+    expect(await database.exec(other, alarm)).toBe('');
+    if (isFrozen) await signal('STOP');
+    if (isAlarmed) expect(await database.exec(synchronous, alarm)).toContain('taking over');
     await database.waitForCopies(othersThan(primary)).finally(() => signal('CONT'));
   });
   const acknowledged = (await direct).split('\n').filter(Boolean);
