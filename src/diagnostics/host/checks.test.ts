@@ -72,6 +72,7 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
     'conntrack',
     'WireGuard',
     'haproxy',
+    'keepalived',
     'restic',
     'rsync',
     'netfilter',

@@ -111,6 +111,14 @@ const haproxy: Program = {
   isOptional: true,
 };
 
+const keepalived: Program = {
+  name: 'keepalived',
+  files: binaryPaths('keepalived'),
+  packageName: 'keepalived',
+  purpose: 'without it, this node cannot hold a floating address',
+  isOptional: true,
+};
+
 /** Only managers run restic, but any node may be promoted. */
 const restic: Program = {
   name: 'restic',
@@ -290,6 +298,7 @@ export function checkHost(configuration: HostSettings, readDockerVersion: () => 
       program(flock),
       ...engine,
       program(haproxy),
+      program(keepalived),
       program(restic),
       program(rsync),
       netfilter,
