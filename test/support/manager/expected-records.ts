@@ -8,7 +8,9 @@ import {
 import {
   candidateNodes,
   type EndpointRecord,
+  hasFeatureLevel,
   INGRESS,
+  LEVEL_0_4,
   type Network,
   type NodeId,
   type ServiceId,
@@ -26,7 +28,8 @@ export function* recordsForNetwork(view: View, network: Network, nodeId: NodeId)
   const networkEntry = networkRecord(view, network);
   if (networkEntry === undefined) return;
   yield networkEntry;
-  const hosts = new Set(candidateNodes(view.cluster()?.Spec, view.list('node')).map(({ ID }) => ID));
+  const candidates = hasFeatureLevel(view, LEVEL_0_4) ? candidateNodes(view.cluster()?.Spec, view.list('node')) : [];
+  const hosts = new Set(candidates.map(({ ID }) => ID));
   for (const record of workloadRecords(view, network)) {
     if (record.Kind === 'task') hosts.add(record.NodeID);
     yield record;

@@ -9,6 +9,8 @@ import { randomCases } from '../../../../test/support/tier.ts';
 import {
   type EndpointRecord,
   endpointRecordKey,
+  LEVEL_0_3,
+  LEVEL_0_4,
   type NetworkId,
   type NodeId,
   type TaskState,
@@ -159,7 +161,8 @@ test('sends all nodes the records of the ingress nodes, however many of those ch
       await settle();
       const cluster = store.cluster() ?? expect.unreachable();
       const Labels = { 'ruche.ingress.enabled': 'true', 'ruche.ingress.node-label': 'edge=true' };
-      write(store, [put('cluster', { ...cluster, Spec: { ...cluster.Spec, Labels } })]);
+      const Internal = { ...cluster.Internal, FeatureLevel: LEVEL_0_4 };
+      write(store, [put('cluster', { ...cluster, Internal, Spec: { ...cluster.Spec, Labels } })]);
       for (const selected of steps) {
         const relabeled = Array.from(store.list('node'), (each, index) =>
           put('node', { ...each, Spec: { ...each.Spec, Labels: { edge: String(selected.includes(index + 1)) } } }),
@@ -175,6 +178,22 @@ test('sends all nodes the records of the ingress nodes, however many of those ch
     }),
     { numRuns: randomCases(30) },
   );
+});
+
+test('gives a proxy without routes its peers only when no node of version 0.3 is left', async () => {
+  const { connect, store } = setupIngress(3, 0);
+  const agent = connect();
+  agent.open(node(store, 'node1').ID);
+  await settle();
+  const nodesKnownAt = async (FeatureLevel: number) => {
+    const cluster = store.cluster() ?? expect.unreachable();
+    const Spec = { ...cluster.Spec, Labels: { 'ruche.ingress.enabled': 'true' } };
+    write(store, [put('cluster', { ...cluster, Spec, Internal: { ...cluster.Internal, FeatureLevel } })]);
+    await settle();
+    return [...agentRecords(agent).values()].filter(({ Kind }) => Kind === 'node');
+  };
+  expect(await nodesKnownAt(LEVEL_0_3)).toHaveLength(1);
+  expect(await nodesKnownAt(LEVEL_0_4)).toHaveLength(3);
 });
 
 /** Returns a change that attaches the node to the ingress network if it is detached, and otherwise detaches it. */

@@ -127,7 +127,7 @@ export class EndpointUpdates {
   /** Resends the records of the proxy and of all routed tasks, which depend on the feature level. This scans all services. */
   #checkFeatureLevel(before: Cluster | undefined, after: Cluster | undefined): void {
     if (before?.Internal.FeatureLevel === after?.Internal.FeatureLevel) return;
-    this.#putIngressRecord();
+    this.#checkCandidates();
     for (const service of this.#view.list('service'))
       if (servedRoutes(service).length > 0) this.#putTaskRecords(service);
   }
