@@ -30,6 +30,7 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'test/sim/cli/soak.test.ts',
   'test/sim/multi-manager.test.ts',
   'test/sim/pool/pool.test.ts',
+  'test/sim/recovery.test.ts',
   'test/sim/regressions.test.ts',
   'test/tidy/bundle.test.ts',
 ];

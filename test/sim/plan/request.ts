@@ -140,7 +140,7 @@ export const stackActionSchema = Type.Union([
 /** An operation on the data of the stack `bank`. `delete` removes the unused volumes of all hosts behind Ruche's back. */
 export const dataActionSchema = Type.Object(
   {
-    kind: Type.Enum(['move', 'backup', 'restore', 'prune', 'delete', 'reset']),
+    kind: Type.Enum(['move', 'backup', 'restore', 'prune', 'delete', 'reset', 'recover']),
     host: Type.String(),
     slot: Type.Integer(),
   },

@@ -5,15 +5,18 @@ import {
   findRepository,
   findVolumeRecord,
   moveCreation,
+  nodeRemoval,
   planMove,
+  planRecoveries,
   planRestore,
+  recoveryCreation,
   repositoryUpdate,
   restoreCreation,
   servicesOfStack,
   volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { bindingOf, DEFAULT_RETENTION, newId } from '../../../src/model/index.ts';
+import { bindingOf, DEFAULT_RETENTION, type Node, newId } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { DataAction } from '../plan/request.ts';
 import { randomStream } from '../virtual/index.ts';
@@ -69,12 +72,21 @@ function decide(
       .map((snapshot) => ({ ...snapshot, Kind }) as const);
     return restoreCreation(view, newId(random), planRestore(view, { snapshots, node, name: undefined }).spec, now);
   }
+  if (kind === 'recover') return node && nodeRecovery(world, view, node, context);
   const lost = [...view.find('volumeRecord', 'stack', DATA_STACK)].find(({ Problem }) => Problem === 'missing');
   if (lost === undefined) return undefined;
   const reset = volumeReset(view, lost, view.get('node', lost.NodeID), context);
   world.count('branch lost volume reset');
   world.data.acknowledged.delete(lost.Name);
   return reset;
+}
+
+/** Does what `ruche node rm --restore` does. */
+function nodeRecovery(world: World, view: View, node: Node, context: WriteContext): Transaction {
+  const { snapshots } = world.data;
+  const { recoveries } = planRecoveries(view, [...view.find('volumeRecord', 'node', node.ID)], snapshots);
+  const creations = recoveries.map((recovery) => recoveryCreation(view, recovery, 'replicas', context));
+  return allOf([nodeRemoval(view, node, false, context.now), ...creations]);
 }
 
 async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Promise<void> {

@@ -48,6 +48,19 @@ export const backupAfterDeletion: ScenarioEvent[] = [
   { atMs: 35_000, data: { kind: 'backup', host: '', slot: 1 } },
 ];
 
+/** The node of a database is lost and replaced from its backup, and the leader crashes `crashAfterMs` later. */
+export function recoveryOfLostNode(crashAfterMs: number): ScenarioEvent[] {
+  return [
+    { atMs: 500, stack: deployment },
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 15_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
+    { atMs: 40_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 50_000, fault: { kind: 'powerLoss', node: 'worker1', forMs: 60_000 } },
+    { atMs: 90_000, data: { kind: 'recover', host: 'worker1', slot: 1 } },
+    { atMs: 90_000 + crashAfterMs, fault: { kind: 'crash', node: 'leader', forMs: 2_000 } },
+  ];
+}
+
 /** Generates renames, releases, scaling, rollbacks and removals of a database, and operations on its volumes. */
 export function generateDataActions(
   { workload, faultPhaseMs }: SizedPlan,
