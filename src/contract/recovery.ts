@@ -67,7 +67,7 @@ const progressSchema = named('RecoveryProgress', {
     'The volumes that are still missing.',
   ),
   Services: list(
-    Type.Object({ Name: text(), Reason: text() }),
+    Type.Object({ Name: text(), Reason: text(), IsFetchingImage: flag('The reason then shows the progress.') }),
     'The services that are not ready, and do not wait for data.',
   ),
 });

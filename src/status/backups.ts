@@ -46,10 +46,15 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
   const Stack = service && stackOf(service);
   const Name = service === undefined ? 'the cluster state' : nameOf('service', service);
-  const { shrinkage, pipeline, coverage, loading } = doubtsAbout(Name, state);
-  const Warnings = [shrinkage, pipeline, coverage, loading, findRepository(view)?.Internal.Damage && DAMAGE].filter(
-    (text) => text !== undefined,
-  );
+  const { shrinkage, pipeline, coverage, loading, recovery } = doubtsAbout(Name, state);
+  const Warnings = [
+    shrinkage,
+    pipeline,
+    coverage,
+    loading,
+    recovery,
+    findRepository(view)?.Internal.Damage && DAMAGE,
+  ].filter((text) => text !== undefined);
   const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
   return {
     ...(service && { ServiceID: service.ID }),
@@ -96,7 +101,15 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
   const unchecked = snapshots.find(({ HasUncheckedPipeline }) => HasUncheckedPipeline);
   const dump = snapshots.find(({ Kind, Volumes }) => Kind === 'dump' && Volumes.length > 0);
   const hasRestoreCommand = labelValue(state?.service?.Spec ?? {}, 'ruche.backup.restore-command') !== undefined;
+  const service = state?.service;
+  const isGlobal = service?.Spec.Mode?.Global !== undefined;
+  const nodes = new Set(snapshots.filter(({ Volumes }) => Volumes.length > 0).map(({ NodeID }) => NodeID));
+  const needsManualRestore =
+    isGlobal && nodes.size > 0 && (nodes.size > 1 || dump !== undefined || stackOf(service) === undefined);
   return {
+    recovery: needsManualRestore
+      ? `a recovery does not restore the backups of the global service ${name}; make it a replicated service, or plan to restore them yourself`
+      : undefined,
     coverage:
       dump !== undefined && dump.Volumes.length > 1
         ? `the backup of ${name} has only the output of its command, which may not cover all of the ${describeVolumes(dump.Volumes)}`

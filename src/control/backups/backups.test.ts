@@ -10,7 +10,7 @@ import {
   type NodeId,
   type ServiceSpec,
 } from '../../model/index.ts';
-import { backupWarnings, lastBackupOf } from '../../status/backups.ts';
+import { backupStatuses, backupWarnings, lastBackupOf } from '../../status/backups.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import {
@@ -179,6 +179,20 @@ describe('the status', () => {
     expect(problems()).toEqual([expect.stringContaining('has shrunk')]);
     apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
     expect(save(700)).toBe(0);
+  });
+
+  test('warns that a recovery leaves out the backups of a global service on several nodes', () => {
+    const { world, now, record, home, other } = begin();
+    const spec = database({ 'com.docker.stack.namespace': 'shop' }, 1, 'cache', 'agent');
+    const { ID } = world.createService({ ...spec, Mode: { Global: {} } });
+    const warningsAfterSaving = (...nodes: Node[]) => {
+      const snapshot = { ID: 'a', Kind: 'files', Volumes: ['cache'], SizeBytes: 1, At: now() } as const;
+      const snapshots = nodes.map((node) => ({ ...snapshot, NodeID: node.ID }));
+      record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots, errors: [] } });
+      return backupStatuses(world.view, now()).flatMap(({ Warnings = [] }) => Warnings);
+    };
+    expect(warningsAfterSaving(home)).toEqual([]);
+    expect(warningsAfterSaving(home, other)).toEqual([expect.stringContaining('the global service agent')]);
   });
 
   test('reports damage through new settings and failed checks, and then the backups that the repair has deleted', () => {

@@ -11,7 +11,7 @@ import type { Commit, Transaction, View } from '../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf } from '../runtime/writes.ts';
 import { slotKey } from '../tasks/index.ts';
-import { dataRelocation, findVolumeRecord, recordsOfSlot } from '../volumes/index.ts';
+import { dataRelocation, findVolumeRecord, isOfGlobalService, recordsOfSlot } from '../volumes/index.ts';
 import type { WriteContext } from '../writes/write.ts';
 import { dumpAbandonment, emptyStart, phaseCompletion, reversal, startOfReplica } from './dump-restore.ts';
 import { storedError } from './errors.ts';
@@ -232,6 +232,9 @@ function continuedRecord(
   const pending = keys.flatMap((key) => [...view.find('volumeRecord', 'slot', key)]).filter(hasName);
   const claimed = confirmed.length > 0 ? confirmed : pending;
   const original = findOriginal(view, name, id, Stack);
+  // A global service has no slot that could move with its data.
+  if (original !== undefined && isOfGlobalService(original) && view.get('node', original.NodeID) === undefined)
+    return original;
   const unclaimed = original?.Claims.length === 0 ? original : undefined;
   return (
     claimed.find((record) => record.NodeID !== NodeID) ??

@@ -2,10 +2,11 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { routeLabels } from '../../../test/support/ingress/records.ts';
 import { clusterObject, nodeObject, put, serviceObject, write } from '../../../test/support/store/fixtures.ts';
-import type { Node, ProxyReport } from '../../model/index.ts';
+import { CLUSTER_RESTORE_ID, type Node, type ProxyReport } from '../../model/index.ts';
 import { type Change, Store } from '../../store/index.ts';
 import type { JobOutcome } from '../runtime/leader-job.ts';
 import { payloadCreation } from '../writes/payload.ts';
+import { initialMeta } from '../writes/write.ts';
 import { acmeAccountUpdate } from './acme-account.ts';
 import { certificateJobs } from './certificate-jobs.ts';
 import { desiredCertificate } from './certificate-sources.ts';
@@ -103,6 +104,15 @@ test('orders by default once no proxy is starting, renews, and orders again from
   expect(await on(59, node(2))).toEqual([`${LETS_ENCRYPT} on day 0`]);
   expect(await on(61)).toEqual([`${LETS_ENCRYPT} on day 61`]);
   expect(await on(62, running(2), swarm({ 'acme-directory': 'https://ca.test/dir' }))).toEqual(['ca.test on day 62']);
+});
+
+test.each([true, false])('orders certificates after a restore, unless it is a rehearsal (%s)', async (IsRehearsal) => {
+  const { on, ca, store } = setUp();
+  const Spec = { Location: '/backups', SavedAt: '', IsRehearsal, FormerNodes: [], Images: [], Warnings: [] };
+  const object = { ID: CLUSTER_RESTORE_ID, ...initialMeta(store, 0), Spec, IsStarted: true, Internal: { Revision: 0 } };
+  await on(0, { kind: 'put', table: 'clusterRestore', object }, swarm(), routed(), running());
+  await on(61);
+  expect(ca.orderMinutes).toHaveLength(IsRehearsal ? 0 : 2);
 });
 
 test('waits for a running proxy, but only a minute for one that never starts', async () => {

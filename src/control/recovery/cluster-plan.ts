@@ -3,18 +3,24 @@ import {
   type BackupSnapshot,
   type ClusterRestore,
   hasFeatureLevel,
+  isHostPath,
   isNodeLocal,
   LEVEL_0_4,
   type Mount,
   nameOf,
+  proxySettings,
   type Service,
+  STACK_LABEL,
   type StoredStack,
   shortImageId,
+  type VolumeRecord,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { impossible } from '../backups/index.ts';
 import { currentImages, imagesToReplicate } from '../image-catalog/index.ts';
 import { latestRecord } from '../stack/index.ts';
+import { isLive } from '../tasks/index.ts';
+import { isOfGlobalService, servicesOfRecord } from '../volumes/index.ts';
 import { type PlannedRecovery, planRecoveries } from './data-plan.ts';
 
 export interface ClusterRestorePlan {
@@ -58,7 +64,9 @@ export function planClusterRestore(
     throw impossible(
       'the backup is from before version 0.4; restore it with "ruche restore", as the guide "Back up the cluster state to a file" describes',
     );
-  const { recoveries, warnings } = planRecoveries(view, [...view.list('volumeRecord')], snapshots);
+  const { recoveries, warnings } = planRecoveries(view, [...view.list('volumeRecord')], snapshots, (record) =>
+    isOnlyGlobalCopy(view, record),
+  );
   const current = currentImages(view);
   const archives = new Map(snapshots.map((snapshot) => [snapshot.Image, snapshot]));
   const Images = [...imagesToReplicate(view)].flatMap((ID) => {
@@ -81,6 +89,18 @@ export function planClusterRestore(
   const times = recoveries.flatMap(({ Volumes }) => Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []));
   const SavedAt = times.reduce((newest, time) => (time > newest ? time : newest), request.SavedAt);
   return { spec: { ...request, SavedAt, FormerNodes, Images, Warnings }, recoveries };
+}
+
+/**
+ * A global service that runs on one node is a common way to deploy a database, so its data counts like that of a replica. Only the hold
+ * on a stack can keep such a service from starting on a new node.
+ */
+function isOnlyGlobalCopy(view: View, record: VolumeRecord): boolean {
+  if (!isOfGlobalService(record) || isHostPath(record.Name)) return false;
+  return servicesOfRecord(view, record).every(({ ID, Spec }) => {
+    const runsElsewhere = [...view.tasksOfService(ID)].some((task) => isLive(task) && task.NodeID !== record.NodeID);
+    return Spec.Labels?.[STACK_LABEL] !== undefined && !runsElsewhere;
+  });
 }
 
 /** Names the services whose backups belong to no volume record, such as global ones and those with data in a host path. */
@@ -108,6 +128,9 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<string> {
   }
   for (const { Spec } of [...view.list('stack')].filter(isBeingDeployed))
     yield `the stack ${Spec.Name} was being deployed, so its services may have different revisions; deploy it again, or roll it back`;
+  const floatingAddress = proxySettings(view.cluster()?.Spec)?.FloatingAddress;
+  if (floatingAddress !== undefined && !isRehearsal)
+    yield `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`;
   if (view.cluster()?.Internal.UnlockKey !== undefined)
     yield 'autolock is enabled; before a manager restarts, save the output of: docker swarm unlock-key';
 }

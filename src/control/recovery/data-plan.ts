@@ -25,11 +25,13 @@ export interface DataPlan {
  * Chooses the newest snapshot for each of some records whose nodes are lost, and groups them by the stack that needs them.
  *
  * @param snapshots The snapshots of this cluster, oldest first.
+ * @param isIrreplaceable Selects records that are restored although no replicated service needs them.
  */
 export function planRecoveries(
   view: View,
   records: readonly VolumeRecord[],
   snapshots: readonly BackupSnapshot[],
+  isIrreplaceable: (record: VolumeRecord) => boolean = () => false,
 ): DataPlan {
   const groups = new Map<string, { readonly Stack?: string; readonly Volumes: LostVolume[] }>();
   const warnings: string[] = [];
@@ -41,7 +43,7 @@ export function planRecoveries(
     const reason = replicating
       ? reasonToRebuild(view, replicating, record, records, Snapshot)
       : reasonToSkip(record, Snapshot);
-    if (reason !== undefined) {
+    if (reason !== undefined && !isIrreplaceable(record)) {
       warnings.push(`${describeVolumes([Name])} of ${Hostname} is not restored, because ${reason}`);
       continue;
     }

@@ -3,22 +3,27 @@ import { formatList, RucheError } from '../../base/index.ts';
 import {
   type BackupSnapshot,
   desiredReplicas,
+  errorReasonOf,
+  isHostPath,
   isJob,
   isRestoreFinished,
   type LostVolume,
   type Node,
   nameOf,
   type Recovery,
+  type Task,
   type VolumeRecord,
   type VolumeRestore,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { checkRestoreCanStart, planRestore } from '../backups/index.ts';
 import { findHold } from '../holds/index.ts';
-import { isKnownReady, isReplicated, newestOf, slotKeyOf } from '../tasks/index.ts';
+import { isKnownReady, isLive, isReplicated, newestOf, slotKeyOf } from '../tasks/index.ts';
 import {
+  findClaim,
   findVolumeRecord,
   isLeftBehind,
+  isOfGlobalService,
   recordsOfSlot,
   satisfiesConstraints,
   servicesOfRecord,
@@ -77,7 +82,11 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
       `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "ruche volume snapshot ls ${Name}", and run: ruche volume restore ${Name} --snapshot ID --node NODE`,
     );
 
-  const siblings = record.Claims.flatMap((claim) => recordsOfSlot(view, slotOfClaim(record, claim)));
+  if (Snapshot.Kind === 'dump' && (isOfGlobalService(record) || isHostPath(Name)))
+    return blocked(
+      `Ruche loads a dump only into a volume of a replicated service; save it with "ruche volume restore ${Snapshot.Service} --snapshot ${Snapshot.ID.slice(0, 8)} --output FILE", and load it yourself after: ruche volume reset ${Name}`,
+    );
+  const siblings = siblingsOf(view, recovery, record);
   const obstacle = Snapshot.Kind === 'dump' ? obstacleToDump(view, recovery, record, Snapshot) : undefined;
   if (obstacle !== undefined) return blocked(obstacle);
   // The data of one replica must be on one node.
@@ -85,6 +94,15 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
   const node = rankNodes(view, recovery, record, failed).find(({ ID }) => ID === (required ?? ID));
   if (node === undefined)
     return blocked('it needs an active node without another volume of that name; add one with: ruche node add');
+  const excluded = servicesOfRecord(view, record).find(
+    ({ Spec }) => !satisfiesConstraints(view, Spec, { NodeID: node.ID }),
+  );
+  if (excluded !== undefined) {
+    const constraints = formatList(excluded.Spec.TaskTemplate?.Placement?.Constraints ?? []);
+    return blocked(
+      `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "docker node update --label-add", or run "docker service update --constraint-rm"`,
+    );
+  }
   try {
     const volumes = Snapshot.Kind === 'dump' ? [Name] : undefined;
     // A snapshot of version 0.3 does not name its record.
@@ -97,6 +115,16 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
     const isTemporary = error.code === 'restore-too-many' || error.code === 'volume-operation-conflict';
     return isTemporary ? { state: 'queued' } : blocked(error.message);
   }
+}
+
+/** Returns the records of the replicas that write to a record. */
+function siblingsOf(view: View, { Volumes }: Recovery, record: VolumeRecord): VolumeRecord[] {
+  const slots = record.Claims.map((claim) => slotOfClaim(record, claim));
+  if (!isOfGlobalService(record)) return slots.flatMap((slot) => recordsOfSlot(view, slot));
+  // The slot of a global service is its node, so a restored record is in another slot.
+  return Volumes.filter(({ FormerNodeID }) => FormerNodeID === record.NodeID)
+    .flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? [])
+    .filter((other) => slots.some((slot) => findClaim(other, slot)));
 }
 
 /** The task that loads a dump cannot start without its other volumes. */
@@ -145,19 +173,35 @@ function rankNodes(view: View, { Volumes }: Recovery, record: VolumeRecord, fail
     });
 }
 
+interface UnreadyService {
+  readonly Name: string;
+  readonly Reason: string;
+  readonly IsFetchingImage: boolean;
+}
+
 /** Returns the services that lack ready tasks, except for jobs and for those that are held. It scans all tasks. */
-export function unreadyServices(view: View): Array<{ readonly Name: string; readonly Reason: string }> {
+export function unreadyServices(view: View): UnreadyService[] {
   return [...view.list('service')].flatMap((service) => {
     if (isJob(service.Spec)) return [];
     const tasks = [...view.tasksOfService(service.ID)];
-    const desired = isReplicated(service) ? desiredReplicas(service.Spec) : new Set(tasks.map(slotKeyOf)).size;
-    const latest = [...Map.groupBy(tasks, slotKeyOf).values()].flatMap((ofSlot) => newestOf(ofSlot) ?? []);
+    const latest = [...Map.groupBy(tasks, slotKeyOf).values()]
+      .flatMap((ofSlot) => newestOf(ofSlot) ?? [])
+      .filter((task) => isReplicated(service) || isNeededOnNode(view, task));
+    const desired = isReplicated(service) ? desiredReplicas(service.Spec) : latest.length;
     const unready = latest.filter(
       (task) =>
         !isKnownReady(view, task) && task.Status.State !== 'complete' && findHold(view, slotKeyOf(task)) === undefined,
     );
     if (latest.length - unready.length >= desired) return [];
-    const error = newestOf(tasks.filter(({ Status }) => Status.Err))?.Status.Err;
-    return [{ Name: nameOf('service', service), Reason: error ?? 'its tasks are not ready' }];
+    const fetching = unready.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
+    const error = (fetching ?? newestOf(tasks.filter(({ Status }) => Status.Err)))?.Status.Err;
+    const Reason = error ?? 'its tasks are not ready';
+    return [{ Name: nameOf('service', service), Reason, IsFetchingImage: fetching !== undefined }];
   });
+}
+
+/** A global service keeps its last task on a node that is drained, down or excluded by a constraint. Nothing replaces that task. */
+function isNeededOnNode(view: View, task: Task): boolean {
+  const hasFailed = task.Status.State === 'failed' || task.Status.State === 'rejected';
+  return view.get('node', task.NodeID ?? '')?.Status.State === 'ready' && (isLive(task) || hasFailed);
 }

@@ -7,6 +7,7 @@ import {
   DEFAULT_RETENTION,
   isRestoreFinished,
   type NodeId,
+  proxySettings,
   type ServiceSpec,
   type VolumeRestore,
 } from '../../model/index.ts';
@@ -21,6 +22,7 @@ import {
   restoreJob,
   stateBackupRequest,
 } from '../backups/index.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 import { volumeReset } from '../volumes/index.ts';
 import {
   chooseState,
@@ -277,6 +279,82 @@ test('passes the labels of the lost nodes on, and places the data by them', () =
   world.restoreOn(3);
   world.work();
   expect(world.node(world.assignedTask(world.named('db').ID).NodeID).Spec.Labels).toEqual({ disk: 'ssd' });
+});
+
+const onSsd = { TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } } };
+const globalOnSsd = { ...onSsd, Mode: { Global: {} } };
+
+test('restores the volumes of a global service that ran on one node, before its stack starts', () => {
+  const world = new RecoveryWorld([stateful('db', ['one', 'two'], globalOnSsd), web]);
+  for (const name of ['one', 'two']) world.save('db', 'files', name);
+  expect(world.restoreOn(3)).toEqual([]);
+  world.work(() => {
+    expect(world.counts('db', 'web')).toEqual([0, 0]);
+    return false;
+  });
+  const Volumes = world.snapshots.map(({ VolumeIDs = [] }) => ({ ID: VolumeIDs[0], Generation: 2 }));
+  expect(world.running(world.named('db').ID)).toMatchObject([{ Internal: { Volumes } }]);
+});
+
+const inHostPath = service('db', 'db:1', {
+  Labels: { 'ruche.volume.affinity': 'require' },
+  container: { Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/data' }] },
+});
+
+test.each([
+  ['a global service', stateful('db', ['data'], globalOnSsd), 'data'],
+  ['a host path', inHostPath, '/srv/db'],
+])('explains how to load the dump of %s, and waits for the reset', (_case, database, name) => {
+  const world = new RecoveryWorld([database, web]);
+  world.save('db', 'dump', name);
+  world.restoreOn(1);
+  world.work();
+  expect(world.reasons).toEqual([expect.stringContaining(`load it yourself after: ruche volume reset ${name}`)]);
+  expect(world.counts('db', 'web')).toEqual([0, 0]);
+  world.giveUp(name);
+  world.work();
+  expect(world.counts('db', 'web')).toEqual([1, 1]);
+});
+
+test('does not wait for the volumes that a global service had on several nodes', () => {
+  const world = new RecoveryWorld([stateful('agent', ['cache'], { Mode: { Global: {} } })]);
+  world.save('agent', 'files', 'cache');
+  expect(world.restoreOn(1)).toContainEqual(expect.stringContaining('not restored automatically'));
+  world.work();
+  expect(world.counts('agent')).toEqual([1]);
+});
+
+test('does not wait for the task of a global service on a drained node', () => {
+  const world = new RecoveryWorld([service('agent', 'web:1', { Mode: { Global: {} } })]);
+  const [task] = world.running(world.named('agent').ID);
+  world.setAvailability(task?.NodeID ?? expect.unreachable(), 'drain');
+  world.run(30);
+  expect(world.view.get('task', task?.ID ?? '')?.DesiredState).toBe('shutdown');
+  expect(unreadyServices(world.view)).toEqual([]);
+});
+
+test('names the constraint that only the lost node satisfied, and continues when another does', () => {
+  const world = new RecoveryWorld([stateful('db', ['data'], onSsd)]);
+  world.save('db', 'files', 'data');
+  const { recoveries } = planRecoveries(world.view, [...world.view.list('volumeRecord')], world.snapshots);
+  const { NodeID } = world.assignedTask(world.named('db').ID);
+  world.apply(recoveries.map((recovery) => recoveryCreation(world.view, recovery, 'replicas', world.context)));
+  world.removeNode(NodeID);
+  world.work();
+  expect(world.reasons).toEqual([expect.stringContaining('needs a node with node.labels.disk==ssd')]);
+  world.addNode({ labels: { disk: 'ssd' } });
+  world.work();
+  expect(world.counts('db')).toEqual([1]);
+});
+
+test.each([true, false])('keeps the floating address unless it is a rehearsal (%s)', (isRehearsal) => {
+  const world = new RecoveryWorld([web]);
+  const cluster = world.view.cluster() ?? expect.unreachable();
+  const Labels = { 'ruche.ingress.enabled': 'true', 'ruche.ingress.floating-address': '192.0.2.100' };
+  world.commit(putIfUnchanged('cluster', { ...cluster, Spec: { ...cluster.Spec, Labels } }));
+  const warnings = world.restoreOn(1, isRehearsal);
+  expect(proxySettings(world.view.cluster()?.Spec)?.FloatingAddress).toBe(isRehearsal ? undefined : '192.0.2.100');
+  expect(warnings).toEqual(isRehearsal ? [] : [expect.stringContaining('192.0.2.100')]);
 });
 
 test('ends a deployment that was in progress, and warns about a migration that the data lacks', () => {

@@ -19,7 +19,15 @@ import { isLive, isReplicated, newestOf, parseSlotKey, type SlotKey, slotKeyOf, 
 import type { WriteContext } from '../writes/write.ts';
 import { adoptSlot, isAdoptingVolumes } from './adoption.ts';
 import { findVolumeSites, hasRun } from './locate.ts';
-import { findClaim, findVolumeRecord, isLeftBehind, RecordWrites, slotOfClaim } from './records.ts';
+import {
+  findClaim,
+  findVolumeRecord,
+  isInRecovery,
+  isLeftBehind,
+  isOfGlobalService,
+  RecordWrites,
+  slotOfClaim,
+} from './records.ts';
 import { implicitMounts, replicaUses, volumeOriginOf } from './uses.ts';
 
 /** Confirms the claims of the task that has run last in a slot. It also adopts data that has no record yet. */
@@ -56,10 +64,10 @@ export function updateRecordClaims(
   hasAllData: (service: Service) => boolean,
 ): void {
   const { view } = writes;
-  const isOfGlobalService = record.Claims.length > 0 && record.Claims.every(({ Slot }) => Slot === undefined);
+  const endsWithNode = isOfGlobalService(record) && !isInRecovery(view, record);
   const isDispensable =
     record.Claims.length === 0 && (!record.IsRequired || record.State === 'new' || isLeftBehind(record));
-  if (view.get('node', record.NodeID) === undefined && (isOfGlobalService || isDispensable)) {
+  if (view.get('node', record.NodeID) === undefined && (endsWithNode || isDispensable)) {
     writes.remove(record);
     return;
   }

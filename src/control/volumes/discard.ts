@@ -73,7 +73,8 @@ export function volumeReset(
   for (const nodeId of [NodeID, target?.ID ?? NodeID]) requireNoOperation(view, nodeId, Name);
   const writes = new RecordWrites(view, context);
   const staysOnNode = target?.ID === NodeID;
-  if (!staysOnNode && Claims.some(({ Slot }) => Slot === undefined))
+  const isAbandoned = target === undefined && view.get('node', NodeID) === undefined;
+  if (!staysOnNode && !isAbandoned && Claims.some(({ Slot }) => Slot === undefined))
     throw refused(`a global service uses ${describeVolumeRecord(view, record)}, so it can be reset only on that node`);
   if (!staysOnNode) writes.update(record, { Claims: [], Released: { Reason: 'left-behind' } });
   if (target !== undefined) {

@@ -54,6 +54,7 @@ export {
   hostnameOfData,
   isInRecovery,
   isLeftBehind,
+  isOfGlobalService,
   placeOf,
   RecordWrites,
   recordsOfSlot,

@@ -70,6 +70,10 @@ export function isInRecovery(view: View, { ID }: VolumeRecord): boolean {
   return [...view.find('recovery', 'record', ID)].length > 0;
 }
 
+export function isOfGlobalService({ Claims }: VolumeRecord): boolean {
+  return Claims.length > 0 && Claims.every(({ Slot }) => Slot === undefined);
+}
+
 export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
   return Claims.length === 0 && Released?.Reason === 'left-behind';
 }
