@@ -8,7 +8,7 @@ import { printable, printNote } from './output.ts';
 import { confirm } from './prompt.ts';
 
 export interface OutsideFile {
-  /** Names the file or directory, and the link that leads to it. */
+  /** Names the file or directory, and the link that points to it. */
   readonly message: string;
   /** Whether it is in the project's Git repository, as the build context `..` usually is. */
   readonly isInRepository: boolean;
@@ -38,7 +38,7 @@ export function findOutsideFiles(stack: Stack, directory: string, filesRead: Ite
   return outside;
 }
 
-/** Asks on a terminal before anything is sent. The plan would be too late, because it follows the builds and uploads. */
+/** Prompts on a terminal before anything is sent. The plan would be too late, because it follows the builds and uploads. */
 export async function confirmOutsideFiles(files: readonly OutsideFile[]): Promise<void> {
   const foreign = files.filter(({ isInRepository }) => !isInRepository);
   if (foreign.length === 0 || !process.stdin.isTTY) return;

@@ -152,7 +152,7 @@ async function restartMachine(step: Step, unlockKey: string): Promise<void> {
   machine.report('rebooting');
   await machine.run(`touch ${MARKER_FILE}`, 'cannot write to /run');
   // The reboot can close the connection before the command has ended, so an error matters only while the machine stays up.
-  const refusal = await machine
+  const commandError = await machine
     .run('systemctl --no-block reboot', 'the reboot failed')
     .then(() => undefined, messageOf);
   const failure = `${nameOf(node)} did not come back, and stays drained`;
@@ -162,7 +162,7 @@ async function restartMachine(step: Step, unlockKey: string): Promise<void> {
     if (marker === undefined) return 'it does not accept SSH connections';
     if (marker === '') return undefined;
     lastSeenMs = performance.now();
-    return refusal ?? 'it is shutting down';
+    return commandError ?? 'it is shutting down';
   });
   await wait(step, failure, async () => {
     const problem = await resumeMembership(machine, unlockKey);

@@ -89,7 +89,8 @@ export function progressRow(
     isRoutine: entry.Routine === true,
   };
   if (State === 'failed') return { ...row, kind: 'failed', state: 'failed' };
-  if (State === 'done' && Message !== '') return { ...row, kind: 'idle', state: 'not ready', count: '' };
+  if (State === 'done' && Message !== '' && Ready < Desired)
+    return { ...row, kind: 'idle', state: 'not ready', count: '' };
   if (Action === 'none' && !isRollback && (State !== 'rolling' || isOver))
     return { ...row, kind: State === 'done' ? 'done' : 'idle', state: 'unchanged', message: '' };
   if (State === 'done') return { ...row, kind: 'done', state: doneState(entry, isRollback) };

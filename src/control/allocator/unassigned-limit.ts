@@ -27,7 +27,7 @@ export class UnassignedLimit {
     this.#tasks.set(key, (this.#tasks.get(key) ?? new Set<TaskId>()).add(task.ID));
   }
 
-  /** Records a task's current state. Returns whether that makes room for another task of its version. */
+  /** Records a task's current state. Returns whether another task of its version may now get addresses. */
   onTaskChange(task: Task, isRemoved: boolean): boolean {
     const holdsAddresses = !isRemoved && task.NetworksAttachments !== undefined && !isTerminal(task.Status.State);
     if (holdsAddresses && !isAssigned(task)) {

@@ -19,7 +19,7 @@ const PROBLEM_INTERVAL_MS = 5_000;
 /** The other results are stored after the next check, which the changed input starts at once. */
 const MAX_WRITES_PER_CHECK = 100;
 /**
- * Half of what a node may report. A forged generation must leave room for later moves and restores. Otherwise, every response of the
+ * Half of what a node may report. A forged generation must allow for later moves and restores. Otherwise, every response of the
  * volume's next node would be invalid, and none of that node's volumes would be checked.
  */
 const MAX_ADOPTED_GENERATION = 2 ** 30;

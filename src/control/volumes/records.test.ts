@@ -342,7 +342,7 @@ test('warns about a stack of version 0.3 until it is deployed again, even withou
   expect([untrackedDataWarnings(world.view, undefined), world.taskIds('db')]).toEqual([[], tasks]);
 });
 
-test('the highest generation that a node can report leaves room for later moves', () => {
+test('the highest generation that a node can report allows for later moves', () => {
   const world = new DataWorld();
   world.deploy([stateful('db', { on: 'host1' })]);
   world.report('host1', { generation: 7 });

@@ -6,7 +6,7 @@ const reading = (serviceId: string, ok: number, failed: number, meanResponseMs: 
   return { serviceId, stack: 'shop', requests, meanResponseMs };
 };
 
-test("a stack's response time is weighted by requests, and a counter that starts anew gives no negative rate", () => {
+test("a stack's response time is weighted by requests, and a counter that is reset gives no negative rate", () => {
   const rates = new TrafficRates();
   const sample = (...args: Parameters<TrafficRates['sample']>) =>
     describeTraffic(rates.sample(...args).get(trafficSeries('stack', 'shop')) ?? []);

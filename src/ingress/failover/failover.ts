@@ -13,8 +13,8 @@ import { type Election, type FailoverPlan, type HostLinks, placeElection } from 
 const SHUTDOWN_NOTICE_MS = 10_000;
 
 /** Another node takes over after three advertisements. This is below the time for which managers wait for a node. */
-const HANDOVER_TIMEOUT_MS = 4_500;
-const HANDOVER_POLL_MS = 100;
+const RELEASE_TIMEOUT_MS = 4_500;
+const RELEASE_POLL_MS = 100;
 
 const ISOLATED = 'its health URL fails, because no other node responds: run "ruche network doctor" on it';
 
@@ -45,7 +45,7 @@ export class Failover {
   /** The election that keepalived takes part in. */
   #placed: PlacedElection | undefined;
   /** Set while this node should yield the address. */
-  #handoverDeadline: number | undefined;
+  #releaseDeadline: number | undefined;
   #report: FailoverReport = {};
 
   constructor({ directory, takeoverCommand = [], clock }: FailoverOptions) {
@@ -62,8 +62,8 @@ export class Failover {
 
   /** Brings both programs in line with the plan. Failures go into `report`, so this never rejects. */
   async reconcile({ peers, election }: FailoverPlan): Promise<void> {
-    if (election?.shouldYield) this.#handoverDeadline ??= this.#clock.now() + HANDOVER_TIMEOUT_MS;
-    else this.#handoverDeadline = undefined;
+    if (election?.shouldYield) this.#releaseDeadline ??= this.#clock.now() + RELEASE_TIMEOUT_MS;
+    else this.#releaseDeadline = undefined;
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       if (election === undefined) await this.#leaveElection();
@@ -84,8 +84,8 @@ export class Failover {
   /** Resolves when a node that has just been drained has given up the floating address, or no other node has taken it. */
   async handedOver(): Promise<void> {
     const address = this.#placed?.election.address;
-    if (address === undefined || this.#handoverDeadline === undefined) return;
-    const timing = { timeoutMs: this.#handoverDeadline - this.#clock.now(), intervalMs: HANDOVER_POLL_MS };
+    if (address === undefined || this.#releaseDeadline === undefined) return;
+    const timing = { timeoutMs: this.#releaseDeadline - this.#clock.now(), intervalMs: RELEASE_POLL_MS };
     if (timing.timeoutMs > 0) await poll(this.#clock, timing, async () => !hasAddress(address));
   }
 

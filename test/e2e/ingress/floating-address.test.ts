@@ -126,10 +126,10 @@ test.for(Object.entries(faults))('service returns while each node in turn is %s'
     remaining.delete(node);
     const repair = await inject(node);
     try {
-      const canAct = name !== 'paused' && name !== 'killed';
-      if (canAct) await expect.poll(() => cluster.health(node)).toBe(name === 'drained' ? 200 : 503);
+      const isResponsive = name !== 'paused' && name !== 'killed';
+      if (isResponsive) await expect.poll(() => cluster.health(node)).toBe(name === 'drained' ? 200 : 503);
       await cluster.waitForService(othersThan(node));
-      if (canAct) await expect.poll(() => cluster.holders([node])).toEqual([]);
+      if (isResponsive) await expect.poll(() => cluster.holders([node])).toEqual([]);
     } finally {
       await repair();
     }
