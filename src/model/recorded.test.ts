@@ -176,7 +176,7 @@ describe('request bodies recorded against Docker', () => {
         "rpc error: code = InvalidArgument desc = TaskDefaults.LogDriver is not supported: set --log-driver on each service instead",
         "rpc error: code = InvalidArgument desc = TaskSpec: a generic resource cannot be negative",
         "rpc error: code = InvalidArgument desc = TaskSpec: generic resources must be reserved by count, not by name",
-        "rpc error: code = InvalidArgument desc = TaskSpec: invalid pids limit -5: use 0 or -1 for no limit",
+        "rpc error: code = InvalidArgument desc = TaskSpec: invalid pids limit -5: use -1 for no limit",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-delay cannot be negative",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-maxfailureratio cannot be less than 0 or bigger than 1",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-maxfailureratio cannot be less than 0 or bigger than 1",
