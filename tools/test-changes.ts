@@ -20,7 +20,7 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
   [/^test\/sim\//, /^(unit|sim-.*)$/],
   [/^packaging\/|^CHANGELOG\.md$/, /^(install|daemon|demos)$/],
   // Tests run the commands of the guides and the examples.
-  [/^(docs|examples|site)\/|^[^/]+\.md$/, /^(demos|cluster|daemon|game-day|recipes|services)$/],
+  [/^(docs|examples|site)\/|^[^/]+\.md$/, /^(demos|cluster|conformance|daemon|game-day|recipes|services)$/],
   [/^recipes\//, /^(unit|recipes)$/],
   [/^bench\//, /^(unit|daemon|network)$/],
   [/^web\//, /^(unit|dashboard|demos|cluster|ingress|services)$/],

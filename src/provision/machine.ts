@@ -29,7 +29,8 @@ export interface Membership {
 /** The SSH connections of one command. Each machine authenticates the user only once. */
 export class SshSession {
   readonly report: Report;
-  readonly #directory = mkdtempSync(join(tmpdir(), 'ruche-'));
+  /** Holds the control sockets. A command that targets a lab never creates it. */
+  #directory: string | undefined;
   #count = 0;
 
   constructor(report: Report) {
@@ -38,6 +39,7 @@ export class SshSession {
 
   /** Connects to `[USER@]HOST[:PORT]` and checks for root access. `ssh` may prompt, so do not call this concurrently. */
   async connect(target: string): Promise<Machine> {
+    this.#directory ??= mkdtempSync(join(tmpdir(), 'ruche-'));
     const machine = new Machine(target, join(this.#directory, String(this.#count++)), this.report);
     machine.report('connecting');
     await machine.run('true', 'log in as root, or as a user who can run sudo without a password');
@@ -45,9 +47,11 @@ export class SshSession {
   }
 
   async close(): Promise<void> {
-    const sockets = readdirSync(this.#directory).map((name) => join(this.#directory, name));
+    const directory = this.#directory;
+    if (directory === undefined) return;
+    const sockets = readdirSync(directory).map((name) => join(directory, name));
     await Promise.all(sockets.map((socket) => exec('ssh', ['-S', socket, '-O', 'exit', 'host'])));
-    rmSync(this.#directory, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
