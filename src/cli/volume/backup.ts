@@ -181,7 +181,7 @@ function protectionProblem(record: VolumeRecordInfo, scheduled: ReadonlySet<stri
   const users = usersOf(record);
   if (isHostPath(record.Name)) return 'host paths are not backed up; use a volume';
   if (users.length > 0 && !users.some((name) => scheduled.has(name)))
-    return `${users[0]} has no active ruche.backup.schedule`;
+    return `${users[0]} has no label ruche.backup.schedule`;
   if (record.LastBackup !== undefined) return undefined;
   return users.length === 0 ? 'no service writes to it; save it with: ruche volume export' : 'run: ruche backup now';
 }
