@@ -79,6 +79,7 @@ const packages = {
   ],
   bench: [
     ...imageTools,
+    ['mmdebstrap', 'unpacks a current Docker for the comparison', ['/usr/bin/mmdebstrap']],
     ['etcd-server', 'provides the baseline for the Raft benchmark', ['/usr/bin/etcd']],
     ['wrk', 'generates HTTP load in network benchmarks', ['/usr/bin/wrk']],
     ['iperf3', 'measures throughput in network benchmarks', ['/usr/bin/iperf3']],

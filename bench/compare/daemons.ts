@@ -1,21 +1,23 @@
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { importImages } from '../../test/support/busybox.ts';
-import { DOCKERD } from '../../test/support/dockerd.ts';
+import { succeed } from '../../test/support/command.ts';
+import { installReferenceEngine } from '../../test/support/reference-docker.ts';
 import { Client } from '../lifecycle/client.ts';
-import type { Host } from './hosts.ts';
+import { HOST_PATH, type Host } from './hosts.ts';
 import { IMAGE } from './system.ts';
 
 /** Starts a daemon that serves the Engine API and has the workload's image. Returns the path of its socket. */
 export type StartDaemon = (host: Host, signal: AbortSignal) => Promise<string>;
 
-/** Starts a Docker Engine with its default settings. */
+/** Starts Docker Engine 26 with its default settings. */
 export const startDockerd: StartDaemon = async (host, signal) => {
   const socket = join(host.directory, 'docker.sock');
   const configuration = join(host.directory, 'docker.json');
   const settings = { 'data-root': join(host.directory, 'docker'), hosts: [`unix://${socket}`] };
   writeFileSync(configuration, JSON.stringify(settings));
-  host.start('dockerd', [DOCKERD, '--config-file', configuration]);
+  const programs = await installReferenceEngine();
+  host.start('dockerd', ['env', `PATH=${programs}:${HOST_PATH}`, 'dockerd', '--config-file', configuration]);
   await waitForApi(host, socket, signal);
   await importImages({ socket }, { [IMAGE]: [] });
   return socket;
@@ -34,6 +36,14 @@ export function rucheDaemon(program: readonly string[], engine: 'embedded' | 'do
     if (engine === 'embedded') await importImages({ socket }, { [IMAGE]: [] });
     return socket;
   };
+}
+
+/** Sends an image of over 100 MB to the host, through Ruche if it runs there. */
+export async function importLargeImage(host: Host): Promise<void> {
+  const archive = join(host.directory, 'image.tar');
+  await succeed('tar', ['--create', '--file', archive, process.execPath]);
+  const socket = ['ruche.sock', 'docker.sock'].map((name) => join(host.directory, name)).find(existsSync);
+  await succeed('docker', ['--host', `unix://${socket}`, 'import', archive, 'large:compare']);
 }
 
 async function waitForApi(host: Host, socket: string, signal: AbortSignal): Promise<void> {

@@ -10,7 +10,7 @@ import { NetworkNamespace } from '../../test/support/network-namespace.ts';
 
 const CGROUP_ROOT = '/sys/fs/cgroup';
 /** Debian and Fedora install catatonit in different directories. Hosts do not inherit the caller's environment. */
-const HOST_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/libexec/catatonit';
+export const HOST_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/libexec/catatonit';
 /** The kernel needs several seconds to destroy hundreds of containers. */
 const POWER_OFF_TIMEOUT_MS = 120_000;
 const LOG_TAIL_BYTES = 1_500;

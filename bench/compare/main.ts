@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
@@ -16,6 +17,7 @@ import {
   type SystemId,
   systemNames,
   type Trial,
+  whyUnsupported,
 } from './results.ts';
 import { describeRows, type WorkloadId } from './rows.ts';
 import type { System } from './system.ts';
@@ -45,7 +47,7 @@ export async function main(args: readonly string[]): Promise<number> {
     const results = options.render === undefined ? await measure(options, output, signal) : readResults(options.render);
     if (results.trials.length === 0) throw new Error('nothing was measured');
     saveResults(results, output);
-    process.stdout.write(`${renderTable(results, { showRanges: true })}\n`);
+    process.stdout.write(`${renderTable(results)}\n`);
     log(`\nThe results are in ${output}. The run took ${process.uptime().toFixed(0)} s.`);
     if (signal.aborted) return 130;
     if (options.write) {
@@ -66,9 +68,9 @@ async function measure(options: Options, output: string, signal: AbortSignal): P
   const earlier = options.merge === undefined ? undefined : readResults(options.merge);
   const missing: Partial<Record<SystemId, string>> = {};
   const trials: Trial[] = [];
+  const hasIpvs = supportsIpvs();
   const collect = () => {
-    // The file appears only when the kernel module is loaded, which Swarm does on demand.
-    const results = { machine: describeMachine(), hasIpvs: existsSync('/proc/net/ip_vs'), sizes, missing, trials };
+    const results = { machine: describeMachine(), hasIpvs, sizes, missing, trials };
     return earlier === undefined ? results : mergeResults(earlier, results);
   };
   // This call rejects results that cannot be merged before any time is spent on measuring.
@@ -82,7 +84,9 @@ async function measure(options: Options, output: string, signal: AbortSignal): P
       else systems.push({ id, system });
       log(`${systemNames[id]}${'reason' in system ? ` is left out: ${system.reason}` : `: ${system.version}`}`);
     }
-    const plan = planTrials(options, systems);
+    const plan = planTrials(options, systems).filter(
+      ({ workload, id }) => whyUnsupported(workload, id, hasIpvs) === undefined,
+    );
     for (const [index, { workload, id, system }] of plan.entries()) {
       if (signal.aborted) break;
       const startedAt = new Date();
@@ -160,6 +164,11 @@ function describeOutcome(outcome: Outcome, { sizes }: Options): string {
       return value === undefined ? [] : `${metric} ${formatValue(value, unit)}`;
     })
     .join(', ');
+}
+
+/** The file exists only while the kernel module is loaded, which Swarm does on demand. */
+function supportsIpvs(): boolean {
+  return existsSync('/proc/net/ip_vs') || spawnSync('modprobe', ['--dry-run', 'ip_vs']).status === 0;
 }
 
 function describeMachine(): Machine {

@@ -17,16 +17,16 @@ export function readResults(file: string): Results {
 /** Writes `compare.json`, `compare.svg` and `compare.md`. */
 export function saveResults(results: Results, directory: string): void {
   saveDataAndChart(results, directory);
-  writeFileSync(join(directory, 'compare.md'), `${renderTable(results, { showRanges: true })}\n`);
+  writeFileSync(join(directory, 'compare.md'), `${renderTable(results)}\n`);
 }
 
 /** Updates the README and the documentation of the checkout at `root`. */
 export function publishResults(results: Results, root: string): void {
-  const chart = `![Bar charts of the results in the table below](${PUBLISHED_DIRECTORY}/compare.svg)`;
+  const chart = `![Bar charts of the comparison](${PUBLISHED_DIRECTORY}/compare.svg)`;
   const rawResults = 'The raw results are in [`compare.json`](images/compare.json).';
   const sections = {
-    'README.md': `${chart}\n\n${renderTable(results, { showRanges: false })}`,
-    'docs/benchmarks.md': `${renderTable(results, { showRanges: true })}\n\n${rawResults}`,
+    'README.md': chart,
+    'docs/benchmarks.md': `${renderTable(results)}\n\n${rawResults}`,
   };
   // Both pages are rendered before anything is written, so that a missing marker leaves all files unchanged.
   const pages = Object.entries(sections).map(([page, section]) => {

@@ -24,15 +24,13 @@ function results(trials: readonly Trial[], overrides: Partial<Results> = {}): Re
   return { machine, hasIpvs: true, sizes: fullSizes, missing: {}, trials, ...overrides };
 }
 
-const table = (input: Results) => renderTable(input, { showRanges: false });
-
 describe('the table', () => {
   test('shows medians, marks the best system even if it is not Ruche, and describes the run', () => {
     const trials = [ok('swarm', 900), ok('ruche', 1_200), ok('ruche', 9_000), ok('ruche', 1_500)];
-    expect(table(results(trials)).split('\n')).toEqual([
+    expect(renderTable(results(trials)).split('\n')).toEqual([
       '| Workload | Ruche | Docker Swarm |',
       '|---|--:|--:|',
-      '| Scale from 1 to 30 replicas | 1.5 s | **900 ms** |',
+      '| Scale from 1 to 30 replicas | 1.5 s (1.2 s to 9.0 s) | **900 ms** |',
       '',
       'Lower is better, and the best result in each row is bold. Each value is the median of 1 to 3 rounds.',
       'The best and the worst round typically differ by 520% of the value, and at most by 520% (Ruche in "Scale from 1 to 30 replicas").',
@@ -41,44 +39,55 @@ describe('the table', () => {
     ]);
   });
 
-  test('shows the range of the samples on request', () => {
-    const text = renderTable(results([ok('ruche', 100), ok('ruche', 300), ok('swarm', 400)]), { showRanges: true });
-    expect(text).toContain('| **200 ms** (100 ms to 300 ms) | 400 ms |');
+  test('says why a system cannot run a workload', () => {
+    const requests: Trial = {
+      ...ok('ruche', 0),
+      workload: 'failed-requests',
+      status: 'ok',
+      values: { 'failed-requests': 3 },
+    };
+    const trials = [requests, ok('swarm', 400)];
+    expect(renderTable(results(trials, { hasIpvs: false }))).toContain('Docker Swarm: its load balancer requires IPVS');
+    expect(renderTable(results(trials))).not.toContain('IPVS');
   });
 
   test('summarizes the spread between rounds, unless there is only one', () => {
     const rounds = (system: SystemId, spread: number) => [ok(system, 100 - spread / 2), ok(system, 100 + spread / 2)];
-    const text = table(results([...rounds('ruche', 2), ...rounds('swarm', 40), ...rounds('nomad', 10)]));
+    const text = renderTable(results([...rounds('ruche', 2), ...rounds('swarm', 40), ...rounds('nomad', 10)]));
     expect(text).toContain('typically differ by 10% of the value, and at most by 40% (Docker Swarm in');
-    expect(table(results([ok('ruche', 100)]))).not.toContain('differ');
+    expect(renderTable(results([ok('ruche', 100)]))).not.toContain('differ');
   });
 
   test('marks all systems whose rounded values tie', () => {
-    expect(table(results([ok('ruche', 1_210), ok('swarm', 1_240)]))).toContain('| **1.2 s** | **1.2 s** |');
+    expect(renderTable(results([ok('ruche', 1_210), ok('swarm', 1_240)]))).toContain('| **1.2 s** | **1.2 s** |');
   });
 
   test('shows a failure with its reason, even if other rounds succeeded', () => {
-    const text = table(results([ok('ruche', 100), failed('ruche', 'timed out\nlog excerpt'), ok('swarm', 400)]));
+    const text = renderTable(results([ok('ruche', 100), failed('ruche', 'timed out\nlog excerpt'), ok('swarm', 400)]));
     expect(text).toContain('| failed <sup>1</sup> | 400 ms |');
     expect(text).toMatch(/\n1\. Ruche: timed out\.$/);
   });
 
   test('shows n/a for a workload that a system did not run', () => {
-    const text = table(results([ok('ruche', 100), busy]));
+    const text = renderTable(results([ok('ruche', 100), busy]));
     expect(text).toContain('| 100 ms | n/a <sup>1</sup> |');
     expect(text).toContain('1. Docker Swarm: the run did not include this workload.');
   });
 
   test('explains why a system was left out', () => {
-    const text = table(results([ok('ruche', 100)], { missing: { nomad: 'it is not installed' } }));
+    const text = renderTable(results([ok('ruche', 100)], { missing: { nomad: 'it is not installed' } }));
     expect(text).toContain('| Workload | Ruche |\n');
     expect(text).toContain('Nomad was left out: it is not installed.');
   });
 
   test('prints a shared note once, and mentions IPVS only if the kernel does not have it', () => {
-    expect(table(results([busy])).match(/<sup>\d<\/sup>|^\d\./gm)).toEqual(['<sup>1</sup>', '<sup>1</sup>', '1.']);
-    expect(table(results([busy]))).not.toContain('IPVS');
-    expect(table(results([busy], { hasIpvs: false }))).toContain('This kernel has no IPVS');
+    expect(renderTable(results([busy])).match(/<sup>\d<\/sup>|^\d\./gm)).toEqual([
+      '<sup>1</sup>',
+      '<sup>1</sup>',
+      '1.',
+    ]);
+    expect(renderTable(results([busy]))).not.toContain('IPVS');
+    expect(renderTable(results([busy], { hasIpvs: false }))).toContain('This kernel has no IPVS');
   });
 });
 
@@ -150,8 +159,8 @@ describe('publishing', () => {
   test('writes both pages, the chart and results that can be read again', () => {
     const root = createCheckout(page);
     publishResults(published, root);
-    for (const file of ['README.md', 'docs/benchmarks.md'])
-      expect(readFileSync(join(root, file), 'utf8')).toContain(table(published));
+    expect(readFileSync(join(root, 'README.md'), 'utf8')).toContain('docs/images/compare.svg');
+    expect(readFileSync(join(root, 'docs/benchmarks.md'), 'utf8')).toContain(renderTable(published));
     expect(readFileSync(join(root, 'docs/images/compare.svg'), 'utf8')).toBe(renderChart(published));
     expect(readResults(join(root, 'docs/images/compare.json'))).toEqual(published);
   });

@@ -64,6 +64,14 @@ export function mergeResults(earlier: Results, later: Results): Results {
   return { ...later, hasIpvs: earlier.hasIpvs || later.hasIpvs, missing: Object.fromEntries(missing), trials };
 }
 
+/** Returns why a system cannot run a workload, or `undefined` if it can. */
+export function whyUnsupported(workload: WorkloadId, system: SystemId, hasIpvs: boolean): string | undefined {
+  if (workload !== 'failed-requests') return undefined;
+  if (system === 'nomad') return 'it has no load balancer';
+  if (system === 'swarm' && !hasIpvs) return 'its load balancer requires IPVS, which this kernel does not have';
+  return undefined;
+}
+
 export type Cell = { readonly system: SystemId } & (
   | { readonly status: 'ok'; readonly value: number; readonly samples: readonly number[]; readonly isBest: boolean }
   | { readonly status: 'failed' | 'n/a'; readonly reason: string }
@@ -80,7 +88,7 @@ export function summarizeResults({ trials, sizes, hasIpvs }: Results): Summary {
   const rows = describeRows(sizes, hasIpvs)
     .filter((row) => trials.some(({ workload }) => workload === row.workload))
     .map((row) => {
-      const cells = systems.map((system) => summarizeCell(row, system, trials));
+      const cells = systems.map((system) => summarizeCell(row, system, trials, hasIpvs));
       const values = cells.flatMap((cell) => (cell.status === 'ok' ? [cell.value] : []));
       // Values that look the same after rounding share the first place.
       const best = values.length > 1 ? formatValue(Math.min(...values), row.unit) : undefined;
@@ -92,7 +100,9 @@ export function summarizeResults({ trials, sizes, hasIpvs }: Results): Summary {
 }
 
 /** One failed trial makes the cell a failure, because the median of the other trials would hide it. */
-function summarizeCell(row: Row, system: SystemId, all: readonly Trial[]): Cell {
+function summarizeCell(row: Row, system: SystemId, all: readonly Trial[], hasIpvs: boolean): Cell {
+  const reason = whyUnsupported(row.workload, system, hasIpvs);
+  if (reason !== undefined) return { system, status: 'n/a', reason };
   const trials = all.filter((trial) => trial.workload === row.workload && trial.system === system);
   const failure = trials.find((trial) => trial.status === 'failed');
   if (failure !== undefined) return { system, status: 'failed', reason: failure.reason };

@@ -8,9 +8,11 @@ export const workloadIds = [
   'stack',
   'leader-failover',
   'node-failure',
+  'failed-requests',
   'api',
   'logs',
   'memory',
+  'memory-deployed',
 ] as const;
 export type WorkloadId = (typeof workloadIds)[number];
 
@@ -53,11 +55,13 @@ export type MetricId =
   | 'stack'
   | 'leader-failover'
   | 'node-failure'
+  | 'failed-requests'
   | 'api-create'
   | 'api-list'
   | 'logs'
   | 'memory-idle'
-  | 'memory-loaded';
+  | 'memory-loaded'
+  | 'memory-deployed';
 
 /** A row of the table and a panel of the chart. A lower value is better in every row. */
 export interface Row {
@@ -100,7 +104,7 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
     workload,
     metric,
     title,
-    unit: workload === 'memory' ? 'bytes' : 'ms',
+    unit: workload.startsWith('memory') ? 'bytes' : 'ms',
     ...(note !== undefined && { note }),
   });
   return [
@@ -113,10 +117,12 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
     row('stack', 'stack', `Deploy a stack of ${sizes.stackServices} services`, stack),
     row('leader-failover', 'leader-failover', 'Leader fails: next write succeeds', leader),
     row('node-failure', 'node-failure', `Worker fails: ${failedReplicas} replacements run`, node),
+    row('failed-requests', 'failed-requests', 'Worker fails: requests stop failing', node),
     row('api', 'api-create', 'API: create a service', api),
     row('api', 'api-list', `API: list ${sizes.listedServices} services`, api),
     row('logs', 'logs', `Read ${sizes.logLines.toLocaleString('en-US')} log lines`, logs),
     row('memory', 'memory-idle', 'Memory with no tasks', memory),
     row('memory', 'memory-loaded', `Memory with ${replicas} tasks`, memory),
+    row('memory-deployed', 'memory-deployed', 'Memory after a deployment', memory),
   ];
 }

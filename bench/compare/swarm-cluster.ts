@@ -2,7 +2,7 @@ import { FrameParser } from '../../src/base/index.ts';
 import { Client, type Json } from '../lifecycle/client.ts';
 import type { StartDaemon } from './daemons.ts';
 import type { Host } from './hosts.ts';
-import { type Cluster, type ClusterOptions, IMAGE, type Service, type Stack } from './system.ts';
+import { type Cluster, type ClusterOptions, IMAGE, PUBLISHED_PORT, type Service, type Stack } from './system.ts';
 
 const NETWORK = 'compare';
 const STACK_LABEL = 'com.docker.stack.namespace';
@@ -162,7 +162,9 @@ export class SwarmCluster implements Cluster {
       },
       Mode: { Replicated: { Replicas: replicas } },
       UpdateConfig: { Parallelism: parallelism, Order: 'stop-first' },
-      ...(isPublished && { EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 }] } }),
+      ...(isPublished && {
+        EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: PUBLISHED_PORT }] },
+      }),
     };
   }
 }

@@ -2,6 +2,7 @@ import type { Host, Testbed } from './hosts.ts';
 
 /** The tag is not `latest`, because Nomad always pulls an image with that tag. */
 export const IMAGE = 'busybox:compare';
+export const PUBLISHED_PORT = 8080;
 
 /** A service in terms that every system supports. Its tasks stop on SIGKILL and are replaced without a delay. */
 export interface Service {

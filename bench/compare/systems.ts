@@ -4,7 +4,7 @@ import { delimiter, join, resolve } from 'node:path';
 import { messageOf, unreachable } from '../../src/base/index.ts';
 import { run, succeed } from '../../test/support/command.ts';
 import { hasMicromamba, installFromConda } from '../../test/support/conda.ts';
-import { DOCKERD } from '../../test/support/dockerd.ts';
+import { installReferenceEngine, requiresReferenceDocker } from '../../test/support/reference-docker.ts';
 import { rucheDaemon, startDockerd } from './daemons.ts';
 import { NomadCluster } from './nomad-cluster.ts';
 import type { SystemId } from './results.ts';
@@ -22,24 +22,24 @@ export interface MissingSystem {
  * @param directory A temporary directory that exists until the end of the run.
  */
 export async function findSystem(id: SystemId, directory: string): Promise<System | MissingSystem> {
-  if (id !== 'ruche' && !existsSync(DOCKERD)) return { reason: `${DOCKERD} is not installed` };
+  if (id !== 'ruche' && requiresReferenceDocker.skip) return { reason: 'dockerd or mmdebstrap is not installed' };
   switch (id) {
     case 'ruche':
     case 'ruche-docker': {
       const { program, version } = await buildRuche(directory);
       const startDaemon = rucheDaemon(program, id === 'ruche' ? 'embedded' : 'docker');
       return {
-        version: id === 'ruche' ? version : `${version} with Docker ${await versionOf(DOCKERD)}`,
+        version: id === 'ruche' ? version : `${version} with Docker ${await dockerVersion()}`,
         start: (options) => SwarmCluster.start(options, startDaemon),
       };
     }
     case 'swarm':
-      return { version: await versionOf(DOCKERD), start: (options) => SwarmCluster.start(options, startDockerd) };
+      return { version: await dockerVersion(), start: (options) => SwarmCluster.start(options, startDockerd) };
     case 'nomad': {
       const program = await findNomad();
       if (typeof program !== 'string') return program;
       return {
-        version: `${await versionOf(program)} with Docker ${await versionOf(DOCKERD)}`,
+        version: `${await versionOf(program)} with Docker ${await dockerVersion()}`,
         start: (options) => NomadCluster.start(options, program),
       };
     }
@@ -69,6 +69,10 @@ async function findNomad(): Promise<string | MissingSystem> {
   } catch (error) {
     return { reason: `the installation from conda-forge failed: ${messageOf(error)}` };
   }
+}
+
+async function dockerVersion(): Promise<string> {
+  return versionOf(join(await installReferenceEngine(), 'dockerd'));
 }
 
 async function versionOf(program: string, ...args: readonly string[]): Promise<string> {

@@ -11,12 +11,8 @@ import {
 } from './results.ts';
 import type { Row } from './rows.ts';
 
-/**
- * Renders the results as a Markdown table, followed by the conditions of the run and numbered notes.
- *
- * @param showRanges Adds the lowest and highest sample to each cell that has several.
- */
-export function renderTable(results: Results, { showRanges }: { readonly showRanges: boolean }): string {
+/** Renders the results as a Markdown table, followed by the conditions of the run and numbered notes. */
+export function renderTable(results: Results): string {
   const { systems, rows } = summarizeResults(results);
   const notes: string[] = [];
   const reference = (note: string | undefined) => {
@@ -28,7 +24,7 @@ export function renderTable(results: Results, { showRanges }: { readonly showRan
     const text = formatCell(cell, unit);
     if (cell.status !== 'ok') return text + reference(`${systemNames[cell.system]}: ${formatReason(cell.reason)}`);
     const range = [Math.min(...cell.samples), Math.max(...cell.samples)].map((value) => formatValue(value, unit));
-    const suffix = showRanges && cell.samples.length > 1 ? ` (${range.join(' to ')})` : '';
+    const suffix = cell.samples.length > 1 ? ` (${range.join(' to ')})` : '';
     return (cell.isBest ? `**${text}**` : text) + suffix;
   };
   const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;

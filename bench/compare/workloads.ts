@@ -3,7 +3,10 @@ import { assert, messageOf } from '../../src/base/index.ts';
 import { poll } from '../lifecycle/client.ts';
 import { timed } from '../runner/bench.ts';
 import { median } from '../runner/statistics.ts';
+import { importLargeImage } from './daemons.ts';
+import { startDialer } from './dialer.ts';
 import type { Host, Testbed } from './hosts.ts';
+import { timeUntilRequestsSucceed } from './requests.ts';
 import type { MetricId, Sizes, WorkloadId } from './rows.ts';
 import type { Cluster, Service, Stack, System } from './system.ts';
 
@@ -14,6 +17,8 @@ const TIMEOUT_PER_REPLICA_MS = 2_000;
 const SETTLE_MS = 1_000;
 /** Memory is sampled after this pause. The benchmark does not force a garbage collection. */
 const MEMORY_SETTLE_MS = 3_000;
+/** The time that a system has to return the memory that a deployment needed. */
+const DEPLOYMENT_SETTLE_MS = 45_000;
 /** A host fails at a random time within this period, so that the failure is not aligned with its heartbeats. */
 const FAILURE_JITTER_MS = 5_000;
 const FAILOVER_TIMEOUT_MS = 90_000;
@@ -102,6 +107,25 @@ export const workloads: Readonly<Record<WorkloadId, (context: WorkloadContext) =
     return { 'node-failure': await target.timeUntilRunning(web, async () => undefined) };
   },
 
+  async 'failed-requests'({ system, testbed, signal }) {
+    const [manager, failing, healthy] = await testbed.createHosts(3);
+    assert(manager !== undefined && failing !== undefined && healthy !== undefined, 'the testbed has three hosts');
+    const cluster = await system.start({ testbed, managers: [manager], runsTasksOnManagers: false, signal });
+    await cluster.addWorker(failing);
+    await cluster.addWorker(healthy);
+    await cluster.createNetwork();
+    const web = service({ replicas: 2, isPublished: true });
+    await cluster.create(web);
+    await poll('each worker runs a task', async () => new Set(await cluster.runningTasks(web)).size === 2, { signal });
+    const dial = startDialer(testbed);
+    await timeUntilRequestsSucceed(dial, manager.address, signal);
+    await delay(Math.random() * FAILURE_JITTER_MS, undefined, { signal });
+    await failing.fail();
+    const elapsedMs = await timeUntilRequestsSucceed(dial, manager.address, signal);
+    if (elapsedMs === 0) throw new Error('no request was sent to the failed worker');
+    return { 'failed-requests': elapsedMs };
+  },
+
   async api(context) {
     const { cluster } = await startSingleNode(context);
     const { listedServices, requests } = context.sizes;
@@ -137,6 +161,20 @@ export const workloads: Readonly<Record<WorkloadId, (context: WorkloadContext) =
     await node.create(service({ replicas: context.sizes.replicas }));
     return { 'memory-idle': idle, 'memory-loaded': await node.measureMemory() };
   },
+
+  async 'memory-deployed'(context) {
+    const node = await startSingleNode(context);
+    await node.importLargeImage();
+    await node.deploy({
+      name: 'shop',
+      services: ['db', 'cache', 'worker'].map((name) => service({ name, replicas: 1 })),
+    });
+    await node.cluster.createNetwork();
+    const web = service({ replicas: 2, isPublished: true });
+    await node.create(web);
+    await node.update({ ...web, revision: 2 });
+    return { 'memory-deployed': await node.measureMemory(DEPLOYMENT_SETTLE_MS) };
+  },
 };
 
 function service(overrides: Partial<Service> & Pick<Service, 'replicas'>): Service {
@@ -165,6 +203,10 @@ class TaskHost {
   /** Starts one task, so that the next measurement does not include work that a system does only once. */
   async warmUp(): Promise<void> {
     await this.create(service({ name: 'warm-up', replicas: 1 }));
+  }
+
+  importLargeImage(): Promise<void> {
+    return importLargeImage(this.#host);
   }
 
   /** Creates a service. Returns the time until its tasks were running, but resolves only when it has settled. */
@@ -226,8 +268,8 @@ class TaskHost {
   }
 
   /** Returns the proportional set size (PSS) of all processes on the host except the tasks, in bytes. */
-  async measureMemory(): Promise<number> {
-    await delay(MEMORY_SETTLE_MS, undefined, { signal: this.#signal });
+  async measureMemory(pauseMs = MEMORY_SETTLE_MS): Promise<number> {
+    await delay(pauseMs, undefined, { signal: this.#signal });
     this.#host.assertRunning();
     return this.#host
       .processes()
