@@ -68,7 +68,7 @@ export async function checkProjectFiles(
     // The directory may have been the data of a server, which this client does not have.
     const hasVanished = isUnversioned && Image === undefined;
     // The same goes for files that an earlier deployment sent, if Git now ignores them or this checkout never had them.
-    const lacksUntracked = !isUnversioned && !policy.isRollback && mayHaveUntrackedFiles(update);
+    const mayDeleteUntracked = !isUnversioned && !policy.isRollback && mayHaveUntrackedFiles(update);
     for (const record of update.copies) {
       const subject = `${sanitizeLine(Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
@@ -77,7 +77,7 @@ export async function checkProjectFiles(
         );
         continue;
       }
-      const found = await compare(update, record, hasVanished || lacksUntracked);
+      const found = await compare(update, record, hasVanished || mayDeleteUntracked);
       if (found.written + found.deleted === 0) continue;
       const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
       if (isUnversioned) report.questions.push(`${summary}, and not all of its files are in Git`);
@@ -85,7 +85,7 @@ export async function checkProjectFiles(
       if (found.conflictCount === 0) continue;
       let cause = 'the application has also created or changed';
       if (hasVanished) cause = 'the project no longer has any file there, which would delete';
-      else if (lacksUntracked && found.deleted > 0)
+      else if (mayDeleteUntracked && found.deleted > 0)
         cause = 'the volume may have files that are not in Git, and the project would delete or replace';
       const conflict = `${subject}: ${cause} ${listConflicts(found)}`;
       if (policy.resolution === undefined) unresolved.push(conflict);

@@ -21,7 +21,8 @@ import { applySwarmUpdate, requireCluster } from './update.ts';
 /** Routes for `docker swarm`, plus the backup endpoint. */
 export function swarmRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    route('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
+    // A deadline would report a failure on a slow machine, where the cluster is then created after all.
+    unboundedRoute('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
     route('POST /swarm/join', 'cluster', 'update', (exchange) => joinSwarm(ports, exchange)),
     // Leaving waits for the tasks' stop grace periods, and it has its own timeout.
     unboundedRoute('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
