@@ -168,9 +168,12 @@ async function findUnprotected(daemon: DaemonAddress, statuses: readonly BackupS
   if (!response.ok && response.status === 404) return [];
   if (!response.ok) throw responseError(response);
   const scheduled = new Set(statuses.filter(({ Schedule }) => Schedule).map(({ Name }) => Name));
+  // A rehearsal has no schedules. The request fails unless this cluster was restored.
+  const restore = scheduled.size === 0 ? await callApi(daemon, v1('GET /cluster-restore')) : undefined;
+  const isRehearsal = restore?.ok === true && restore.body.IsRehearsal;
   return response.body.flatMap((record) => {
     const { Name, Hostname, LastBackup } = record;
-    const Problem = protectionProblem(record, scheduled);
+    const Problem = isRehearsal ? 'a rehearsal takes no backups' : protectionProblem(record, scheduled);
     return Problem === undefined
       ? []
       : { Name, Hostname, State: 'unprotected', SucceededAt: LastBackup?.Time, Problem };
