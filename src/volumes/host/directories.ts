@@ -1,4 +1,6 @@
 import { constants } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { checkStackVolume } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
@@ -39,6 +41,23 @@ export async function findDirectory(
   if (found.driver !== 'local' || Object.keys(found.options).length > 0)
     throw refused(`volume ${Name} has a driver or driver options, and only plain local volumes can be copied`);
   return await volumes.mountPoint(Name, signal);
+}
+
+/** Both engines still list a local volume whose directory someone has deleted, but no container can mount it. This makes it an empty one. */
+export async function recreateDeletedDirectory(
+  { volumes }: HostEngines,
+  name: string,
+  labels: Readonly<Record<string, string>>,
+  signal: AbortSignal,
+): Promise<void> {
+  if (process.getuid?.() !== 0) return;
+  const dataDirectory = await volumes.mountPoint(name, signal);
+  const volumeDirectory = dirname(dataDirectory);
+  // The daemon cannot see the directories of an engine that is in a container.
+  if ((await statHostPath(dirname(volumeDirectory))) === undefined) return;
+  if ((await statHostPath(volumeDirectory)) !== undefined) return;
+  await volumes.create(name, labels);
+  await mkdir(dataDirectory, { recursive: true });
 }
 
 /** Like `findDirectory`, but it refuses a volume that does not exist. */

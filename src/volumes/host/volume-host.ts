@@ -22,7 +22,14 @@ import {
   type VolumeRequest,
 } from '../transport/operations.ts';
 import { pack } from './archive.ts';
-import { type HostEngines, inspectUsers, probeHostPath, removeEndedTasks, requireDirectory } from './directories.ts';
+import {
+  type HostEngines,
+  inspectUsers,
+  probeHostPath,
+  recreateDeletedDirectory,
+  removeEndedTasks,
+  requireDirectory,
+} from './directories.ts';
 import { dump, load } from './dump.ts';
 import { openMarkFiles } from './mark-files.ts';
 import { VolumeMarks } from './marks.ts';
@@ -192,6 +199,8 @@ export class VolumeHost {
       found.labels?.[STACK_LABEL] !== Labels[STACK_LABEL]
     )
       throw refused(`volume ${Name} does not belong to the stack ${Labels[STACK_LABEL]}`);
+    if (found?.driver === 'local' && Object.keys(found.options).length === 0)
+      await recreateDeletedDirectory(this.#engines, Name, found.labels ?? {}, signal);
     if (found !== undefined && deletesData) {
       await removeEndedTasks(this.#engines, Name, signal);
       await volumes.remove(Name);

@@ -176,6 +176,15 @@ for (const [engine, node, options] of [
       await ruche(`volume reset ${volume} --yes`);
       await runningTask(`${engine}_db`);
 
+      // The engine still lists a volume whose directory was deleted.
+      const mountPoint = await dockerOn(node)(`volume inspect -f {{.Mountpoint}} ${volume}`);
+      expect(mountPoint).toContain(`/${volume}/_data`);
+      await labOk(['exec', '--lab', swarm.lab.name, node, 'rm', '-r', mountPoint.replace('/_data', '')]);
+      await docker(`service update -d --force ${engine}_db`);
+      await waitForStatus('is not the one that had the data');
+      await ruche(`volume reset ${volume} --yes`);
+      await runningTask(`${engine}_db`);
+
       expect(await ruche(`stack rm ${engine}`)).toContain(`The volume ${volume} stays on ${node}.`);
       expect((await tryRuche(`node remove ${node}`)).stderr).toContain(`it has data in ${volume}`);
       expect(await ruche(`volume rm ${volume} --yes`)).toContain(`Delete volume ${volume} on ${node}`);

@@ -119,6 +119,9 @@ export class VolumeStore {
       const existing = this.#volumes.get(name);
       if (existing !== undefined) {
         if (container !== undefined) this.addReference(name, container);
+        // Only an explicit creation replaces a directory that someone has deleted.
+        else if ((await readIfExists(join(this.#directory, name, 'volume.json'))) === undefined)
+          await this.#create(existing);
         return { record: existing, isNew: false };
       }
       const record: VolumeRecord = {
