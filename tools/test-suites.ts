@@ -29,6 +29,7 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'src/raft/mutation.test.ts',
   'test/sim/cli/soak.test.ts',
   'test/sim/multi-manager.test.ts',
+  'test/sim/overload.test.ts',
   'test/sim/pool/pool.test.ts',
   'test/sim/recovery.test.ts',
   'test/sim/regressions.test.ts',

@@ -18,6 +18,10 @@ export interface LeaderContactOptions {
   readonly uptimeNow: () => Instant;
   /** Returns the cluster's current heartbeat period for agents, in milliseconds. */
   readonly heartbeatPeriodMs: () => number;
+  /** Returns the milliseconds that are added to the timeout. A manager that is only slow must not close its sessions. */
+  readonly extraTimeoutMs?: () => number;
+  /** Called with the duration of each successful probe that did not have to wait for an election. */
+  readonly onProbed?: (durationMs: number) => void;
   readonly onEstablished: () => void;
   readonly onLost: () => void;
 }
@@ -67,10 +71,13 @@ export class LeaderContact {
   async #probe(): Promise<void> {
     const { uptimeNow, clock, log } = this.#options;
     const [sentAt, sentAtOnClock] = [uptimeNow(), clock.now()];
+    const { term, leader } = log.leadership();
     // The specific error is irrelevant, because any failure means that the leader did not respond.
     const [result] = await Promise.allSettled([log.readBarrier()]);
     if (this.#isStopped) return;
     if (result.status === 'fulfilled') {
+      const hadSameLeader = this.#isEstablished && leader !== undefined && term === log.leadership().term;
+      if (hadSameLeader) this.#options.onProbed?.(uptimeNow() - sentAt);
       this.#confirmedAt = sentAtOnClock;
       this.#onProbeSucceeded(sentAt);
     }
@@ -88,8 +95,9 @@ export class LeaderContact {
   }
 
   #remainingMs(): number {
-    const { heartbeatPeriodMs, uptimeNow } = this.#options;
-    return this.#lastProbeSentAt + Math.max(MIN_TIMEOUT_MS, TIMEOUT_PERIODS * heartbeatPeriodMs()) - uptimeNow();
+    const { heartbeatPeriodMs, uptimeNow, extraTimeoutMs } = this.#options;
+    const timeoutMs = Math.max(MIN_TIMEOUT_MS, TIMEOUT_PERIODS * heartbeatPeriodMs()) + (extraTimeoutMs?.() ?? 0);
+    return this.#lastProbeSentAt + timeoutMs - uptimeNow();
   }
 
   #checkExpiry(): void {

@@ -45,6 +45,7 @@ export interface LoopRunnerOptions {
   readonly nextTurn: NextTurn;
   /** Prevents `view` from changing until the returned function is called. */
   readonly pinView: () => Cancel;
+  readonly load?: { readonly rolloutSlowdown: number };
   readonly log: ManagerLog;
   /** Called for each quarantined object, for metrics. */
   readonly onQuarantined?: (report: QuarantineReport) => void;
@@ -144,7 +145,8 @@ export class LoopRunner {
       this.#isDirty = true;
       return [];
     }
-    const context = { ...this.#context, now: storeNow(), clockOffsetMs: clockOffsetMs(view) };
+    const rolloutSlowdown = this.#options.load?.rolloutSlowdown ?? 1;
+    const context = { ...this.#context, rolloutSlowdown, now: storeNow(), clockOffsetMs: clockOffsetMs(view) };
     const steps = loop.reconcileInSteps?.(view, context) ?? inOneStep(() => loop.reconcile(view, context));
     const release = pinView();
     try {

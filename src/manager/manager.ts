@@ -48,10 +48,19 @@ import {
   type SnapshotHooks,
   StoreStateMachine,
 } from '../replication/index.ts';
-import type { ManagerConnection } from '../rpc/index.ts';
+import type { LoadReport, ManagerConnection } from '../rpc/index.ts';
 import { type Commit, type Outcome, Store, type Transaction, type View } from '../store/index.ts';
 import { forceNewCluster } from './bootstrap.ts';
-import { Dispatcher, NO_CONTACT, type Peer, type QueryManager, UnownedNodes } from './dispatcher/index.ts';
+import {
+  ClusterLoad,
+  DelayMeter,
+  Dispatcher,
+  NO_CONTACT,
+  type Peer,
+  type QueryLoad,
+  type QueryManager,
+  UnownedNodes,
+} from './dispatcher/index.ts';
 import { managerError } from './errors.ts';
 import { JobRunner } from './job-runner.ts';
 import { LeaderContact } from './leader-contact.ts';
@@ -107,6 +116,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly nextTurn?: NextTurn;
   /** Queries another manager about whether its nodes have applied a change. Absent if there are no other managers. */
   readonly queryManager?: QueryManager;
+  /** Asks another manager how busy it is. Absent if there are no other managers. */
+  readonly queryLoad?: QueryLoad;
   /** Tells a manager whose daemon has crashed from one whose host is dead. It must not reject. */
   readonly isHostRunning?: (address: string) => Promise<boolean>;
   /** The maximum number of tasks per assignments message. Tests use it to force smaller chunks. */
@@ -216,6 +227,8 @@ export class Manager {
   readonly #runners: readonly LoopRunner[];
   readonly #createJobRunners: () => readonly JobRunner[];
   readonly #uptime: UptimeClock;
+  readonly #delays: DelayMeter;
+  readonly #load: ClusterLoad;
   readonly #contact: LeaderContact;
   readonly #remoteManagers: RemoteManagers;
   /** Logs the nodes whose joins, sessions or messages were rejected. */
@@ -257,11 +270,28 @@ export class Manager {
       withTimeout(clock, { what: `probing manager ${id}`, ...limit }, async (inner) =>
         options.queryManager?.(id, { index, networks: [] }, inner),
       );
-    const shared = { ...options, view: store, proposer: this.#proposer, storeNow, uptimeNow, nextTurn: yieldTurn };
-    const pinView = () => machine.pause();
-    this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, pinView, loop }));
     this.#remoteManagers = new RemoteManagers(store, nodeId);
     const managers = () => this.#remoteManagers.all();
+    this.#delays = new DelayMeter(clock, () => this.#dispatcher.hasBacklog);
+    this.#load = new ClusterLoad({
+      ...options,
+      view: store,
+      uptimeNow,
+      managers,
+      ownReport: () => this.loadReport(),
+      onReport: (manager, report) => this.#dispatcher.onLoadReport(manager, report),
+    });
+    const shared = {
+      ...options,
+      view: store,
+      load: this.#load,
+      proposer: this.#proposer,
+      storeNow,
+      uptimeNow,
+      nextTurn: yieldTurn,
+    };
+    const pinView = () => machine.pause();
+    this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, pinView, loop }));
     const certificateOptions = { ...shared, wall: options.wall ?? clock, credentials: options.credentials };
     const admission = new Admission({ ...certificateOptions, managers });
     this.rejections = admission.rejections;
@@ -285,6 +315,8 @@ export class Manager {
       clock,
       uptimeNow,
       heartbeatPeriodMs: () => heartbeatPeriodMs(this.#store.cluster()?.Spec ?? {}),
+      extraTimeoutMs: () => this.#load.extraTimeoutMs,
+      onProbed: (durationMs) => this.#delays.recordBarrier(durationMs),
       onEstablished: () => this.#dispatcher.start(),
       onLost: () => this.#dispatcher.stop(NO_CONTACT),
     });
@@ -325,6 +357,8 @@ export class Manager {
       this.#raftLog.onLeadership((leadership) => this.#onLeadershipChange(leadership)),
     );
     this.#onLeadershipChange(this.#raftLog.leadership());
+    this.#delays.start();
+    this.#load.start();
     const contact = this.#contact.start();
     if (!isSoleVoter) return;
     await contact;
@@ -368,6 +402,10 @@ export class Manager {
       objects: new Map(kindNames.filter((kind) => kinds[kind].countInMetrics).map((kind) => [kind, store.count(kind)])),
       sessions: this.#dispatcher.sessionCount,
     };
+  }
+
+  loadReport(): LoadReport {
+    return { delayMs: this.#delays.delayMs, ...this.#dispatcher.sessionLoad };
   }
 
   /** Returns the current store time in milliseconds. */
@@ -505,6 +543,8 @@ export class Manager {
     for (const runner of [...this.#runners, ...this.#jobRunners]) runner.stop();
     const hasContact = this.#contact.isEstablished;
     this.#contact.stop();
+    this.#delays.stop();
+    this.#load.stop();
     if (hasContact) await this.#dispatcher.disconnect(reason);
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
     this.#stopLeading();

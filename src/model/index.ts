@@ -202,7 +202,7 @@ export {
   routesOfHost,
 } from './ingress/routes.ts';
 export {
-  allowsRange,
+  allowedRanges,
   type CheckedPort,
   checkedPortOf,
   claimedRoutes,

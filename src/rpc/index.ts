@@ -33,6 +33,8 @@ export {
   imageNeeded,
   imageResolve,
   imageSizes,
+  type LoadReport,
+  managerLoad,
   managerResign,
   type NetworksChange,
   networkAttach,
@@ -69,12 +71,13 @@ export type {
   RecordDigest,
   RecordGroup,
   RemoteManager,
+  SessionRetry,
   Trust,
 } from './protocol/messages.ts';
 export { isSameAssignment, MAX_RECORD_DIGESTS } from './protocol/messages.ts';
 export type { CallMethod, StreamMethod } from './protocol/method.ts';
 export { type RecordDecoder, sharedRecordDecoder } from './protocol/record-codec.ts';
-export { digestRecords } from './protocol/record-digest.ts';
+export { digestRecords, updateDigest } from './protocol/record-digest.ts';
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
 export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';

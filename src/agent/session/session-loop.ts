@@ -1,13 +1,22 @@
 import { messageOf, sleep } from '../../base/index.ts';
+import type { SessionRetry } from '../../rpc/index.ts';
 import { reconnectDelay, withDeadline } from '../deadline.ts';
-import { RPC_TIMEOUT_MS, rpcTimeoutMs, Session, type SessionEnd, type SessionOptions } from './session.ts';
+import {
+  RPC_TIMEOUT_MS,
+  rpcTimeoutMs,
+  Session,
+  type SessionEnd,
+  type SessionOptions,
+  type SessionTiming,
+} from './session.ts';
 
 /** Maintains a session with a manager, and reconnects with backoff whenever the session ends. */
 export class SessionLoop {
   readonly #options: SessionOptions;
   #current: Session | undefined;
-  /** The heartbeat period of the last session, in milliseconds. */
-  #periodMs = RPC_TIMEOUT_MS;
+  #timing: SessionTiming = { periodMs: RPC_TIMEOUT_MS, extraTimeoutMs: 0 };
+  /** The instruction with which the last attempt ended. */
+  #retry: SessionRetry | undefined;
   #problem: string | undefined = 'no session has been opened yet';
 
   constructor(options: SessionOptions) {
@@ -31,12 +40,13 @@ export class SessionLoop {
       this.#problem = end.reason;
       if (signal.aborted) return;
       log.info({ reason: end.reason }, 'session ended');
-      if (end.wasOpen) onLost(end.reason);
+      if (end.wasOpen) onLost(end.reason, end.retry !== undefined);
       if (end.removed) {
         onRemoved(end.reason);
         return;
       }
-      await sleep(clock, reconnectDelay(random, attempt++), signal);
+      this.#retry = end.retry;
+      await sleep(clock, end.retry?.afterMs ?? reconnectDelay(random, attempt++), signal);
     }
   }
 
@@ -47,16 +57,16 @@ export class SessionLoop {
 
   async #runSession(signal: AbortSignal, onOpened: () => void): Promise<SessionEnd> {
     const { clock, describe, transport } = this.#options;
-    const limit = { what: 'connecting to a manager', timeoutMs: rpcTimeoutMs(this.#options, this.#periodMs), signal };
+    const limit = { what: 'connecting to a manager', timeoutMs: rpcTimeoutMs(this.#options, this.#timing), signal };
     try {
       const description = await describe(signal);
-      const connection = await withDeadline(clock, limit, (inner) => transport.connect(inner));
-      this.#current = new Session(this.#options, connection, this.#periodMs, onOpened);
+      const connection = await withDeadline(clock, limit, (inner) => transport.connect(inner, this.#retry?.manager));
+      this.#current = new Session(this.#options, connection, this.#timing, onOpened);
       return await this.#current.run(description, signal);
     } catch (error) {
       return { reason: messageOf(error), removed: false, wasOpen: false };
     } finally {
-      this.#periodMs = this.#current?.periodMs ?? this.#periodMs;
+      this.#timing = this.#current?.timing ?? this.#timing;
       this.#current = undefined;
     }
   }

@@ -15,6 +15,7 @@ import type {
   ManagerMessage,
   RecordDigest,
   RemoteManager,
+  SessionRetry,
   Transport,
   Trust,
 } from '../../rpc/index.ts';
@@ -29,6 +30,8 @@ import type { OutboxEntry, StatusOutbox } from './status-outbox.ts';
 export const RPC_TIMEOUT_MS = 5000;
 /** The longest timeout for a manager's response, in milliseconds. Endpoint drains wait for a node whose manager failed. */
 const MAX_RPC_TIMEOUT_MS = 15_000;
+/** The most that a manager can add to the timeouts, in milliseconds. A node must leave a dead manager before drains give up on it. */
+const MAX_EXTRA_TIMEOUT_MS = 10_000;
 /**
  * A manager is considered failed if it does not acknowledge a heartbeat within this many periods. That leaves time to
  * open a session with another manager before the node's tasks are rescheduled.
@@ -95,7 +98,8 @@ export interface SessionOptions {
   /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onOpened: (managers: readonly RemoteManager[] | undefined) => void;
   readonly onClusterInfo: (info: SessionClusterInfo) => void;
-  readonly onLost: (reason: string) => void;
+  /** `wasMoved` is true if the manager has handed the node over to another one. */
+  readonly onLost: (reason: string, wasMoved: boolean) => void;
   /** Called when the cluster has removed this node. No further session is opened. */
   readonly onRemoved: (reason: string) => void;
 }
@@ -114,6 +118,13 @@ export interface SessionEnd {
   readonly reason: string;
   readonly removed: boolean;
   readonly wasOpen: boolean;
+  readonly retry?: SessionRetry;
+}
+
+/** The times that a manager has sent last, in milliseconds. They also apply to the search for the next manager. */
+export interface SessionTiming {
+  readonly periodMs: number;
+  readonly extraTimeoutMs: number;
 }
 
 /**
@@ -123,10 +134,10 @@ export interface SessionEnd {
  * reconnect at such a time add to the load, so the timeout grows with the period. It stays short for a node that needs a
  * lease, because that node must find another manager before the lease expires.
  */
-export function rpcTimeoutMs({ needsLease }: Pick<SessionOptions, 'needsLease'>, heartbeatPeriodMs: number): number {
+export function rpcTimeoutMs({ needsLease }: Pick<SessionOptions, 'needsLease'>, timing: SessionTiming): number {
   if (needsLease?.()) return RPC_TIMEOUT_MS;
-  const halfPeriodMs = Math.floor(heartbeatPeriodMs / 2);
-  return Math.min(MAX_RPC_TIMEOUT_MS, Math.max(RPC_TIMEOUT_MS, halfPeriodMs));
+  const halfPeriodMs = Math.floor(timing.periodMs / 2);
+  return Math.min(MAX_RPC_TIMEOUT_MS, Math.max(RPC_TIMEOUT_MS, halfPeriodMs)) + timing.extraTimeoutMs;
 }
 
 /** One session on one connection. It sends heartbeats, statuses and logs, and receives assignments. */
@@ -144,6 +155,8 @@ export class Session {
   #id: string | undefined;
   #epoch: number | undefined;
   #periodMs: number;
+  #extraTimeoutMs: number;
+  #retry: SessionRetry | undefined;
   /** Whether heartbeats are scheduled often enough for a lease. */
   #isRenewing = false;
   #batch = 0;
@@ -155,10 +168,11 @@ export class Session {
   /** The serialized description that was last sent to the manager. */
   #sentDescription = '';
 
-  /** `periodMs` is the heartbeat period of the previous session, which applies until the manager has sent its own. */
-  constructor(options: SessionOptions, connection: AgentConnection, periodMs: number, onOpened: () => void) {
+  /** `timing` is that of the previous session. It applies until the manager has sent its own. */
+  constructor(options: SessionOptions, connection: AgentConnection, timing: SessionTiming, onOpened: () => void) {
     this.#options = options;
-    this.#periodMs = periodMs;
+    this.#periodMs = timing.periodMs;
+    this.#extraTimeoutMs = timing.extraTimeoutMs;
     this.#connection = connection;
     this.#onOpened = onOpened;
     this.#timers = new Timers(options.clock);
@@ -176,9 +190,10 @@ export class Session {
     });
   }
 
-  /** The heartbeat period that the manager sent last, in milliseconds. */
-  get periodMs(): number {
-    return this.#periodMs;
+  /** A node that needs a lease cannot afford to wait longer for a manager that may have failed. */
+  get timing(): SessionTiming {
+    const extraTimeoutMs = this.#options.needsLease?.() ? 0 : Math.min(this.#extraTimeoutMs, MAX_EXTRA_TIMEOUT_MS);
+    return { periodMs: this.#periodMs, extraTimeoutMs };
   }
 
   async run(description: NodeDescription, signal: AbortSignal): Promise<SessionEnd> {
@@ -202,9 +217,9 @@ export class Session {
     this.#runGuarded('opening the session', () => {
       const applied = appliedFence && { appliedFence, recordDigests: this.#options.recordDigests() };
       // Otherwise the transport would close a silent connection before the session's own timeout has passed.
-      this.#connection.expectMessageEvery?.(this.#periodMs);
+      this.#announceTiming();
       this.#connection.send({ ...request, ...applied });
-      this.#awaitResponse('opening the session', rpcTimeoutMs(this.#options, this.#periodMs));
+      this.#awaitResponse('opening the session', rpcTimeoutMs(this.#options, this.timing));
     });
     try {
       return await this.#ended.promise;
@@ -225,7 +240,8 @@ export class Session {
         return;
       case 'heartbeatAck':
         this.#periodMs = message.heartbeatPeriodMs;
-        this.#connection.expectMessageEvery?.(message.heartbeatPeriodMs);
+        this.#extraTimeoutMs = message.extraTimeoutMs ?? 0;
+        this.#announceTiming();
         this.#timers.cancel('response');
         this.#scheduleHeartbeat();
         if (message.lease !== undefined) this.#renewLease(message.lease);
@@ -243,6 +259,8 @@ export class Session {
         this.#handleStatusesAck(message.batch);
         return;
       case 'sessionEnded':
+        this.#retry = message.retry;
+        this.#extraTimeoutMs = message.extraTimeoutMs ?? this.#extraTimeoutMs;
         this.#close(message.reason, message.removed && !this.#isStale(message.fence));
         return;
       case 'openLogs':
@@ -272,6 +290,8 @@ export class Session {
     this.#id = sessionId;
     this.#epoch = epoch;
     this.#periodMs = message.heartbeatPeriodMs;
+    this.#extraTimeoutMs = message.extraTimeoutMs ?? 0;
+    if (this.#extraTimeoutMs > 0) this.#announceTiming();
     this.#timers.cancel('response');
     this.#onOpened();
     this.#options.log.info({ sessionId }, 'session opened');
@@ -281,6 +301,11 @@ export class Session {
     this.#sendHeartbeat();
     this.#sendStatuses();
     this.#timers.set('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
+  }
+
+  #announceTiming(): void {
+    const { periodMs, extraTimeoutMs } = this.timing;
+    this.#connection.expectMessageEvery?.(periodMs + extraTimeoutMs);
   }
 
   #renewLease({ sentAt, confirmedAgoMs }: { readonly sentAt: number; readonly confirmedAgoMs: number }): void {
@@ -306,8 +331,12 @@ export class Session {
     if (this.#id === undefined) return;
     const request = this.#options.needsLease?.() && { sentAt: Math.floor(this.#options.clock.now()) };
     this.#connection.send({ kind: 'heartbeat', sessionId: this.#id, ...request });
+    const { timing } = this;
     const timeoutMs = Math.max(MIN_HEARTBEAT_TIMEOUT_MS, HEARTBEAT_TIMEOUT_PERIODS * this.#periodMs);
-    this.#awaitResponse('a heartbeat', Math.min(rpcTimeoutMs(this.#options, this.#periodMs), timeoutMs));
+    this.#awaitResponse(
+      'a heartbeat',
+      Math.min(rpcTimeoutMs(this.#options, timing), timeoutMs + timing.extraTimeoutMs),
+    );
   }
 
   #sendHeartbeatEarly(): void {
@@ -392,7 +421,7 @@ export class Session {
     const batch = { kind: 'statuses', sessionId: this.#id, batch: this.#batch, statuses: entries } as const;
     this.#runGuarded('sending task statuses', () => this.#connection.send(batch));
     if (this.#closed.signal.aborted) return;
-    this.#timers.set('ack', ACK_TIMEOUT_MS, () => {
+    this.#timers.set('ack', ACK_TIMEOUT_MS + this.timing.extraTimeoutMs, () => {
       this.#sent = undefined;
       this.#sendStatuses();
     });
@@ -510,7 +539,12 @@ export class Session {
 
   #finish(reason: string, removed: boolean): void {
     this.#connection.close(reason);
-    this.#ended.resolve({ reason, removed, wasOpen: this.#id !== undefined });
+    this.#ended.resolve({
+      reason,
+      removed,
+      wasOpen: this.#id !== undefined,
+      ...(this.#retry && { retry: this.#retry }),
+    });
   }
 }
 

@@ -30,6 +30,8 @@ export interface LoopContext {
   readonly now: Instant;
   /** The time of day minus `now`, for timestamps. The default is zero. */
   readonly clockOffsetMs?: number;
+  /** The divisor of the parallelism of rolling updates. It exceeds the default of 1 while the managers are behind. */
+  readonly rolloutSlowdown?: number;
   /** Source of randomness for new IDs. */
   readonly random: Random;
   /** Set in a pipeline: the view without the changes staged in this pass, which may still fail to commit. */

@@ -25,6 +25,9 @@ import { hasStartingTasks, mayPassSurplus } from './surplus.ts';
  */
 const MONITOR_MARGIN_MS = 1_000;
 
+/** The interval at which a slowed update checks whether the managers have caught up, in milliseconds. */
+const SLOWDOWN_POLL_MS = 5_000;
+
 /**
  * Decides the next step of a rolling update. It handles failures, resolves slots with overlapping tasks, and replaces
  * as many slots as the parallelism allows. The update completes after the last new task has been monitored for the
@@ -63,7 +66,7 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const nextReleaseAt = progress.release(context.now);
   const explanation = recordObstacle(service, budget && chooseNextSlot(view, service, rollout, budget).obstacle);
   if (explanation !== undefined) return { transactions: [explanation], more: true };
-  const pollAt = budget && context.now + BUDGET_POLL_MS;
+  const pollAt = earliest(budget && context.now + BUDGET_POLL_MS, slowdownPollAt(context));
   const slots = service.Internal.Rollout?.Slots ?? dirty;
   const transactions = [
     ...finishSlots(view, service, rollout),
@@ -88,6 +91,10 @@ export function resolveOverlaps(view: View, service: Service, rollout: Rollout, 
   return { transactions: finishSlots(view, service, rollout) };
 }
 
+function slowdownPollAt({ now, rolloutSlowdown = 1 }: LoopContext): Instant | undefined {
+  return rolloutSlowdown > 1 ? now + SLOWDOWN_POLL_MS : undefined;
+}
+
 function finishSlots(view: View, service: Service, rollout: Rollout): Transaction[] {
   const transactions: Transaction[] = [];
   for (const key of rollout.takeChangedOverlaps()) {
@@ -107,7 +114,9 @@ function replaceSlots(
 ): Transaction[] {
   if (awaitsStableReplica(view, service)) return [];
   const { parallelism, order } = rolloutPolicy(service);
-  const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : parallelism;
+  // An update of all tasks at once is never slowed, because its versions may be unable to run side by side.
+  const slowed = parallelism >= slots ? parallelism : Math.ceil(parallelism / (context.rolloutSlowdown ?? 1));
+  const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : slowed;
   const transactions: Transaction[] = [];
   let changes = 0;
   const keys = budget === undefined ? rollout.waiting : [chooseNextSlot(view, service, rollout, budget).key];

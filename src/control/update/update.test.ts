@@ -371,3 +371,18 @@ test('monitors a new task for the full monitor period if it starts while its nod
     '23 completed: update completed',
   ]);
 });
+
+test.each([
+  { Parallelism: 6, replaced: 2 },
+  { Parallelism: 1, replaced: 1 },
+  { Parallelism: 0, replaced: 8 },
+])('replaces $replaced slots with parallelism $Parallelism while the managers are behind', ({
+  Parallelism,
+  replaced,
+}) => {
+  const { world, ID } = settledWorld(8);
+  world.rolloutSlowdown = 4;
+  world.updateService(ID, toImageWith('web:2', { Parallelism }));
+  world.settle();
+  expect(world.live(ID).filter(({ DesiredState }) => DesiredState === 'ready')).toHaveLength(replaced);
+});

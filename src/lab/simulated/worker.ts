@@ -126,8 +126,8 @@ export class SimulatedWorker {
         return this.#peers.call(target, certificateRenew, { request });
       },
     });
-    const chooseManager = () => {
-      this.#manager = this.#managers.next();
+    const chooseManager = (suggested?: NodeId) => {
+      this.#manager = this.#managers.next(suggested);
       return this.#manager;
     };
     const transport = agentTransport({ ...context, peers: this.#peers, manager: chooseManager });
@@ -140,7 +140,7 @@ export class SimulatedWorker {
       random,
       log,
       outbox,
-      transport: { connect: async (signal) => this.#track(await transport.connect(signal)) },
+      transport: { connect: async (signal, suggested) => this.#track(await transport.connect(signal, suggested)) },
       describe: async () => {
         // The session loop describes the node before it starts the timeout for connecting.
         if (this.state === 'connecting') await context.waitToConnect();
@@ -162,8 +162,9 @@ export class SimulatedWorker {
         this.#firstSession.resolve();
       },
       onClusterInfo: (info) => this.#onClusterInfo(info),
-      onLost: (reason) => {
+      onLost: (reason, wasMoved) => {
         this.state = 'connecting';
+        if (wasMoved) return;
         log.warn({ hostname: simulatedHostname(number), manager: this.#manager, reason }, 'session lost');
       },
       onRemoved: () => {

@@ -497,3 +497,16 @@ test('closes only the connection whose message caused an error, and logs the err
   expect(agent.closed).toBeUndefined();
   expect(log.fields.at(-1)).toMatchObject({ kind: 'trustRequest', error: 'broken' });
 });
+
+test('marks a silent node as down only when the managers have caught up', async () => {
+  const { store, clock, join, load } = setUp();
+  await join();
+  load.graceMs = 300_000;
+  clock.advance(60_000);
+  await settle();
+  expect(node(store).Status.State).toBe('ready');
+  load.graceMs = 0;
+  clock.advance(500);
+  await settle();
+  expect(node(store).Status.State).toBe('down');
+});

@@ -1,10 +1,12 @@
 import { messageOf } from '../../base/index.ts';
 import { heartbeatPeriodMs, type Node, type NodeId, type TaskId } from '../../model/index.ts';
-import type { Fence, LogOptions, LogRecord, ManagerConnection } from '../../rpc/index.ts';
+import type { Fence, LoadReport, LogOptions, LogRecord, ManagerConnection } from '../../rpc/index.ts';
 import type { Changed, Commit } from '../../store/index.ts';
 import { AssignmentPublisher } from './assignments/publisher.ts';
 import { EndpointDrainer } from './endpoints/drainer.ts';
 import { LivenessTracker } from './liveness/tracker.ts';
+import { AdmissionQueue } from './load/admission-queue.ts';
+import { SessionBalancer } from './load/session-balancer.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import type { DispatcherOptions, Peer } from './options.ts';
 import { ConnectionAcceptor } from './sessions/acceptor.ts';
@@ -19,6 +21,8 @@ export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #sessions = new SessionTable();
   readonly #acceptor: ConnectionAcceptor;
+  readonly #queue: AdmissionQueue;
+  readonly #balancer: SessionBalancer;
   readonly #sessionManager: SessionManager;
   readonly #liveness: LivenessTracker;
   readonly #assignments: AssignmentPublisher;
@@ -58,8 +62,12 @@ export class Dispatcher {
       drainer: this.drainer,
       statuses: this.#statuses,
     });
+    this.#queue = new AdmissionQueue(options);
+    this.#balancer = new SessionBalancer({ ...shared, move: (session, to) => this.#sessionManager.move(session, to) });
     this.#acceptor = new ConnectionAcceptor({
       ...options,
+      queue: this.#queue,
+      registered: (nodeId) => this.#liveness.synced(nodeId),
       sessionManager: this.#sessionManager,
       isRunning: () => this.#isRunning,
     });
@@ -167,21 +175,40 @@ export class Dispatcher {
     return this.#sessions.size;
   }
 
+  get sessionLoad(): Omit<LoadReport, 'delayMs'> {
+    return { sessions: this.#sessions.size, deferredNodes: this.#queue.deferredNodes, isAccepting: this.#isRunning };
+  }
+
+  /** Whether task statuses arrive faster than they are written. */
+  get hasBacklog(): boolean {
+    return this.#statuses.hasBacklog;
+  }
+
+  /** Moves some sessions to the other manager if it has far fewer. */
+  onLoadReport(manager: NodeId, report: LoadReport): void {
+    this.#balancer.onReport(manager, report);
+  }
+
   #onChange(changed: Changed): void {
     this.#assignments.onChange(changed);
     if (changed.table === 'task') {
       if (this.#sessions.has(changed.after?.NodeID)) this.drainer.onTaskChanged(changed);
     } else if (changed.table === 'node') {
-      const { before, after } = changed;
-      if (before !== undefined && after !== undefined) this.#allowPlannedReconnect(before, after);
-      if (after !== undefined) this.#sessionManager.onNodeChanged(before, after);
-      else if (before !== undefined) this.#onNodeRemoved(before.ID);
-      this.drainer.onNodeChanged(before, after);
+      this.#onNodeChanged(changed.before, changed.after);
     } else if (changed.table === 'cluster') {
       const { before, after } = changed;
       if (before !== undefined && after !== undefined && heartbeatPeriodMs(after.Spec) < heartbeatPeriodMs(before.Spec))
         this.#liveness.announceShorterPeriod();
     }
+  }
+
+  #onNodeChanged(before: Node | undefined, after: Node | undefined): void {
+    if (before !== undefined && after !== undefined) this.#allowPlannedReconnect(before, after);
+    if (after?.Internal.SessionID !== undefined && after.Internal.SessionID !== before?.Internal.SessionID)
+      this.#queue.forget(after.ID);
+    if (after !== undefined) this.#sessionManager.onNodeChanged(before, after);
+    else if (before !== undefined) this.#onNodeRemoved(before.ID);
+    this.drainer.onNodeChanged(before, after);
   }
 
   /** Keeps a routine operation that replaces the node's session from counting as a failure or as flapping. */

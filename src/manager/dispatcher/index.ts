@@ -9,6 +9,7 @@
  *   sent back.
  * - A task receives its stop signal once all nodes on its networks have removed it from their load balancers, or after
  *   a timeout of several seconds.
+ * - While managers are behind, timeouts grow, and new sessions wait for their turn (`load/`).
  * - Status updates are acknowledged only after they are committed.
  */
 
@@ -16,5 +17,7 @@ export { Dispatcher } from './dispatcher.ts';
 export type { QueryManager } from './endpoints/drain-round.ts';
 export { subscribedNetworks } from './endpoints/records.ts';
 export { UnownedNodes } from './liveness/unowned-nodes.ts';
+export { ClusterLoad, type QueryLoad } from './load/cluster-load.ts';
+export { DelayMeter } from './load/delay-meter.ts';
 export type { Peer } from './options.ts';
 export { NO_CONTACT } from './sessions/acceptor.ts';

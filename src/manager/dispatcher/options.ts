@@ -31,6 +31,8 @@ export interface DispatcherOptions {
   readonly caughtUp: () => Promise<void>;
   /** Returns the whole milliseconds since a moment up to which `view` is known to include every commit, if there is one. */
   readonly confirmedAgoMs?: () => number | undefined;
+  /** The extra time that nodes get while managers are behind. See `ClusterLoad`. */
+  readonly load: { readonly extraTimeoutMs: number; readonly graceMs: number };
   readonly nextTurn: NextTurn;
   readonly log: ManagerLog;
   readonly admission: Pick<Admission, 'trust' | 'join' | 'rejections'>;

@@ -63,9 +63,10 @@ export function isSingleAddress(range: string): boolean {
   return range.endsWith(range.includes(':') ? '/128' : '/32');
 }
 
-/** Whether an allowlist of a service has a range, from which the proxies must exclude the nodes. */
-export function allowsRange(service: RoutedService | undefined): boolean {
-  return service !== undefined && claimedRoutes(service).some(({ Allow }) => !Allow.every(isSingleAddress));
+/** Returns the entries in the allowlists of a service's routes that have more than one address. */
+export function allowedRanges(service: RoutedService | undefined): readonly string[] {
+  const routes = service === undefined ? [] : claimedRoutes(service);
+  return routes.flatMap(({ Allow }) => Allow.filter((range) => !isSingleAddress(range)));
 }
 
 const servedDuringTransfer = new WeakMap<RoutedService, readonly HttpRoute[]>();

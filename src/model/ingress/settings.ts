@@ -34,7 +34,7 @@ export interface ProxySettings {
   readonly FloatingAddress?: string;
   /** The nodes that may hold the floating address. Only the record of the ingress network has them. */
   readonly Candidates?: readonly FloatingCandidate[];
-  /** The addresses of all nodes, from which their containers connect. Only the ingress network's record has them, while a range is in use. */
+  /** The nodes' addresses that lie in an allowed or trusted range. Only the ingress network's record has them. */
   readonly NodeAddresses?: readonly string[];
 }
 

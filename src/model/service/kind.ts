@@ -1,7 +1,7 @@
 import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
-import { allowsRange, claimedRoutes } from '../ingress/serving.ts';
+import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
 import { NEWEST_MINOR } from '../json/canonical.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
@@ -101,7 +101,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
         Internal.Image?.State === 'pinned' ? Internal.Image.Warning && 'imageWarning' : undefined,
-        allowsRange({ Spec, Internal }) ? 'allowedRange' : undefined,
+        allowedRanges({ Spec, Internal }).length > 0 ? 'allowedRange' : undefined,
         Internal.Run && 'run',
         Internal.RouteTransfer && 'routeTransfer',
         Spec.Labels?.['ruche.backup.schedule'] && 'backup',

@@ -49,6 +49,12 @@ export function tlsCredentialsOf(node: Credentials, protocol?: string): TlsCrede
   };
 }
 
+/**
+ * Thousands of nodes may wait in a manager's accept queue. One that gives up still costs the manager a handshake, and goes to the
+ * end of the queue. An agent tries another manager in the meantime. Raft has no such alternative, so it keeps the default.
+ */
+const NODE_HANDSHAKE_TIMEOUT_MS = 30_000;
+
 export interface NodePeersOptions extends Credentials {
   readonly nodeId: NodeId;
   readonly authorize: Authorizer;
@@ -64,7 +70,8 @@ export function openPeers(
   context: PeerContext,
   { nodeId, authorize, catchUp, addressOf, protocol, soon, ...credentials }: NodePeersOptions,
 ): Peers {
-  const network = tlsNetwork(tlsCredentialsOf(credentials, protocol), context.clock);
+  const handshakeTimeoutMs = protocol === undefined ? NODE_HANDSHAKE_TIMEOUT_MS : undefined;
+  const network = tlsNetwork(tlsCredentialsOf(credentials, protocol), context.clock, handshakeTimeoutMs);
   const common = { ...commonPeerOptions(context), ...(soon && { soon }) };
   const { log } = context;
   const onRejected = (event: RejectionEvent): void => {

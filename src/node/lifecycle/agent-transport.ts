@@ -1,5 +1,6 @@
 import { Backoff, type Instant } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
+import type { NodeId } from '../../model/index.ts';
 import { type AgentConnection, memoryTransport, type Schedule, type Transport } from '../../rpc/index.ts';
 
 export interface AgentTransportOptions {
@@ -26,9 +27,9 @@ export class AgentTransport implements Transport {
     this.#options = options;
   }
 
-  async connect(signal: AbortSignal): Promise<AgentConnection> {
+  async connect(signal: AbortSignal, suggested?: NodeId): Promise<AgentConnection> {
     for (;;) {
-      const connection = await this.#connectNext(signal);
+      const connection = await this.#connectNext(signal, suggested);
       if (this.#redirectReason === undefined) {
         this.#lastConnection = connection;
         return connection;
@@ -51,13 +52,13 @@ export class AgentTransport implements Transport {
     this.#lastConnection?.close(reason);
   }
 
-  async #connectNext(signal: AbortSignal): Promise<AgentConnection> {
+  async #connectNext(signal: AbortSignal, suggested: NodeId | undefined): Promise<AgentConnection> {
     this.#redirectReason = undefined;
     const { remote, hasOthers } = this.#options;
     const local = this.#options.local();
     const useLocal = local !== undefined && (this.#isLocalNext || !hasOthers());
     this.#isLocalNext = !useLocal;
-    if (!useLocal) return await remote.connect(signal);
+    if (!useLocal) return await remote.connect(signal, suggested);
     this.#localConnection = await local.connect(signal);
     return this.#localConnection;
   }

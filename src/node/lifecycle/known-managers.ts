@@ -39,12 +39,12 @@ export class KnownManagers {
   }
 
   /**
-   * Returns the manager for the next connection attempt, in round-robin order. Unless it is preferred or the only one, a
+   * Returns the manager for the next connection attempt, in round-robin order. Unless it is preferred, suggested or the only one, a
    * manager is never returned twice in a row, because an attempt to reach a dead host takes seconds.
    */
-  next(): NodeId | undefined {
+  next(suggested?: NodeId): NodeId | undefined {
     const others = this.#others;
-    const preferred = others.find(({ nodeId }) => nodeId === this.#preferred);
+    const preferred = others.find(({ nodeId }) => nodeId === (this.#preferred ?? suggested));
     this.#preferred = undefined;
     // Each manager lists itself first, so an update can move the last manager to the cursor.
     if (preferred === undefined && others[this.#cursor % others.length]?.nodeId === this.#last) this.#cursor++;

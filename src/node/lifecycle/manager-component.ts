@@ -5,7 +5,7 @@ import { type Manager, nextEpoch, type QueryManager, startManager } from '../../
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { replaceFile } from '../../os/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
-import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
+import { isHostRunning, managerLoad, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { bindHost } from '../address.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
@@ -259,6 +259,7 @@ function openManager(
   return startManager({
     nodeId,
     isHostRunning,
+    queryLoad: (manager, signal) => peers.call(manager, managerLoad, undefined, { signal }),
     ...ports,
     ...startup,
     ...snapshots,

@@ -53,7 +53,12 @@ export class MemberConnections {
     });
     this.transport = new AgentTransport({
       local: () => this.manager && localTransport(this.manager, member.advertiseHost, context.schedule),
-      remote: agentTransport({ peers: this.peers, clock, random, manager: () => this.knownManagers.next() }),
+      remote: agentTransport({
+        peers: this.peers,
+        clock,
+        random,
+        manager: (suggested) => this.knownManagers.next(suggested),
+      }),
       hasOthers: () => this.knownManagers.hasOthers,
     });
   }

@@ -4,6 +4,7 @@ import type { NodeId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import {
   certificateRenew,
+  managerLoad,
   managerResign,
   networkAttach,
   networkDescribe,
@@ -58,6 +59,7 @@ export function registerManagerHandlers(
     if (change.index === 0 && local.leader() === undefined) throw storeError('no-leader');
     return { index: await local.dispatcher.drainer.waitForAcks(change) };
   });
+  peers.handleCall(managerLoad, (_request, { from }) => requireManager(from.nodeId).local.loadReport());
   const attachments = (caller: NodeId | undefined) => {
     const { local, nodeId } = requireManager(caller);
     return { nodeId, local: new Attachments({ manager: local, clock, random }) };

@@ -32,6 +32,9 @@ import { WalWriter } from './wal-writer.ts';
 /** The duration of one Raft tick, in milliseconds. The core's default settings assume this value. */
 export const TICK_MS = 100;
 
+/** A follower checks its connections to the other voters once in this many ticks. */
+const PRECONNECT_TICKS = 50;
+
 /** A disk that completes no write for this many milliseconds is considered full or hung rather than slow. */
 export const DISK_STALL_MS = 5_000;
 
@@ -80,6 +83,7 @@ export class RaftDriver implements ReplicatedLog {
   readonly #receiver: SnapshotReceiver;
   readonly #stopListening: Cancel;
   #stopTicking: Cancel = () => undefined;
+  #ticks = 0;
   #isClosed = false;
   #isRemoved = false;
 
@@ -247,12 +251,21 @@ export class RaftDriver implements ReplicatedLog {
     this.#stopTicking = clock.after(TICK_MS, () => {
       this.#scheduleTick();
       this.#proposals.tick();
+      if (++this.#ticks % PRECONNECT_TICKS === 0) this.#preconnect();
       if (runner.state.role === 'leader' || isStuck?.() !== true) runner.notify((raft) => raft.tick());
       if (runner.state.isQuorumLost) this.#barriers.rejectFailFast();
       if (this.#isRemoved || runner.state.removedAt === 0) return;
       this.#isRemoved = true;
       onRemoved?.();
     });
+  }
+
+  /** Followers exchange no messages. A connection made for an election would queue behind those of the lost leader's agents. */
+  #preconnect(): void {
+    const { id, transport } = this.#options;
+    const { role, leader } = this.#runner.state;
+    if (role !== 'follower' || leader === undefined) return;
+    for (const voter of this.status().configuration.voters) if (voter !== id) transport.preconnect?.(voter);
   }
 
   #perform({ persist, messages, committed, reads, chunksToSend, chunksToStore }: Effects): void {

@@ -16,6 +16,8 @@ export interface MemberListener {
 /** The network between members. Messages may be lost, delayed or duplicated. Sending drops rather than blocks. */
 export interface MemberTransport {
   send(to: MemberId, channel: MemberChannel, message: Uint8Array): void;
+  /** Connects ahead of the first message. Transports without connections omit this method. */
+  preconnect?(to: MemberId): void;
   /** Sets the single listener, until canceled. */
   listen(listener: MemberListener): Cancel;
 }
@@ -72,6 +74,7 @@ export function peerTransport(peers: Peers, onForbidden: (by: NodeId) => void = 
         void open(to, channel, outbound);
       } else if (existing.buffered.length < MAX_BUFFERED_MESSAGES) existing.buffered.push(message);
     },
+    preconnect: (to) => peers.preconnect(to as NodeId),
     listen: (newListener): Cancel => {
       listener = newListener;
       return () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
 import type { NetworkId, NodeId, TaskId } from '../../model/index.ts';
 import { INITIAL_CREDIT_BYTES } from '../transport/streams/message-stream.ts';
-import { certificateRenew, clusterMethods, networksSync, taskLogs } from './cluster-methods.ts';
+import { certificateRenew, clusterMethods, managerLoad, networksSync, taskLogs } from './cluster-methods.ts';
 import type { Codec } from './codec.ts';
 
 test('each method has the expected channel and allowed callers', () => {
@@ -17,6 +17,7 @@ test('each method has the expected channel and allowed callers', () => {
     'node.duplicate control: manager',
     'usage.query control: manager',
     'networks.sync control: manager',
+    'manager.load control: manager',
     'network.find control: worker manager',
     'network.attach control: worker manager',
     'network.describe control: worker manager',
@@ -54,6 +55,7 @@ const samples: ReadonlyArray<readonly [string, Codec<unknown>, unknown]> = [
     { nodeId: 'n' as NodeId, taskId: 't' as TaskId, options: { stdout: true, stderr: false, follow: true } },
   ],
   ['logs', taskLogs.down, { records: [{ stream: 'stdout', at: '2026-01-02T03:04:05Z', bytes: Buffer.of(1) }] }],
+  ['a load report', managerLoad.response, { delayMs: 700, deferredNodes: 3, sessions: 90, isAccepting: true }],
   ['a network change', networksSync.request, { index: 7, networks: ['n' as NetworkId] }],
   ['a certificate', certificateRenew.response, { certificate: 'pem', rootCertificates: ['a', 'b'] }],
 ];

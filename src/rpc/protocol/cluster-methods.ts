@@ -302,6 +302,29 @@ export const networksSync = callMethod({
   timeoutMs: 30_000,
 });
 
+const loadReport = object({
+  /** The sum of the manager's recent delays, in milliseconds. */
+  delayMs: count,
+  /** The nodes that the manager has told to return later. */
+  deferredNodes: count,
+  sessions: count,
+  /** Whether the manager accepts sessions. */
+  isAccepting: bool,
+});
+/** How busy a manager is. */
+export type LoadReport = Static<typeof loadReport>;
+
+/** Needs the feature level of version 0.4. */
+export const managerLoad = callMethod({
+  name: 'manager.load',
+  callers: ['manager'],
+  channel: 'control',
+  maxConcurrent: 4,
+  request: nothing,
+  response: packed(loadReport),
+  timeoutMs: 15_000,
+});
+
 /** Notifies a connected node that a second host tried to connect with its identity and was rejected. */
 export const nodeDuplicate = callMethod({
   name: 'node.duplicate',
@@ -361,6 +384,7 @@ export const clusterMethods: readonly Method[] = [
   nodeDuplicate,
   usageQuery,
   networksSync,
+  managerLoad,
   networkFind,
   networkAttach,
   networkDescribe,

@@ -184,6 +184,13 @@ const trust = object(
 /** The root certificates, in PEM format, that a node must trust. */
 export type Trust = Static<typeof trust>;
 
+const retry = object({ manager: nodeId, afterMs: count });
+/** Where and when an agent should open its next session. Agents of version 0.3 ignore it, and use their own backoff. */
+export type SessionRetry = Static<typeof retry>;
+
+/** Present while managers are behind. The agent waits this much longer for them. Agents of version 0.3 ignore it. */
+const extraTimeoutMs = count;
+
 const managers = list(remoteManager);
 const role = oneOf('worker', 'manager');
 const version = oneOf(1);
@@ -273,12 +280,16 @@ export const managerMessageSchemas = {
       role,
       trust,
       level,
+      extraTimeoutMs,
     },
   ),
   /** Updates the cluster information that `session` carried. */
   cluster: object({ managers, role }, { trust, level }),
   /** `lease` repeats the heartbeat's time, and says how long ago a quorum last confirmed that the node is not down. */
-  heartbeatAck: object({ heartbeatPeriodMs: count }, { lease: object({ sentAt: count, confirmedAgoMs: count }) }),
+  heartbeatAck: object(
+    { heartbeatPeriodMs: count },
+    { lease: object({ sentAt: count, confirmedAgoMs: count }), extraTimeoutMs },
+  ),
   assignments: object({ assignments }),
   /** No node sends new connections to these tasks anymore, so they can be stopped. */
   drained: object({ tasks: list(taskId) }),
@@ -293,7 +304,7 @@ export const managerMessageSchemas = {
    * The agent opens a new session unless the node was `removed`. In that case `fence` identifies the cluster state that
    * lacks the node, and the agent ignores the removal if it has already applied a newer state.
    */
-  sessionEnded: object({ reason: text, removed: bool }, { fence }),
+  sessionEnded: object({ reason: text, removed: bool }, { fence, retry, extraTimeoutMs }),
   /** Requests a task's logs and grants credit for `batches` batches. Streams are numbered from 1 in each session. */
   openLogs: object({ stream: count, taskId, options: logOptions, batches: count }),
   /** Grants credit for more batches. */

@@ -5,7 +5,7 @@ import type { EndpointRecord, NetworkId } from '../../model/index.ts';
 import { encodePayload } from './codec.ts';
 import type { RecordDigest, RecordGroup } from './messages.ts';
 
-/** The sum of two digests of this size is still a safe integer. */
+/** The sum of three digests of this size is still a safe integer. */
 const DIGEST_BYTES = 6;
 const DIGEST_MODULUS = 2 ** (8 * DIGEST_BYTES);
 
@@ -22,9 +22,19 @@ export function digestRecords(records: Iterable<EndpointRecord>): RecordDigest[]
     if (record.Kind === 'network') continue;
     const sums = networks.get(record.Network) ?? new Map<RecordGroup['Kind'], number>();
     if (sums.size === 0) networks.set(record.Network, sums);
-    sums.set(record.Kind, ((sums.get(record.Kind) ?? 0) + hashOf(record)) % DIGEST_MODULUS);
+    sums.set(record.Kind, updateDigest(sums.get(record.Kind) ?? 0, undefined, record));
   }
   return [...networks].flatMap(([Network, sums]) => [...sums].map(([Kind, digest]) => ({ Network, Kind, digest })));
+}
+
+/** Returns the digest of a group after one record has been added, replaced or removed. An empty group has the digest 0. */
+export function updateDigest(
+  digest: number,
+  removed: EndpointRecord | undefined,
+  added: EndpointRecord | undefined,
+): number {
+  const difference = (added ? hashOf(added) : 0) - (removed ? hashOf(removed) : 0);
+  return (digest + difference + DIGEST_MODULUS) % DIGEST_MODULUS;
 }
 
 function hashOf(record: EndpointRecord): number {

@@ -97,6 +97,11 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
         for (const thread of threads) thread.setExtraDelay(0);
       };
     }
+    case 'throttle': {
+      const mainThread = world.daemon(host)?.process;
+      mainThread?.setCallbackCost(ms(fault.byMs));
+      return () => mainThread?.setCallbackCost(0);
+    }
     case 'partition':
       link.partitionedUntil = Math.max(link.partitionedUntil, world.timeline.now + duration);
       return undefined;

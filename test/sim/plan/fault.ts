@@ -36,6 +36,8 @@ export const faultSchema = Type.Union([
   fault('busy', { forMs }),
   /** Delays every timer and wait of the daemon by `byMs`. */
   fault('slow', { forMs, byMs: Type.Integer({ minimum: 1 }) }),
+  /** Makes the daemon's main thread spend `byMs` on each message, so that its delay grows with its load. */
+  fault('throttle', { forMs, byMs: Type.Integer({ minimum: 1 }) }),
   /** Blocks all traffic to and from the host. Messages in flight arrive after the partition heals. */
   fault('partition', { forMs }),
   /**

@@ -8,10 +8,13 @@ export const WALL_START: Instant = 1_767_225_600_000;
 /** Duration of one event loop iteration. */
 const TICK: Micros = 20;
 
+/** A timer costs less than a message, which must be decrypted, decoded and answered. */
+const TIMER_WEIGHT = 0.25;
+
 /**
  * A simulated process, or a host between two boots. All of its callbacks go through this class. A killed process never
  * receives them, so its pending promises never settle. A paused process receives them in order after it resumes. A slow
- * process receives them late.
+ * process receives them late. A throttled process spends time on each of them, so they queue up.
  */
 export class Process {
   readonly name: string;
@@ -19,6 +22,9 @@ export class Process {
   #state: 'running' | 'paused' | 'dead' = 'running';
   #deferred: (() => void)[] = [];
   #extraDelay: Micros = 0;
+  #callbackCost: Micros = 0;
+  /** The time at which a throttled process has run all queued callbacks. */
+  #busyUntil: Micros = -1;
 
   constructor(timeline: Timeline, name: string) {
     this.#timeline = timeline;
@@ -29,15 +35,40 @@ export class Process {
     return this.#state !== 'dead';
   }
 
-  /** Runs the callback immediately. A paused process defers it until it resumes, and a dead process drops it. */
-  post(run: () => void): void {
+  /**
+   * Runs the callback immediately. A paused process defers it until it resumes, and a dead process drops it.
+   *
+   * @param weight What the callback costs a throttled process, as a number of ordinary callbacks.
+   */
+  post(run: () => void, weight = 1): void {
+    if (!this.#isThrottled) {
+      this.#run(run);
+      return;
+    }
+    this.#busyUntil = Math.max(this.#busyUntil, this.#timeline.now) + Math.max(1, weight * this.#callbackCost);
+    this.#timeline.at(this.#busyUntil, () => this.#run(run));
+  }
+
+  get #isThrottled(): boolean {
+    return this.#callbackCost > 0 || this.#busyUntil >= this.#timeline.now;
+  }
+
+  #run(run: () => void): void {
     if (this.#state === 'running') run();
     else if (this.#state === 'paused') this.#deferred.push(run);
   }
 
   /** Runs the callback after `delay`, plus any injected slowdown. */
   after(delay: Micros, run: () => void): Cancel {
-    return this.#timeline.after(delay + this.#extraDelay, () => this.post(run));
+    let isCanceled = false;
+    const runUnlessCanceled = () => {
+      if (!isCanceled) run();
+    };
+    const cancel = this.#timeline.after(delay + this.#extraDelay, () => this.post(runUnlessCanceled, TIMER_WEIGHT));
+    return () => {
+      isCanceled = true;
+      cancel();
+    };
   }
 
   /** Resolves in a later iteration of this process's event loop. */
@@ -72,6 +103,10 @@ export class Process {
     if (this.#state !== 'paused') return;
     this.#state = 'running';
     for (const [index, run] of this.#deferred.splice(0).entries()) this.after(TICK * (index + 1), run);
+  }
+
+  setCallbackCost(cost: Micros): void {
+    this.#callbackCost = cost;
   }
 
   setExtraDelay(delay: Micros): void {

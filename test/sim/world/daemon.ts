@@ -163,12 +163,12 @@ export class Daemon {
   #createTransport(): AgentTransport {
     const { host, network } = this.#options;
     const local = network.transport(this.#caller, () => host.name);
-    const remote = network.transport(this.#caller, () => {
-      const next = this.#knownManagers.next();
+    const remote = network.transport(this.#caller, (suggested) => {
+      const next = this.#knownManagers.next(suggested);
       return (next && this.#knownManagers.addressOf(next)?.split('.')[0]) ?? host.name;
     });
-    const connect = async (signal: AbortSignal) => {
-      this.#remoteConnection = await remote.connect(signal);
+    const connect = async (signal: AbortSignal, suggested?: NodeId) => {
+      this.#remoteConnection = await remote.connect(signal, suggested);
       return this.#remoteConnection;
     };
     return new AgentTransport({

@@ -3,6 +3,7 @@ import { createLoops, serviceLoops } from '../../../src/control/index.ts';
 import { type Manager, startManager } from '../../../src/manager/index.ts';
 import type { RunningComponent } from '../../../src/node/index.ts';
 import { type ClientMessage, localChannel, RaftServer, type ServerMessage } from '../../../src/replication/index.ts';
+import { managerLoad } from '../../../src/rpc/index.ts';
 import { openLog, type WriteAheadLog } from '../../../src/wal/index.ts';
 import { createClock, type Process } from '../virtual/index.ts';
 import type { DaemonOptions } from './daemon.ts';
@@ -74,6 +75,8 @@ export class SimulatedComponent implements RunningComponent {
       loops: seams.loops(createLoops(seams.serviceLoops(serviceLoops()))),
       jobs: seams.jobs(simulatedJobs(jobEnvironment, volumeIo), jobEnvironment),
       queryManager: seams.queryManager(calls.join(host.nodeId, endpoint)),
+      queryLoad: (target) =>
+        calls.call({ ...endpoint, clock }, target, managerLoad, undefined, async (other) => other.loadReport()),
       maxChunkTasks: MAX_CHUNK_TASKS,
     });
     host.forceNewCluster = undefined;

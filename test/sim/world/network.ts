@@ -1,4 +1,5 @@
 import { type Random, RucheError } from '../../../src/base/index.ts';
+import type { NodeId } from '../../../src/model/index.ts';
 import {
   type AgentMessage,
   decodeAgentMessage,
@@ -16,6 +17,9 @@ import { ConnectionEnd } from './connection.ts';
 import { formatMessage } from './format-message.ts';
 import { arrivalTime, type Link } from './link.ts';
 import type { Seams } from './seams.ts';
+
+/** A new connection costs a manager as much as this many messages. */
+const HANDSHAKE_WEIGHT = 10;
 
 /** A process and the network link of its host. */
 export interface Endpoint {
@@ -65,9 +69,10 @@ export class Network {
   }
 
   /** Returns an agent's transport. `next` selects the manager for each connection attempt. */
-  transport(agent: Endpoint, next: () => string): Transport {
+  transport(agent: Endpoint, next: (suggested?: NodeId) => string): Transport {
     return {
-      connect: (signal) => new Promise((resolve, reject) => this.#connect(agent, next(), signal, resolve, reject)),
+      connect: (signal, suggested) =>
+        new Promise((resolve, reject) => this.#connect(agent, next(suggested), signal, resolve, reject)),
     };
   }
 
@@ -119,7 +124,7 @@ export class Network {
         timeline.at(arrivalTime(listener.link, agent.link, timeline.now, random), () =>
           agent.process.post(() => resolve(pair.agent)),
         );
-      });
+      }, HANDSHAKE_WEIGHT);
     });
   }
 

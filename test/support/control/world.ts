@@ -72,6 +72,7 @@ export class World {
   readonly #names = new Map<string, string>();
   readonly #tasksPerSlot = new Map<string, number>();
   readonly #startFirstServices = new Set<ServiceId>();
+  rolloutSlowdown = 1;
   #loops: readonly Loop[] = createLoops();
   #hosts = 0;
 
@@ -325,6 +326,7 @@ export class World {
     const context = {
       now: this.clock.now(),
       random: this.random,
+      rolloutSlowdown: this.rolloutSlowdown,
       onQuarantined: (report: QuarantineReport) => this.quarantined.push(report),
     };
     const decided = this.#loops.flatMap((loop) => loop.reconcile(this.store, context));

@@ -71,7 +71,9 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
   const log = new MemoryLog();
   const proposer = new DirectProposer(store, () => clock.now());
   const random = new SeededRandom(1);
+  const load = { extraTimeoutMs: 0, graceMs: 0 };
   const shared = {
+    load,
     view: store,
     proposer,
     clock,
@@ -139,6 +141,7 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
     reachable,
     runningHosts,
     silence,
+    load,
     connect,
     join,
   };

@@ -19,6 +19,8 @@ export interface AckTrackerOptions {
   readonly clock: Clock;
   /** Returns the process uptime. It excludes stalls, during which acknowledgments cannot be read. */
   readonly uptimeNow: () => Instant;
+  /** Extends the timeout while managers are behind. */
+  readonly load?: { readonly extraTimeoutMs: number };
   readonly log: ManagerLog;
   readonly subscribers: (network: NetworkId) => Iterable<NetworkSubscriber>;
   /** Returns the node's open session with this manager. */
@@ -194,11 +196,11 @@ export class AckTracker {
 
   /** Returns how much longer the waiter lets the node be silent. */
   #remainingMs({ startedAt }: Waiter, nodeId: NodeId): number {
-    const { sessionOf, uptimeNow } = this.#options;
+    const { sessionOf, uptimeNow, load } = this.#options;
     const silentSince = sessionOf(nodeId)?.silentSince ?? this.#disconnected.get(nodeId);
     // The node has acknowledged everything, and the change is still waiting for a broadcast.
     if (silentSince === undefined) return ACK_TIMEOUT_MS;
-    return Math.max(startedAt, silentSince) + ACK_TIMEOUT_MS - uptimeNow();
+    return Math.max(startedAt, silentSince) + ACK_TIMEOUT_MS + (load?.extraTimeoutMs ?? 0) - uptimeNow();
   }
 
   #giveUpOn(nodes: readonly NodeId[], reason: string): void {

@@ -23,6 +23,8 @@ export interface DrainRoundOptions {
   readonly clock: Clock;
   /** Returns the process uptime. It excludes stalls, during which responses cannot be read. */
   readonly uptimeNow: () => Instant;
+  /** Extends the timeout while managers are behind. */
+  readonly load?: { readonly extraTimeoutMs: number };
   readonly log: ManagerLog;
   readonly change: NetworksChange;
   readonly query: QueryManager;
@@ -144,8 +146,8 @@ export class DrainRound {
   }
 
   #checkTimeout(): void {
-    const { clock, uptimeNow, contact } = this.#options;
-    const timeoutMs = this.#lastSignOfLife() + ROUND_TIMEOUT_MS - uptimeNow();
+    const { clock, uptimeNow, contact, load } = this.#options;
+    const timeoutMs = this.#lastSignOfLife() + ROUND_TIMEOUT_MS + (load?.extraTimeoutMs ?? 0) - uptimeNow();
     const remainingMs = Math.ceil(Math.min(timeoutMs, this.#latestEnd - clock.now()));
     if (remainingMs <= 0) {
       this.#onTimeout();

@@ -43,6 +43,11 @@ export class PublishedHosts {
     return this.#hosts.has(id);
   }
 
+  /** Returns the nodes whose records a node needs on a network, or `undefined` if it needs those of all nodes. */
+  neededBy(id: NodeId, network: NetworkId): readonly NodeId[] | undefined {
+    return network !== this.#ingress || this.#hosts.has(id) ? undefined : [id, ...this.#hosts];
+  }
+
   /** Returns whether `other` needs this node's record on this network. */
   needsRecord({ Network, ID }: NodeInNetwork, other: NodeId): boolean {
     return Network !== this.#ingress || ID === other || this.#hosts.has(ID) || this.#hosts.has(other);

@@ -1,4 +1,5 @@
 import { type EndpointRecord, endpointRecordKey, equalCanonical, type NetworkId } from '../../../model/index.ts';
+import { digestRecords, updateDigest } from '../../../rpc/index.ts';
 
 const NO_RECORDS: ReadonlyMap<string, EndpointRecord> = new Map();
 
@@ -19,6 +20,8 @@ interface NetworkRecords {
   readonly records: Map<string, EndpointRecord>;
   /** The most recent changes, oldest first. */
   readonly changes: RecordChange[];
+  /** The digest of each group. It is computed when a node first resumes this network, and kept current from then on. */
+  digests?: Map<EndpointRecord['Kind'], number>;
 }
 
 /**
@@ -42,6 +45,14 @@ export class RecordIndex {
     const later = changes.slice(changes.findLastIndex((change) => change.index <= index) + 1);
     // The oldest change of a key comes last, so it wins.
     return new Map(later.reverse().map(({ key, before }) => [key, before]));
+  }
+
+  /** Returns the digest of each kind of a network's records. A kind without records has the digest 0 or is absent. */
+  digestsOf(id: NetworkId): ReadonlyMap<EndpointRecord['Kind'], number> {
+    const network = this.#networks.get(id);
+    if (network === undefined) return new Map();
+    network.digests ??= new Map(digestRecords(network.records.values()).map(({ Kind, digest }) => [Kind, digest]));
+    return network.digests;
   }
 
   /** Stores a record as of a Raft index. Returns its key, or `undefined` if an equal record is already stored. */
@@ -73,7 +84,11 @@ export class RecordIndex {
   }
 }
 
-function remember({ records, changes }: NetworkRecords, change: RecordChange): void {
+function remember({ records, changes, digests }: NetworkRecords, change: RecordChange): void {
+  const after = records.get(change.key);
+  const kind = (after ?? change.before)?.Kind;
+  if (kind !== undefined && kind !== 'network')
+    digests?.set(kind, updateDigest(digests.get(kind) ?? 0, change.before, after));
   const retained = records.size + EXTRA_CHANGES;
   changes.push(change);
   if (changes.length > 2 * retained) changes.splice(0, changes.length - retained);

@@ -2,6 +2,7 @@ import { RucheError } from '../../../base/index.ts';
 import { awaitsPreStop, checkedPorts, isLoadingDump, isPrimary, taskRouting } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
+  allowedRanges,
   balancingAlgorithmOf,
   candidateNodes,
   compareStates,
@@ -35,9 +36,11 @@ import {
   type Node,
   type NodeDriver,
   type NodeId,
+  overlaps,
   type PortConfig,
   type ProxySettings,
   type PublishedPortRecord,
+  parsePrefix,
   proxySettings,
   publishesUnhealthyTasks,
   requestedVxlanIds,
@@ -87,25 +90,35 @@ function proxyOfRecord(view: View): ProxySettings | undefined {
   const settings = proxySettings(view.cluster()?.Spec);
   const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
   if (settings === undefined || account === undefined) return undefined;
+  const NodeAddresses = addressesInRanges(view, view.list('node'));
   const proxy = {
     ...settings,
     AcmeThumbprint: account.Spec.Thumbprint,
-    ...(needsNodeAddresses(view, settings) && { NodeAddresses: nodeAddresses(view) }),
+    ...(NodeAddresses.length > 0 && { NodeAddresses }),
   };
   if (settings.FloatingAddress === undefined) return proxy;
   const nodes = candidateNodes(view.cluster()?.Spec, view.list('node'));
   return { ...proxy, Candidates: nodes.map(({ ID, Spec }) => ({ ID, IsDrained: Spec.Availability === 'drain' })) };
 }
 
-/** Each new node resends the addresses to all nodes, so they are omitted unless a proxy must exclude them from a range. */
-function needsNodeAddresses(view: View, { TrustedProxies }: ProxySettings): boolean {
-  const [withRange] = view.find('service', 'has', 'allowedRange');
-  return hasFeatureLevel(view, LEVEL_0_4) && (withRange !== undefined || !TrustedProxies.every(isSingleAddress));
-}
-
-function nodeAddresses(view: View): readonly string[] {
-  const reported = new Set([...view.list('node')].flatMap(reportedAddresses));
-  return [...reported].flatMap((address) => unicastAddress(address) ?? []).sort();
+/**
+ * Returns the addresses of these nodes that the proxies must exclude from an allowed or trusted range. No others are sent, because
+ * each change of the list resends it to all nodes.
+ */
+export function addressesInRanges(view: View, nodes: Iterable<Node | undefined>): readonly string[] {
+  const trusted = proxySettings(view.cluster()?.Spec)?.TrustedProxies.filter((range) => !isSingleAddress(range)) ?? [];
+  const allowed = [...view.find('service', 'has', 'allowedRange')].flatMap(allowedRanges);
+  const ranges = [...new Set([...trusted, ...allowed])].flatMap((range) => parsePrefix(range) ?? []);
+  if (ranges.length === 0 || !hasFeatureLevel(view, LEVEL_0_4)) return [];
+  const isInRange = (address: string) => {
+    const prefix = parsePrefix(`${address}/${address.includes(':') ? 128 : 32}`);
+    return prefix === undefined || ranges.some((range) => overlaps(range, prefix));
+  };
+  const reported = new Set([...nodes].flatMap(reportedAddresses));
+  return [...reported]
+    .flatMap((address) => unicastAddress(address) ?? [])
+    .filter(isInRange)
+    .sort();
 }
 
 /** Returns the addresses under which the cluster knows a node. They have not been validated. */

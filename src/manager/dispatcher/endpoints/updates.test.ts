@@ -257,7 +257,7 @@ test('detaches the standalone containers of a leaving node, and no others', asyn
   expect(agent.closed).toBe('this node is leaving the swarm');
 });
 
-test('sends the addresses of all nodes only while the proxies must exclude them from a range', async () => {
+test('sends the address of a node only while the proxies must exclude it from a range', async () => {
   const { attach, join, store } = world();
   const [cluster, service] = [store.cluster(), store.get('service', 'service1')];
   if (cluster === undefined || service === undefined) throw new Error('the fixture is incomplete');
@@ -304,6 +304,7 @@ test('sends the addresses of all nodes only while the proxies must exclude them 
   expect(await listsAfter(() => attach('node2', 2))).toEqual([]);
   expect(await listsAfter(() => allow('192.0.2.0/24'))).toEqual([expect.arrayContaining(['192.0.2.2'])]);
   expect(await listsAfter(() => attach('node3', 3))).toEqual([expect.arrayContaining(['192.0.2.3'])]);
+  expect(await listsAfter(() => allow('192.0.2.2/31'))).toEqual([['192.0.2.2', '192.0.2.3']]);
   expect(await listsAfter(() => allow('192.0.2.7'))).toEqual([undefined]);
   expect(await listsAfter(() => trust('192.0.2.0/24'))).toEqual([expect.arrayContaining(['192.0.2.3'])]);
 });

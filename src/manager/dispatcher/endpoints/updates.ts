@@ -1,5 +1,5 @@
 import {
-  allowsRange,
+  allowedRanges,
   type Cluster,
   type EndpointRecord,
   endpointRecordKey,
@@ -14,13 +14,14 @@ import {
   type TaskInNetwork,
   type VolumeRestore,
 } from '../../../model/index.ts';
-import { digestRecords, type RecordDigest } from '../../../rpc/index.ts';
+import { digestRecords, type RecordDigest, updateDigest } from '../../../rpc/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
 import type { AssignmentSender } from '../assignments/sender.ts';
 import type { RecordSet, Session } from '../sessions/session.ts';
 import { PublishedHosts } from './published-hosts.ts';
 import { RecordIndex } from './record-index.ts';
 import {
+  addressesInRanges,
   allRecords,
   changedNodeRecords,
   findIngressId,
@@ -60,12 +61,8 @@ export class EndpointUpdates {
     if (changed.table === 'cluster') this.#checkFeatureLevel(changed.before, changed.after);
     if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
-    if (
-      changed.table === 'node' &&
-      reportedAddresses(changed.before).join() !== reportedAddresses(changed.after).join()
-    )
-      this.#putIngressRecord();
-    if (changed.table === 'service' && allowsRange(changed.before) !== allowsRange(changed.after))
+    if (changed.table === 'node') this.#checkNodeAddresses(changed.before, changed.after);
+    if (changed.table === 'service' && allowedRanges(changed.before).join() !== allowedRanges(changed.after).join())
       this.#putIngressRecord();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
     if (changed.table === 'volumeRestore') this.#checkDumpRestore(changed.before, changed.after);
@@ -151,6 +148,12 @@ export class EndpointUpdates {
     this.#putIngressRecord();
   }
 
+  /** Resends the ingress network's record when a node gains or loses an address that the proxies exclude from a range. */
+  #checkNodeAddresses(before: Node | undefined, after: Node | undefined): void {
+    if (reportedAddresses(before).join() === reportedAddresses(after).join()) return;
+    if (addressesInRanges(this.#view, [before, after]).length > 0) this.#putIngressRecord();
+  }
+
   #putIngressRecord(): void {
     const ingress = findIngressId(this.#view);
     const network = ingress && this.#view.get('network', ingress);
@@ -226,27 +229,43 @@ export class EndpointUpdates {
    * the node's previous manager has sent.
    */
   #recordsSince(session: Session, id: NetworkId, index: number, digests: readonly RecordDigest[]): RecordSet {
-    const replaced = this.#index.replacedSince(id, index);
-    const outdated = [...replaced.values()].flatMap((record) => (record && this.#needs(session, record) ? record : []));
-    const expected = [...outdated];
-    this.#forEachRecord(session, id, (record, key) => {
-      if (!replaced.has(key)) expected.push(record);
-    });
-    const confirmed = digestRecords(expected).filter(({ Kind, digest }) =>
-      digests.some((held) => held.Kind === Kind && held.digest === digest),
-    );
-    const keptKinds = new Set<EndpointRecord['Kind']>(confirmed.map(({ Kind }) => Kind));
-    const records: EndpointRecord[] = [];
-    this.#forEachRecord(session, id, (record, key) => {
-      if (!keptKinds.has(record.Kind) || replaced.has(key)) records.push(record);
-    });
     const current = this.#index.of(id);
-    const outdatedKeys = outdated.filter(({ Kind }) => keptKinds.has(Kind)).map(endpointRecordKey);
+    const needed = (record: EndpointRecord | undefined) =>
+      record && this.#needs(session, record) ? record : undefined;
+    const changes = [...this.#index.replacedSince(id, index)].flatMap(([key, replaced]) => {
+      const [before, after] = [needed(replaced), needed(current.get(key))];
+      const kind = (after ?? before)?.Kind;
+      return kind === undefined || kind === 'network' ? [] : [{ key, kind, before, after }];
+    });
+    const currentDigests = this.#digestsFor(session, id);
+    // Undoing the changes gives the digests that the node should have.
+    const expected = new Map(currentDigests);
+    for (const { kind, before, after } of changes)
+      expected.set(kind, updateDigest(expected.get(kind) ?? 0, after, before));
+    const confirmed = digests.filter(({ Kind, digest }) => expected.get(Kind) === digest);
+    const keptKinds = new Set<EndpointRecord['Kind']>(confirmed.map(({ Kind }) => Kind));
+    const keepsAll = [...currentDigests].every(([kind, digest]) => digest === 0 || keptKinds.has(kind));
+    const resent = keepsAll
+      ? optional(current.get(id))
+      : this.#allRecords(session, id).records.filter(({ Kind }) => !keptKinds.has(Kind));
+    const missed = changes.filter(({ kind }) => keptKinds.has(kind));
     return {
-      records,
-      removedRecords: outdatedKeys.filter((key) => !current.has(key)),
+      records: [...resent, ...missed.flatMap(({ after }) => optional(after))],
+      removedRecords: missed.filter(({ after }) => after === undefined).map(({ key }) => key),
       keptRecords: confirmed.map(({ Network, Kind }) => ({ Network, Kind })),
     };
+  }
+
+  /** Returns the digests of the current records that a session needs for a network. */
+  #digestsFor({ nodeId }: Session, Network: NetworkId): ReadonlyMap<EndpointRecord['Kind'], number> {
+    const digests = this.#index.digestsOf(Network);
+    const nodeIds = this.#hosts.neededBy(nodeId, Network);
+    if (nodeIds === undefined) return digests;
+    const records = this.#index.of(Network);
+    const [nodes] = digestRecords(
+      nodeIds.flatMap((ID) => optional(records.get(endpointRecordKey({ Kind: 'node', Network, ID })))),
+    );
+    return new Map(digests).set('node', nodes?.digest ?? 0);
   }
 
   /** Visits the records that a session needs for a network. The network's own record comes first. */

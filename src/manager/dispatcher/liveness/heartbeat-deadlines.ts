@@ -4,6 +4,9 @@ import type { NodeId } from '../../../model/index.ts';
 /** A node is marked down after this many heartbeat periods without a message, as in Docker Swarm. */
 export const TIMEOUT_PERIODS = 3;
 
+/** The interval at which a deadline that has passed is checked against the grace time, which may shrink. */
+const GRACE_CHECK_MS = 500;
+
 export interface HeartbeatDeadlinesOptions {
   readonly clock: Clock;
   /** Returns the process uptime. It excludes suspensions, during which heartbeats cannot be read. */
@@ -14,6 +17,8 @@ export interface HeartbeatDeadlinesOptions {
    */
   readonly onExpired: (nodeId: NodeId, missingNodes: number) => void;
   readonly periodMs: () => number;
+  /** Returns how long a node may currently exceed its deadline, in milliseconds. The default is zero. */
+  readonly graceMs?: () => number;
 }
 
 /**
@@ -60,10 +65,12 @@ export class HeartbeatDeadlines {
     const { uptimeNow, periodMs, onExpired } = this.#options;
     this.#timer = undefined;
     const now = uptimeNow();
+    const graceMs = this.#options.graceMs?.() ?? 0;
     const missingNodes = this.#countUntil(now + periodMs());
     let earliest = Number.POSITIVE_INFINITY;
     for (const [nodeId, deadline] of this.#deadlines) {
       if (deadline > now) earliest = Math.min(earliest, deadline);
+      else if (deadline + graceMs > now) earliest = Math.min(earliest, now + GRACE_CHECK_MS);
       else {
         this.#deadlines.delete(nodeId);
         onExpired(nodeId, missingNodes);

@@ -1,5 +1,6 @@
 import type { Instant } from '../../../base/index.ts';
-import type { Node } from '../../../model/index.ts';
+import { isExclusive, isTerminal, type Node, type NodeId } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 
 /** These status messages match SwarmKit's. */
 export const LEADERSHIP_CHANGED = 'Node moved to "unknown" state due to leadership change in cluster';
@@ -28,4 +29,16 @@ export function markedDown(
 ): Node {
   const released = withoutSession(node, 'down', message);
   return { ...released, Internal: { ...released.Internal, DownSince, MarkedDown } };
+}
+
+/** Whether the node may be running a task that needs a lease. */
+export function hasExclusiveTask(view: View, nodeId: NodeId): boolean {
+  return [...view.tasksOfNode(nodeId)].some(
+    ({ ServiceID, Status }) => !isTerminal(Status.State) && isExclusive(view.get('service', ServiceID)?.Spec.Labels),
+  );
+}
+
+/** Whether the node must neither wait for admission nor be moved to another manager. */
+export function needsSteadySession(view: View, nodeId: NodeId): boolean {
+  return view.get('node', nodeId)?.Spec.Role === 'manager' || hasExclusiveTask(view, nodeId);
 }

@@ -32,6 +32,13 @@ const HEARTBEAT_JITTER = 0.1;
  */
 const PLANNED_RECONNECT_MS = 15_000;
 
+/**
+ * While managers are behind, the heartbeat period grows by this share of the extra timeout, and at most by this many periods.
+ * That reduces the load, and it is the only way to make agents of version 0.3 wait longer.
+ */
+const STRETCH_SHARE = 0.25;
+const MAX_STRETCH_PERIODS = 2;
+
 const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
 
 /** Why a node has no session here. `missingNodes` counts the nodes that timed out together, including this one. */
@@ -64,6 +71,7 @@ export class LivenessTracker {
     this.#deadlines = new HeartbeatDeadlines({
       ...options,
       periodMs: () => this.#periodMs(),
+      graceMs: () => options.load.graceMs,
       onExpired: (nodeId, missingNodes) => this.#onTimeout(nodeId, missingNodes),
     });
     this.#writer = new NodeWriter({ ...options, desiredNode: (node) => this.#desiredNode(node) });
@@ -114,10 +122,15 @@ export class LivenessTracker {
     this.#closedByHost.add(nodeId);
   }
 
-  /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
-  nextHeartbeatMs(session: Session): number {
-    session.setHeartbeatPeriod(this.#periodMs());
-    return this.#jitteredPeriodMs();
+  /** Returns the delay until the agent's next heartbeat and its extra timeout, and records them in the session. */
+  nextHeartbeat(session: Session): { readonly heartbeatPeriodMs: number; readonly extraTimeoutMs?: number } {
+    const { extraTimeoutMs } = this.#options.load;
+    const usualMs = this.#periodMs();
+    const periodMs = usualMs + Math.min(MAX_STRETCH_PERIODS * usualMs, Math.floor(STRETCH_SHARE * extraTimeoutMs));
+    const hasGrown = periodMs > session.heartbeatPeriodMs;
+    session.setHeartbeatPeriod(periodMs, extraTimeoutMs);
+    if (hasGrown) this.renewDeadline(session);
+    return { heartbeatPeriodMs: this.#jittered(periodMs), ...(extraTimeoutMs > 0 && { extraTimeoutMs }) };
   }
 
   /**
@@ -126,17 +139,21 @@ export class LivenessTracker {
    */
   announceShorterPeriod(): void {
     for (const session of this.#options.sessions.values())
-      session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#jitteredPeriodMs() });
+      session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#jittered(this.#periodMs()) });
   }
 
-  #jitteredPeriodMs(): number {
-    const periodMs = this.#periodMs();
+  #jittered(periodMs: number): number {
     return periodMs - this.#options.random.below(Math.floor(periodMs * HEARTBEAT_JITTER) + 1);
   }
 
   /** Writes the node's status and description, unless the store is up to date. */
   sync(nodeId: NodeId): void {
     this.#writer.sync(nodeId);
+  }
+
+  /** Resolves when the store is up to date for the node, or this tracker has stopped. */
+  synced(nodeId: NodeId): Promise<void> {
+    return this.#writer.synced(nodeId);
   }
 
   /** Resolves when every pending write has been attempted once. */
@@ -176,7 +193,9 @@ export class LivenessTracker {
       this.#markAbsent(nodeId, { reason: 'daemon-exited' });
       return;
     }
-    this.#options.log.warn({ nodeId }, 'node lost');
+    // A session that ended before it was registered leaves a deadline behind, although another manager may own the node.
+    const isOwner = this.#options.view.get('node', nodeId)?.Internal.SessionOwner === this.#options.nodeId;
+    if (isOwner) this.#options.log.warn({ nodeId }, 'node lost');
     this.#markAbsent(nodeId, { reason: 'heartbeat-timeout', missingNodes });
   }
 

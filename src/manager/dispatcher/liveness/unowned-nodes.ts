@@ -1,5 +1,5 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
-import { heartbeatPeriodMs, isExclusive, isTerminal, type Node, type NodeId } from '../../../model/index.ts';
+import { heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
 import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
@@ -8,6 +8,7 @@ import {
   DAEMON_STOPPED,
   HEARTBEAT_FAILURE,
   HOST_UNREACHABLE,
+  hasExclusiveTask,
   LEADERSHIP_CHANGED,
   markedDown,
   UNKNOWN_HEARTBEAT_FAILURE,
@@ -29,7 +30,7 @@ const MIN_GRACE_MS = 15_000;
  * period. It is then extended until no node has reconnected for `MIN_GRACE_MS`, but at most to the limit below.
  */
 export const MASS_RECONNECT_NODES = 100;
-export const MAX_MASS_RECONNECT_MS = 120_000;
+export const MAX_MASS_RECONNECT_MS = 300_000;
 
 /** The interval for checking which managers are reachable. */
 const POLL_INTERVAL_MS = 1_000;
@@ -39,6 +40,9 @@ const POLL_INTERVAL_MS = 1_000;
  * therefore register a session while it is still reported as silent. A manager that fails is reported later than this.
  */
 const MEMBER_STATUS_LAG_MS = 500;
+
+/** While managers are behind, one may be silent for up to this long. Releasing its nodes needlessly would cost two writes for each. */
+const MAX_TOLERATED_SILENCE_MS = 5_000;
 
 /** An expired deadline is postponed in steps of this length while the probe of the manager's host is pending. */
 const PROBE_WAIT_MS = 50;
@@ -55,7 +59,10 @@ const PROBE_PORT = 2377;
 const MANAGER_UNREACHABLE = "the node's manager is unreachable; node is currently trying to find new manager";
 
 export interface UnownedNodesOptions
-  extends Pick<DispatcherOptions, 'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'uptimeNow' | 'log'> {
+  extends Pick<
+    DispatcherOptions,
+    'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'uptimeNow' | 'log' | 'load'
+  > {
   /** Returns the managers that are active Raft members from this leader's view, including itself. */
   readonly managers: () => ReadonlySet<string>;
   /** Returns the milliseconds since this leader, or the previous leader's followers, last heard from a manager. */
@@ -102,10 +109,12 @@ export class UnownedNodes {
     const shared = { ...options, periodMs: () => this.#periodMs() };
     this.#reconnectDeadlines = new HeartbeatDeadlines({
       ...shared,
+      graceMs: () => options.load.graceMs,
       onExpired: (nodeId, missingNodes) => this.#onGraceExpired(nodeId, missingNodes),
     });
     this.#managerNodeDeadlines = new HeartbeatDeadlines({
       ...shared,
+      graceMs: () => options.load.extraTimeoutMs,
       onExpired: (nodeId, missingNodes) => {
         if (this.#probing.has(nodeId)) this.#managerNodeDeadlines.set(nodeId, PROBE_WAIT_MS);
         else this.#onExpired(nodeId, missingNodes);
@@ -182,10 +191,15 @@ export class UnownedNodes {
 
   /** Returns the active Raft members, and the managers that have proved to be alive more recently than Raft reports. */
   #liveManagers(): ReadonlySet<string> {
-    const { managers, uptimeNow } = this.#options;
+    const { managers, uptimeNow, load, silentMs } = this.#options;
     const live = new Set(managers());
     for (const [manager, at] of this.#registeredAt) if (uptimeNow() - at <= MEMBER_STATUS_LAG_MS) live.add(manager);
     this.#registeredAt.clear();
+    const toleratedMs = Math.min(load.extraTimeoutMs, MAX_TOLERATED_SILENCE_MS);
+    for (const owner of this.#nodesByOwner.keys()) {
+      const ownerSilentMs = silentMs(owner);
+      if (ownerSilentMs > 0 && ownerSilentMs < toleratedMs) live.add(owner);
+    }
     return live;
   }
 
@@ -251,10 +265,7 @@ export class UnownedNodes {
     const { view, isHostRunning } = this.#options;
     const host = view.get('node', nodeId)?.Status.Addr;
     if (isHostRunning === undefined || !host) return false;
-    const hasWriter = [...view.tasksOfNode(nodeId)].some(
-      ({ ServiceID, Status }) => !isTerminal(Status.State) && isExclusive(view.get('service', ServiceID)?.Spec.Labels),
-    );
-    if (!hasWriter) return false;
+    if (!hasExclusiveTask(view, nodeId)) return false;
     const probe = { isPending: true };
     this.#writerProbes.set(nodeId, probe);
     void isHostRunning(host.includes(':') ? `[${host}]:${PROBE_PORT}` : `${host}:${PROBE_PORT}`).then((isRunning) => {

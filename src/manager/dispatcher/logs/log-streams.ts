@@ -26,6 +26,10 @@ export class LogStreams {
     this.#options = options;
   }
 
+  get isStreaming(): boolean {
+    return this.#streams.size > 0;
+  }
+
   /** Yields a task's log in batches, oldest first. Throws a user-facing error if the agent cannot deliver them all. */
   async *read(taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<readonly LogRecord[]> {
     const { nodeId, send } = this.#options;

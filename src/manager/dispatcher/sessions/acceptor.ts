@@ -2,6 +2,9 @@ import { formatMs, type Instant, messageOf, type RucheError } from '../../../bas
 import { featureLevelError, type Node, type NodeId, rucheVersionOf } from '../../../model/index.ts';
 import type { AgentMessage, Fence, ManagerConnection } from '../../../rpc/index.ts';
 import { managerError } from '../../errors.ts';
+import { needsSteadySession } from '../liveness/node-states.ts';
+import { type AdmissionQueue, IMMEDIATE_TURN } from '../load/admission-queue.ts';
+import { AGENTS_GIVE_UP_MS } from '../load/cluster-load.ts';
 import type { DispatcherOptions, Peer } from '../options.ts';
 import type { Session } from './session.ts';
 import type { SessionManager } from './session-manager.ts';
@@ -25,8 +28,8 @@ const MAX_REGISTRATIONS = 3;
 const REGISTRATION_WINDOW_MS = 8_000;
 
 /**
- * The manager yields to the event loop after opening this many sessions. One read barrier can release hundreds of them, and
- * each takes a pass over the endpoints of its node's networks. The other nodes' heartbeats must not wait for all of those.
+ * The manager yields to the event loop after opening this many sessions. One read barrier can release many of them, and
+ * a new node takes a pass over the endpoints of its node's networks. The other nodes' heartbeats must not wait for all of those.
  */
 export const SESSIONS_BETWEEN_YIELDS = 32;
 
@@ -47,6 +50,9 @@ interface Client {
 
 export interface ConnectionAcceptorOptions extends DispatcherOptions {
   readonly sessionManager: SessionManager;
+  readonly queue: AdmissionQueue;
+  /** Resolves when the store has recorded the node's session. */
+  readonly registered: (nodeId: NodeId) => Promise<void>;
   readonly isRunning: () => boolean;
 }
 
@@ -70,8 +76,9 @@ export class ConnectionAcceptor {
     }
     this.#connectionCount++;
     const client: Client = { connection, peer, phase: { kind: 'new' }, isClosed: false };
-    const cancelTimeout = clock.after(OPEN_TIMEOUT_MS, () => {
-      if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${formatMs(OPEN_TIMEOUT_MS)}`);
+    const timeoutMs = OPEN_TIMEOUT_MS + this.#options.load.extraTimeoutMs;
+    const cancelTimeout = clock.after(timeoutMs, () => {
+      if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${formatMs(timeoutMs)}`);
     });
     connection.onMessage((message) => this.#onMessage(client, message));
     connection.onClose((reason) => {
@@ -105,7 +112,7 @@ export class ConnectionAcceptor {
   #onRequest(client: Client, message: AgentMessage): void {
     const { admission, log } = this.#options;
     const { connection, peer } = client;
-    if (message.kind === 'openSession') void this.#handshake(client, message);
+    if (message.kind === 'openSession') void this.#admit(client, message);
     else if (message.kind === 'trustRequest') connection.send(admission.trust());
     else if (message.kind === 'join')
       admission
@@ -121,9 +128,33 @@ export class ConnectionAcceptor {
     else reject(connection, 'session invalid');
   }
 
-  async #handshake(client: Client, request: OpenRequest): Promise<void> {
+  async #admit(client: Client, request: OpenRequest): Promise<void> {
+    const { view, queue, registered, load } = this.#options;
     const earlyMessages: AgentMessage[] = [];
     client.phase = { kind: 'opening', earlyMessages };
+    const nodeId = client.peer.nodeId ?? request.nodeId;
+    const turn = needsSteadySession(view, nodeId) ? IMMEDIATE_TURN : await queue.enter(nodeId);
+    if (turn.kind === 'deferred') {
+      this.#defer(client.connection, turn.retryAfterMs);
+      return;
+    }
+    if (!client.isClosed) await this.#handshake(client, request, earlyMessages);
+    const isAbandoned = client.isClosed && load.extraTimeoutMs >= AGENTS_GIVE_UP_MS;
+    if (isAbandoned && view.get('node', nodeId) !== undefined) queue.expect(nodeId);
+    await registered(nodeId);
+    turn.release();
+  }
+
+  /** Tells an agent when to return. It returns to this manager, because another one would cost a TLS handshake. */
+  #defer(connection: ManagerConnection, afterMs: number): void {
+    const { nodeId: manager, load } = this.#options;
+    const reason = 'this manager is busy admitting other nodes';
+    const retry = { manager, afterMs };
+    connection.send({ kind: 'sessionEnded', reason, removed: false, retry, extraTimeoutMs: load.extraTimeoutMs });
+    connection.close(reason);
+  }
+
+  async #handshake(client: Client, request: OpenRequest, earlyMessages: readonly AgentMessage[]): Promise<void> {
     // The node may have joined, or received assignments, through entries that this manager has not applied yet.
     const [barrier] = await Promise.allSettled([this.#options.caughtUp()]);
     while (this.#sessionsSinceYield >= SESSIONS_BETWEEN_YIELDS) await this.#yieldOnce();

@@ -5,6 +5,7 @@ import type { AssignmentPublisher } from '../assignments/publisher.ts';
 import type { EndpointDrainer } from '../endpoints/drainer.ts';
 import { withdrawEndpoints } from '../endpoints/withdrawal.ts';
 import type { LivenessTracker } from '../liveness/tracker.ts';
+import { AGENTS_GIVE_UP_MS } from '../load/cluster-load.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { ClusterInfoPublisher } from './cluster-info.ts';
 import type { CertificatePublisher } from './ingress-certificates.ts';
@@ -51,7 +52,7 @@ export class SessionManager {
       version: 1,
       sessionId: session.id,
       epoch: fence().epoch,
-      heartbeatPeriodMs: liveness.nextHeartbeatMs(session),
+      ...liveness.nextHeartbeat(session),
       ...clusterInfo.infoFor(node),
     });
     this.sendFullState(session, node);
@@ -147,6 +148,16 @@ export class SessionManager {
     this.onClosed(session);
   }
 
+  /** Sends an agent to another manager. Its node stays ready. */
+  move(session: Session, manager: NodeId): void {
+    if (this.#leaving.has(session)) return;
+    const reason = 'another manager has fewer sessions';
+    this.#options.liveness.expectReconnect(session.nodeId);
+    session.send({ kind: 'sessionEnded', reason, removed: false, retry: { manager, afterMs: 0 } });
+    this.onClosed(session);
+    session.closeConnection(reason);
+  }
+
   closeAll(reason: string): void {
     const { sessions } = this.#options;
     for (const session of sessions.values()) session.close(reason, false);
@@ -158,6 +169,7 @@ export class SessionManager {
     const { sessions, liveness } = this.#options;
     const mayReturn = sessions.get(session.nodeId) === session && !this.#leaving.has(session);
     if (mayReturn && wasClosedByPeer(reason)) liveness.onClosedByHost(session.nodeId);
+    if (mayReturn && this.#options.load.extraTimeoutMs >= AGENTS_GIVE_UP_MS) liveness.expectReconnect(session.nodeId);
     this.onClosed(session);
   }
 
@@ -167,7 +179,7 @@ export class SessionManager {
     // A node that is stored as down may already have replacements that are counting from that moment.
     const isUp = (view.get('node', session.nodeId)?.Status.State ?? 'down') !== 'down';
     const lease = sentAt !== undefined && confirmedAgoMs !== undefined && isUp && { lease: { sentAt, confirmedAgoMs } };
-    session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: liveness.nextHeartbeatMs(session), ...lease });
+    session.send({ kind: 'heartbeatAck', ...liveness.nextHeartbeat(session), ...lease });
   }
 
   /** Cleans up after a session. The node's heartbeat deadline keeps running, so the node has time to reconnect. */

@@ -109,9 +109,9 @@ export class Session {
   }
 
   /** Records the heartbeat period that the agent is about to be sent. */
-  setHeartbeatPeriod(periodMs: number): void {
+  setHeartbeatPeriod(periodMs: number, extraTimeoutMs: number): void {
     this.heartbeatPeriodMs = periodMs;
-    this.#connection.expectMessageEvery?.(periodMs);
+    this.#connection.expectMessageEvery?.(periodMs + extraTimeoutMs);
   }
 
   close(reason: string, removed: boolean, fence?: Fence): void {

@@ -76,6 +76,11 @@ export class StatusUpdater {
     this.#pendingBySession.clear();
   }
 
+  /** Whether more batches are waiting than the next proposal can take. */
+  get hasBacklog(): boolean {
+    return this.#batches.length > MAX_REPORTS_PER_PROPOSAL;
+  }
+
   /** Queues a batch. Returns false if the session exceeded its limits, in which case the caller must close it. */
   add(batch: StatusBatch): boolean {
     const pending = this.#pendingBySession.get(batch.session) ?? 0;

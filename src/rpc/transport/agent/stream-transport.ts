@@ -14,12 +14,15 @@ import type { AgentConnection, ManagerConnection, Transport } from './transport.
 /** The timeout for fetching the manager's root certificate, in milliseconds. */
 const RESPONSE_TIMEOUT_MS = 10_000;
 
+/** The agent's own deadline for connecting is shorter than this, even while the managers are behind. */
+const MAX_CONNECT_MS = 60_000;
+
 export interface AgentTransportOptions {
   readonly peers: Peers;
   readonly clock: Clock;
   readonly random: Random;
   /** Selects the manager for each connection from those that the last session listed. */
-  readonly manager: () => NodeId | undefined;
+  readonly manager: (suggested?: NodeId) => NodeId | undefined;
   /** Set if several agents run in one process. See `sharedRecordDecoder`. */
   readonly recordDecoder?: RecordDecoder;
 }
@@ -28,11 +31,13 @@ export interface AgentTransportOptions {
 export function agentTransport({ peers, clock, random, manager, recordDecoder }: AgentTransportOptions): Transport {
   const method = recordDecoder === undefined ? agentSession : agentSessionWith(recordDecoder);
   return {
-    connect: async (signal) => {
-      const target = manager();
+    connect: async (signal, suggested) => {
+      const target = manager(suggested);
       if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
+      // The pings on a connection that the session has left behind would cost its manager as much as heartbeats.
+      peers.closeWhenIdle(target);
       const link = Buffer.from(random.bytes(8)).toString('hex');
-      const stream = await peers.open(target, method, { link }, { signal });
+      const stream = await peers.open(target, method, { link }, { signal, timeoutMs: MAX_CONNECT_MS });
       const output = {
         accepts: ({ kind }: AgentMessage) => kind === 'logs' || kind === 'logsEnded',
         open: () => peers.open(target, agentOutput, { link }),

@@ -1,3 +1,4 @@
+import type { NodeId } from '../../../model/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
 
 /**
@@ -26,5 +27,6 @@ export type ManagerConnection = Connection<ManagerMessage, AgentMessage>;
 
 /** Connects an agent to a manager. `connect` rejects with a retryable `RucheError` if no manager is reachable. */
 export interface Transport {
-  connect(signal: AbortSignal): Promise<AgentConnection>;
+  /** @param suggested The manager that the last one referred this agent to. */
+  connect(signal: AbortSignal, suggested?: NodeId): Promise<AgentConnection>;
 }

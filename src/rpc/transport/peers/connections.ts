@@ -36,6 +36,8 @@ const MAX_AWAITING_HELLO = 8;
 const TICK_MS = 1_000;
 /** An idle bulk connection is closed after this many ticks. */
 const IDLE_BULK_TICKS = 60;
+/** The same for a control connection after `closeWhenIdle`. A node that waits for admission returns sooner. */
+const IDLE_CONTROL_TICKS = 15;
 /** When both sides dial simultaneously, the redundant connection is closed after this many idle ticks. */
 const IDLE_SPARE_TICKS = 5;
 
@@ -85,6 +87,7 @@ export class Connections {
    * attacker can put any node ID in a self-signed certificate.
    */
   readonly #awaitingHello = new Map<string, Set<Session>>();
+  readonly #closedWhenIdle = new Set<Target>();
   readonly #host: SessionHost;
   readonly #unauthenticatedLimits: SessionLimits = {
     ...UNAUTHENTICATED_LIMITS,
@@ -122,6 +125,10 @@ export class Connections {
   connect(target: Target, channel: ChannelKind): Promise<Session> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
     return this.#peer(target)[channel].connect();
+  }
+
+  closeWhenIdle(nodeId: NodeId): void {
+    this.#closedWhenIdle.add(nodeId);
   }
 
   remoteOf(session: Session): Remote {
@@ -364,14 +371,14 @@ export class Connections {
     session.tick();
     state.idleTicks = session.checkIdle() ? state.idleTicks + 1 : 0;
     if (!session.isDialer || state.target === undefined || session.isClosed) return;
-    const isSpare = this.current(state.target, session.channel) !== session;
-    const maxIdleTicks = isSpare
-      ? IDLE_SPARE_TICKS
-      : session.channel === 'bulk'
-        ? IDLE_BULK_TICKS
-        : Number.POSITIVE_INFINITY;
-    if (state.idleTicks >= maxIdleTicks)
+    if (state.idleTicks >= this.#maxIdleTicks(session, state.target))
       session.close(rpcError('peer-disconnected', { reason: 'the connection was idle' }));
+  }
+
+  #maxIdleTicks(session: Session, target: Target): number {
+    if (this.current(target, session.channel) !== session) return IDLE_SPARE_TICKS;
+    if (session.channel === 'bulk') return IDLE_BULK_TICKS;
+    return this.#closedWhenIdle.has(target) ? IDLE_CONTROL_TICKS : Number.POSITIVE_INFINITY;
   }
 }
 

@@ -163,6 +163,16 @@ export class Peers {
     this.#rejections.record({ address }, error);
   }
 
+  /** Opens the control connection to a node ahead of its use. A failure is left for the first call to report. */
+  preconnect(nodeId: NodeId): void {
+    this.#connections.connect(nodeId, 'control').catch(() => undefined);
+  }
+
+  /** From now on, closes a control connection that this side has opened to the node once it is no longer used. */
+  closeWhenIdle(nodeId: NodeId): void {
+    this.#connections.closeWhenIdle(nodeId);
+  }
+
   /** Immediately closes all connections to a node, with their calls and streams. A reconnect is authorized again. */
   disconnect(nodeId: NodeId, reason: string): void {
     this.#connections.disconnect(nodeId, rpcError('peer-disconnected', { reason }));

@@ -10,21 +10,26 @@ import { TlsLink } from './link.ts';
  * and an unreachable host should be retried soon.
  */
 const CONNECT_TIMEOUT_MS = 2_000;
-/** The TLS handshake timeout, in milliseconds. It is long because thousands of nodes may connect at the same time. */
+/** The default TLS handshake timeout, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** Creates a network that dials managers over TLS. */
-export function tlsNetwork(credentials: TlsCredentials, clock: Clock): Network {
-  return { dial: (address, signal) => dial(address, { ...credentials, clock }, signal) };
+export function tlsNetwork(
+  credentials: TlsCredentials,
+  clock: Clock,
+  handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS,
+): Network {
+  return { dial: (address, signal) => dial(address, { ...credentials, clock, handshakeTimeoutMs }, signal) };
 }
 
 interface DialOptions extends TlsCredentials {
   readonly clock: Clock;
+  readonly handshakeTimeoutMs: number;
 }
 
 function dial(
   address: string,
-  { options, readCertificate, clock }: DialOptions,
+  { options, readCertificate, clock, handshakeTimeoutMs }: DialOptions,
   signal: AbortSignal,
 ): Promise<PeerLink> {
   const endpoint = parseHostPort(address);
@@ -56,7 +61,7 @@ function dial(
     let cancelTimeout = startTimeout(CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       cancelTimeout();
-      cancelTimeout = startTimeout(HANDSHAKE_TIMEOUT_MS);
+      cancelTimeout = startTimeout(handshakeTimeoutMs);
     });
     socket.once('error', fail);
     socket.once('secureConnect', () => {

@@ -1,0 +1,104 @@
+import { expect, test } from 'vitest';
+import { LEVEL_0_4 } from '../../src/model/index.ts';
+import { applyFault } from './faults/apply.ts';
+import { defaultPlan, type Fault, type ServiceParams } from './plan/index.ts';
+import { drive, ms } from './virtual/index.ts';
+import { defaultSeams, type Seams } from './world/seams.ts';
+import { World } from './world/world.ts';
+
+const FOREVER_MS = 3_600_000;
+const MANAGERS = 'manager1,manager2,manager3';
+
+const SERVICE: ServiceParams = {
+  mode: 'replicated',
+  replicas: 60,
+  image: 'steady:1',
+  order: 'stop-first',
+  parallelism: 20,
+  updateDelayMs: 0,
+  monitorMs: 5_000,
+  failureAction: 'pause',
+  condition: 'any',
+  restartDelayMs: 5_000,
+  maxAttempts: 0,
+  graceMs: 3_000,
+  milliCpus: 0,
+};
+
+/** Removes the fields that agents of version 0.3 ignore. */
+const asVersion03: Seams['toAgent'] = (message) => {
+  const known = Object.entries(message).filter(([name]) => !['extraTimeoutMs', 'retry'].includes(name));
+  return Object.fromEntries(known) as typeof message;
+};
+
+/** Starts three managers and some workers, with the default heartbeat period. */
+async function startCluster(workers: number, seams = defaultSeams) {
+  const sizes = { managers: 3, workers, heartbeatMs: 1_000, snapshotEntries: 10_000, featureLevel: LEVEL_0_4 };
+  const plan = {
+    ...defaultPlan,
+    cluster: { ...defaultPlan.cluster, ...sizes },
+    workload: { ...defaultPlan.workload, services: 0 },
+  };
+  const world = new World({ scenario: { seed: 1, plan, events: [] }, seams });
+  /** The host name of a node, for each time that it was marked as down. */
+  const markedDown: (string | undefined)[] = [];
+  world.observers.push({
+    onCommit: ({ changes }) => {
+      for (const { table, before, after } of changes)
+        if (table === 'node' && after?.Status.State === 'down' && before?.Status.State !== 'down')
+          markedDown.push(after.Description?.Hostname);
+    },
+  });
+  const run = async (seconds: number, action: () => void = () => undefined) => {
+    const end = world.timeline.now + ms(seconds * 1_000);
+    world.timeline.after(0, action);
+    await drive(world.timeline, {
+      isDone: () => world.timeline.now >= end,
+      onError: (error) => world.fail('no-uncaught-error', String(error)),
+    });
+    expect(world.failure).toBeUndefined();
+  };
+  const inject = (seconds: number, fault: Fault) => run(seconds, () => applyFault(world, fault));
+  const sessionCounts = () => [...world.managers()].map(({ manager }) => manager.dispatcher.sessionCount);
+  await run(10, () => world.startCluster());
+  return { world, markedDown, run, inject, sessionCounts };
+}
+
+test.each([
+  { agents: 'current agents', workers: 190, messageMs: 8, seams: defaultSeams },
+  { agents: 'agents of version 0.3', workers: 190, messageMs: 8, seams: { ...defaultSeams, toAgent: asVersion03 } },
+  { agents: 'a few agents', workers: 30, messageMs: 40, seams: defaultSeams },
+])('slow managers with $agents lose their leader during a rollout, and mark only the dead nodes as down', {
+  timeout: 300_000,
+}, async ({ workers, messageMs, seams }) => {
+  const { world, markedDown, run, inject } = await startCluster(workers, seams);
+  await run(5, () => world.submit({ kind: 'create', service: 'web', defaultSpec: SERVICE }));
+  await inject(3, { kind: 'throttle', node: MANAGERS, byMs: messageMs, forMs: FOREVER_MS });
+  await run(2, () => world.submit({ kind: 'update', service: 'web', defaultSpec: { image: 'steady:2' } }));
+  const leader = world.leader()?.name;
+  const updateState = () => [...(world.view()?.list('service') ?? [])][0]?.UpdateStatus?.State;
+  expect(updateState()).toBe('updating');
+
+  await inject(5, { kind: 'crash', node: 'leader', forMs: FOREVER_MS });
+  await inject(180, { kind: 'powerLoss', node: 'worker7', forMs: FOREVER_MS });
+
+  expect(markedDown.toSorted()).toEqual([leader, 'worker7']);
+  const nodes = [...(world.view()?.list('node') ?? [])];
+  expect(nodes.filter(({ Status }) => Status.State === 'ready')).toHaveLength(workers + 1);
+  expect(world.counts.get('log node lost')).toBe(2);
+  expect(updateState()).toBe('completed');
+});
+
+test('sessions spread out gradually after a manager returns', { timeout: 300_000 }, async () => {
+  const { world, markedDown, run, inject, sessionCounts } = await startCluster(90);
+  await inject(9, { kind: 'restart', node: 'manager2', forMs: 5_000 });
+  expect(Math.min(...sessionCounts())).toBeLessThan(12);
+
+  await run(40);
+  expect(Math.min(...sessionCounts())).toBeGreaterThanOrEqual(20);
+
+  const opened = world.counts.get('message openSession');
+  await run(20);
+  expect(world.counts.get('message openSession')).toBe(opened);
+  expect(markedDown).toEqual([]);
+});
