@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { assert } from '../../src/base/index.ts';
+import { assert, messageOf } from '../../src/base/index.ts';
 import { callApi } from '../../src/client/index.ts';
 import { runBatch } from '../../src/lab/command.ts';
 import { lastLogLine } from '../../src/lab/hosts.ts';
@@ -22,15 +22,18 @@ import { planPools, poolPaths } from '../../src/lab/plan/simulated.ts';
 import { ensureSimulatedWorkers } from '../../src/lab/simulated/launch.ts';
 import { writeLab } from '../../src/lab/state.ts';
 import { PROBE } from '../../src/network/plan/peer-probes.ts';
-import { findByArguments } from '../../src/os/index.ts';
+import { findByArguments, tryRemoveCgroups } from '../../src/os/index.ts';
 import { cpuMs } from '../managers/processes.ts';
+import { limitCpu } from './cpu-limit.ts';
 
 const PROGRAM = [process.execPath, resolve('dist/ruche.mjs')];
 const MANAGERS = 3;
 const POLL_INTERVAL_MS = 500;
 const LOG_INTERVAL_MS = 10_000;
 /** A wait fails if its count has not increased for this long. */
-const STALL_TIMEOUT_MS = 90_000;
+const STALL_TIMEOUT_MS = 300_000;
+const MAX_ATTEMPTS = 8;
+const RETRY_DELAY_MS = 5_000;
 const COMMAND_TIMEOUT_MS = 600_000;
 const MAX_OUTPUT_BYTES = 256 * 1024 * 1024;
 
@@ -63,7 +66,10 @@ export class LargeCluster {
   readonly signal: AbortSignal;
   /** The managers that are running. */
   managers: readonly Host[];
+  /** The number of steps that `retry` has repeated. */
+  retries = 0;
   readonly #managerUsage = new Map<string, ProcessUsage>();
+  readonly #cgroups: string[] = [];
   #lab: Lab;
 
   private constructor(lab: Lab, log: (text: string) => void, signal: AbortSignal) {
@@ -145,6 +151,30 @@ export class LargeCluster {
     return leader;
   }
 
+  /** Limits the daemon of each manager to this many CPUs. */
+  async limitManagers(cpus: number): Promise<void> {
+    for (const host of this.managers) {
+      const cgroup = `ruche-${this.#lab.name}-${host.name}`;
+      this.#cgroups.push(cgroup);
+      await limitCpu(cgroup, await this.#pidOf(host), cpus);
+    }
+    this.log(`limited each manager to ${cpus} CPUs`);
+  }
+
+  /** Repeats a step that fails, because an overloaded manager may reject a request. Each failure is logged. */
+  async retry<T>(step: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await step();
+      } catch (error) {
+        if (attempt === MAX_ATTEMPTS || this.signal.aborted) throw error;
+        this.retries++;
+        this.log(`retrying after: ${messageOf(error).trim().slice(-200)}`);
+        await delay(RETRY_DELAY_MS, undefined, { signal: this.signal });
+      }
+    }
+  }
+
   async kill(host: Host): Promise<void> {
     await this.managerUsage();
     this.managers = this.managers.filter((other) => other !== host);
@@ -166,12 +196,7 @@ export class LargeCluster {
 
   /** Returns the usage of each manager's daemon. A killed manager keeps its last values. */
   async managerUsage(): Promise<readonly ProcessUsage[]> {
-    for (const host of this.managers) {
-      const { configuration } = hostPaths(this.#lab, host);
-      const [pid] = await findByArguments((args) => args.includes(configuration));
-      if (pid === undefined) throw new Error(`the daemon on ${host.name} has stopped`);
-      this.#managerUsage.set(host.name, await usageOf(pid));
-    }
+    for (const host of this.managers) this.#managerUsage.set(host.name, await usageOf(await this.#pidOf(host)));
     return [...this.#managerUsage.values()];
   }
 
@@ -183,7 +208,7 @@ export class LargeCluster {
   async waitFor(what: string, target: number, count: () => Promise<number>): Promise<void> {
     const logProgress = throttled(this.log);
     let best = { count: Number.NEGATIVE_INFINITY, at: 0 };
-    for (let current = await count(); current < target; current = await count()) {
+    for (let current = await this.retry(count); current < target; current = await this.retry(count)) {
       if (current > best.count) best = { count: current, at: performance.now() };
       else if (performance.now() - best.at > STALL_TIMEOUT_MS)
         throw new Error(`stalled at ${current} of ${target} ${what}`);
@@ -211,8 +236,16 @@ export class LargeCluster {
     return [...groups].map(([text, lines]) => `logged ${lines.length} times: ${text}`);
   }
 
-  remove(): Promise<void> {
-    return removeLab(this.#lab);
+  async remove(): Promise<void> {
+    await removeLab(this.#lab);
+    if (!(await tryRemoveCgroups(this.#cgroups))) this.log(`failed to remove ${this.#cgroups.join(', ')}`);
+  }
+
+  async #pidOf(host: Host): Promise<number> {
+    const { configuration } = hostPaths(this.#lab, host);
+    const [pid] = await findByArguments((args) => args.includes(configuration));
+    if (pid === undefined) throw new Error(`the daemon on ${host.name} has stopped`);
+    return pid;
   }
 
   #socket(host = this.managers[0]): string {

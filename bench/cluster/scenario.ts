@@ -51,14 +51,17 @@ class Scenario {
     while (latencies.length < LIST_SAMPLES) latencies.push(await timed(() => cluster.docker('service ls')));
     yield this.#result('docker service ls', 'ms', latencies);
     yield* this.#phase('idle', () => delay(IDLE_MS, undefined, { signal: cluster.signal }));
+    if (this.#size['manager-cpus'] > 0) await cluster.limitManagers(this.#size['manager-cpus']);
     const probe = new WriteProbe(cluster);
     try {
       yield* this.#phase('roll and failover', () => this.#roll());
+      cluster.log(`false node failures so far: ${await this.#countFalseFailures(await this.#liveNodes())}`);
       yield* this.#phase('drain', () => this.#drain());
     } finally {
       await probe.stop();
     }
     yield this.#result('time between writes', 'ms', probe.gapsMs);
+    yield this.#result('repeated commands', 'requests', [cluster.retries]);
     yield* this.#totals();
     yield this.#result('writes verified', 'requests', [await probe.verify()]);
     await this.#verifyEndpoints();
@@ -103,12 +106,15 @@ class Scenario {
     const { replicas } = this.#size;
     const before = await cluster.total('startedTasks');
     const updated = async () => (await cluster.total('startedTasks')) - before;
-    await Promise.all([this.#workload.update(cluster), cluster.waitFor('tasks updated', replicas / 2, updated)]);
-    const leader = await cluster.leader();
+    await Promise.all([
+      cluster.retry(() => this.#workload.update(cluster)),
+      cluster.waitFor('tasks updated', replicas / 2, updated),
+    ]);
+    const leader = await cluster.retry(() => cluster.leader());
     await cluster.kill(leader);
     cluster.log(`killed the leader ${leader.name} with ${await updated()} of ${replicas} tasks updated`);
     await cluster.waitFor('tasks updated', replicas, updated);
-    const { length: services } = await cluster.get<Service[]>('/services');
+    const { length: services } = await cluster.retry(() => cluster.get<Service[]>('/services'));
     const isUpdated = ({ Spec, UpdateStatus }: Service) =>
       UpdateStatus?.State === 'completed' && Spec.TaskTemplate?.ContainerSpec?.Env?.includes(ROLLED_ENV);
     await cluster.waitFor('updates completed', services, async () => {
@@ -124,7 +130,7 @@ class Scenario {
     const drained = all.filter((_, index) => index % Math.round(1 / DRAINED_FRACTION) === 0);
     const remaining = drained.values();
     const drainNodes = async () => {
-      for (const id of remaining) await cluster.docker(`node update --availability drain ${id}`);
+      for (const id of remaining) await cluster.retry(() => cluster.docker(`node update --availability drain ${id}`));
     };
     await Promise.all(Array.from({ length: DRAIN_CONCURRENCY }, drainNodes));
     // The filter for all nodes would exceed the size limit of a request's headers.
@@ -202,11 +208,9 @@ class Scenario {
    */
   async *#verifyNoFailure(): AsyncGenerator<Result> {
     const cluster = this.#cluster;
-    const nodes = (await cluster.docker('node ls --format {{.ID}}={{.Hostname}}')).map((line) => line.split('='));
-    const isAlive = (name = '') => name.startsWith('sim') || cluster.managers.some((host) => host.name === name);
-    const alive = new Set(nodes.filter(([, name]) => isAlive(name)).map(([id]) => id));
+    const alive = await this.#liveNodes();
     const warnings = await cluster.managerWarnings();
-    const falseFailures = warnings.filter(({ msg, nodeId }) => msg === 'node lost' && alive.has(nodeId)).length;
+    const falseFailures = await this.#countFalseFailures(alive);
     const managerTimeouts = warnings.filter(({ msg }) => DRAIN_TIMEOUT_MESSAGES.includes(msg)).length;
     const workerTimeouts = await cluster.total('undrainedTasks');
     const lostSessions = (await cluster.workerWarnings()).filter(({ msg }) => msg === 'session lost');
@@ -224,6 +228,20 @@ class Scenario {
       throw new Error(
         `drains timed out ${managerTimeouts} times on managers and for ${workerTimeouts} tasks on workers`,
       );
+  }
+
+  /** Returns the IDs of all nodes but the killed leader. */
+  async #liveNodes(): Promise<ReadonlySet<string | undefined>> {
+    const cluster = this.#cluster;
+    const lines = await cluster.retry(() => cluster.docker('node ls --format {{.ID}}={{.Hostname}}'));
+    const nodes = lines.map((line) => line.split('='));
+    const isAlive = (name = '') => name.startsWith('sim') || cluster.managers.some((host) => host.name === name);
+    return new Set(nodes.filter(([, name]) => isAlive(name)).map(([id]) => id));
+  }
+
+  async #countFalseFailures(alive: ReadonlySet<string | undefined>): Promise<number> {
+    const warnings = await this.#cluster.managerWarnings();
+    return warnings.filter(({ msg, nodeId }) => msg === 'node lost' && alive.has(nodeId)).length;
   }
 
   #result(name: string, unit: Result['unit'], samples: readonly number[]): Result {

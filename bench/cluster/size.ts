@@ -7,6 +7,8 @@ const DEFAULT_SIZE = {
   heartbeat: 5,
   /** The percentage of each service's tasks that is updated at the same time. */
   parallelism: 10,
+  /** The CPUs that each manager may use from the start of the update, such as 0.25. By default there is no limit. */
+  'manager-cpus': 0,
   /** Overlay variant: the number of tasks in each service. Every service has its own network. */
   'service-size': 100,
   /** Overlay variant: the percentage of the services that publish a port. At least one service does. */
