@@ -3,6 +3,7 @@ import { commandsOn } from '../../test/support/backups.ts';
 import { succeed } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
 import { type Bench, timed } from '../runner/bench.ts';
+import { cpuTimeMs } from '../runner/process-stat.ts';
 import { summarize } from '../runner/statistics.ts';
 
 const MOVE_TIMEOUT_MS = 30 * 60_000;
@@ -43,13 +44,17 @@ export const bench: Bench = {
         return (await timeOf(after, 'StartedAt')) - (await timeOf(before, 'FinishedAt'));
       };
       const samples = { gap: [] as number[], restart: [] as number[], stop: [] as number[], total: [] as number[] };
+      const leader = [await swarm.daemonPid('node1')];
+      const leaderCpuPerGiB: number[] = [];
       for (let round = 1; round <= (quick ? 2 : 3) && !signal.aborted; round++) {
         progress(`move ${round}`);
         samples.restart.push(await gapDuring(() => docker('service update --detach --force db')));
         const move = async (node: string) => {
           const target = node === 'node2' ? 'node3' : 'node2';
           const command = ['dist/ruche.mjs', 'volume', 'move', 'db', target, '-H', `unix://${swarm.socketOf('node1')}`];
+          const cpuBefore = cpuTimeMs(leader);
           samples.total.push(await timed(() => succeed(process.execPath, command, { timeoutMs: MOVE_TIMEOUT_MS })));
+          leaderCpuPerGiB.push((cpuTimeMs(leader) - cpuBefore) / (sizeMiB / 1024));
           const moves: MoveInfo[] = JSON.parse(await ruche('volume move --json'));
           samples.stop.push(moves.at(-1)?.StoppedMs ?? Number.NaN);
         };
@@ -63,6 +68,7 @@ export const bench: Bench = {
       yield summarize(named('no container runs'), samples.gap, samples.restart);
       yield summarize(named('stop requested to running'), samples.stop);
       yield summarize(named('whole command'), samples.total);
+      yield summarize(named("the leader's CPU time per GiB"), leaderCpuPerGiB);
     } finally {
       await swarm.down();
     }

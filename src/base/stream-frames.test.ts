@@ -27,3 +27,14 @@ test('checks a header before its payload arrives', () => {
   });
   expect(() => [...parser.push(Uint8Array.of(1, 0, 0, 0, 255, 255, 255, 255))]).toThrow('4294967295 bytes');
 });
+
+test('finds the same frames in chunks of any size', () => {
+  const expected = [...new FrameParser().push(stream)];
+  for (let size = 1; size < stream.length; size++) {
+    const parser = new FrameParser();
+    const frames = [];
+    for (let at = 0; at < stream.length; at += size) frames.push(...parser.push(stream.subarray(at, at + size)));
+    expect(frames).toEqual(expected);
+    expect(parser.isAtBoundary).toBe(true);
+  }
+});

@@ -66,21 +66,3 @@ export function portChannel<Out, In>(port: MessagePort): Channel<Out, In> {
     },
   };
 }
-
-/**
- * Like `portChannel`, but posts the messages of one event loop iteration together. Waking the other thread costs more
- * than handling a small message, and a manager exchanges thousands of those per second with its agents.
- */
-export function batchedPortChannel<Out, In>(port: MessagePort): Channel<Out, In> {
-  const batch: Out[] = [];
-  return {
-    post: (message) => {
-      if (batch.push(message) === 1) setImmediate(() => port.postMessage(batch.splice(0)));
-    },
-    listen: (receive) => {
-      port.on('message', (messages: readonly In[]) => {
-        for (const message of messages) receive(message);
-      });
-    },
-  };
-}

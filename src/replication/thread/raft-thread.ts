@@ -5,10 +5,11 @@ import type { NodeId } from '../../model/index.ts';
 import { shareHelperWithThreads, startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { walError } from '../../wal/index.ts';
-import { batchedPortChannel, portChannel } from '../ipc/channels.ts';
+import { portChannel } from '../ipc/channels.ts';
 import type { ClientChannel } from '../ipc/messages.ts';
 import type { ManagerLog } from '../runtime.ts';
 import type { Credentials, FromThread, PeerState, RaftThreadData, ToThread } from './messages.ts';
+import { relayChannel } from './relay/relay-channel.ts';
 import { acceptRelayedConnections } from './relay/relayed-link.ts';
 
 export interface RaftThreadOptions extends Omit<RaftThreadData, 'ports'> {
@@ -46,7 +47,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
     const [log, links, control] = [new MessageChannel(), new MessageChannel(), new MessageChannel()];
     const ports = { log: log.port2, links: links.port2, control: control.port2 };
     this.channel = portChannel(log.port1);
-    acceptRelayedConnections(batchedPortChannel(links.port1), peers);
+    acceptRelayedConnections(relayChannel(links.port1), peers);
     this.#control = portChannel(control.port1);
     this.#control.listen((message) => this.#handleMessage(message));
     shareHelperWithThreads('wal-disk');

@@ -12,12 +12,13 @@ import type { ClusterId, NodeId } from '../../model/index.ts';
 import { type CertificateReader, listenTls, type Peers, type TlsListener } from '../../rpc/index.ts';
 import { type EncryptedLog, openLog, openNodeDisk, walError } from '../../wal/index.ts';
 import { peerTransport } from '../driver/transport.ts';
-import { batchedPortChannel, portChannel } from '../ipc/channels.ts';
+import { portChannel } from '../ipc/channels.ts';
 import type { ServerChannel } from '../ipc/messages.ts';
 import { RaftServer } from '../ipc/server.ts';
 import { type ManagerLog, nextTurn } from '../runtime.ts';
 import type { Credentials, FromThread, LogLevel, PeerState, RaftThreadData, ToThread } from './messages.ts';
 import { ConnectionRelay } from './relay/connection-relay.ts';
+import { relayChannel } from './relay/relay-channel.ts';
 
 /** The ALPN protocol that distinguishes Raft connections from all others. */
 const RAFT_PROTOCOL = 'ruche-raft/1';
@@ -116,7 +117,7 @@ class RaftWorker {
     this.#data = data;
     this.#control = portChannel(data.ports.control);
     this.#logger = forwardingLogger(this.#control);
-    this.#relay = new ConnectionRelay(batchedPortChannel(data.ports.links), clock);
+    this.#relay = new ConnectionRelay(relayChannel(data.ports.links), clock);
     this.#credentials = data.credentials;
     this.#peerState = data.peerState;
     this.#peers = environment.openPeers({

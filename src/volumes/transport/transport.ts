@@ -59,6 +59,7 @@ const CONNECT_ATTEMPTS = 10;
 const CONNECT_RETRY_MS = 1_000;
 /** It keeps a request below the size limit of a message. */
 const MAX_BINDINGS_PER_REQUEST = 100;
+const RELAY_QUEUE_CHUNKS = 2;
 const HEARTBEAT_MS = PAUSE_LEASE_MS / 6;
 
 export interface TransportOptions {
@@ -249,7 +250,9 @@ export class VolumeTransport {
   ): Promise<SyncResponse> {
     const ended = new AbortController();
     const inner = AbortSignal.any([signal, ended.signal]);
-    const [toSender, toReceiver] = [new PassThrough(), new PassThrough()];
+    // In object mode, a stream passes its chunks on without copying them into one.
+    const queue = () => new PassThrough({ objectMode: true, highWaterMark: RELAY_QUEUE_CHUNKS });
+    const [toSender, toReceiver] = [queue(), queue()];
     // An end that fails leaves the other's input open, so that the first error is the cause and not its effect.
     const relay = async (call: OperationStream, destination: PassThrough) => {
       try {

@@ -13,6 +13,8 @@ import type { NodeRequest, OperationStream, RunOperation } from './operations.ts
 
 const FRAME = { data: 1, message: 2 } as const;
 const MAX_FRAME_BYTES = 4 * 1024 * 1024;
+/** A frame with this much data fills one message of a tunnel, so the receiver need not copy it together from several. */
+const DATA_BYTES_PER_FRAME = 64 * 1024 - FRAME_HEADER_BYTES;
 const MAX_ERROR_CHARACTERS = 2_000;
 
 /** Serves one operation. It resolves when the connection has closed, and it never rejects. */
@@ -114,8 +116,8 @@ function writeMessage(connection: Duplex, message: object): Promise<void> {
 }
 
 async function writeData(connection: Duplex, bytes: Uint8Array): Promise<void> {
-  for (let offset = 0; offset < bytes.length; offset += MAX_FRAME_BYTES)
-    await writeFrame(connection, FRAME.data, bytes.subarray(offset, offset + MAX_FRAME_BYTES));
+  for (let offset = 0; offset < bytes.length; offset += DATA_BYTES_PER_FRAME)
+    await writeFrame(connection, FRAME.data, bytes.subarray(offset, offset + DATA_BYTES_PER_FRAME));
 }
 
 function writeFrame(connection: Duplex, type: number, payload: Uint8Array): Promise<void> {

@@ -4,7 +4,6 @@ import {
   type RucheError,
   type SerializedError,
   serializeError,
-  withOwnBuffer,
 } from '../../../base/index.ts';
 import type { Link, PeerLink, Remote } from '../../../rpc/index.ts';
 
@@ -78,7 +77,7 @@ export class ConnectionRelay {
       data: (chunk) => {
         connection.unreadBytes += chunk.length;
         if (connection.unreadBytes >= MAX_UNREAD_BYTES) link.setPaused?.(true);
-        this.#channel.post({ kind: 'data', id, bytes: withOwnBuffer(chunk) });
+        this.#channel.post({ kind: 'data', id, bytes: chunk });
       },
       closed: (reason) => {
         this.#links.delete(id);

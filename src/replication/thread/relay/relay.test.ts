@@ -3,8 +3,8 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import { type Link, type LinkListener, type PeerLink, rpcError } from '../../../rpc/index.ts';
-import { batchedPortChannel } from '../../ipc/channels.ts';
 import { ACK_INTERVAL_BYTES, ConnectionRelay, type FromRelay, type ToRelay } from './connection-relay.ts';
+import { relayChannel } from './relay-channel.ts';
 import { acceptRelayedConnections, FairInbox, MESSAGES_PER_TICK } from './relayed-link.ts';
 
 let port: MessagePort | undefined;
@@ -37,10 +37,10 @@ function setUp() {
   const channel = new MessageChannel();
   port = channel.port1;
   const clock = new ManualClock();
-  const relay = new ConnectionRelay(batchedPortChannel<FromRelay, ToRelay>(channel.port1), clock);
+  const relay = new ConnectionRelay(relayChannel<FromRelay, ToRelay>(channel.port1), clock);
   const accepted: (PeerLink & { readonly onAuthenticated: () => void })[] = [];
   const rejected: string[] = [];
-  acceptRelayedConnections(batchedPortChannel<ToRelay, FromRelay>(channel.port2), {
+  acceptRelayedConnections(relayChannel<ToRelay, FromRelay>(channel.port2), {
     handleConnection: (peerLink, onAuthenticated) => accepted.push({ ...peerLink, onAuthenticated }),
     recordRejection: (address, { code }) => rejected.push(`${address} ${code}`),
   });

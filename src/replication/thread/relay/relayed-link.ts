@@ -1,4 +1,4 @@
-import { type Channel, deserializeError, RucheError, withOwnBuffer } from '../../../base/index.ts';
+import { type Channel, deserializeError, RucheError } from '../../../base/index.ts';
 import type { Link, LinkListener, Peers } from '../../../rpc/index.ts';
 import { ACK_INTERVAL_BYTES, type FromRelay, type ToRelay } from './connection-relay.ts';
 
@@ -64,7 +64,7 @@ class RelayedLink implements Link {
 
   write(bytes: Uint8Array): void {
     this.waitingBytes += bytes.length;
-    this.#channel.post({ kind: 'write', id: this.#id, bytes: withOwnBuffer(bytes) });
+    this.#channel.post({ kind: 'write', id: this.#id, bytes });
   }
 
   end(): void {

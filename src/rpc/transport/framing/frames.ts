@@ -36,8 +36,11 @@ export const HEADER_BYTES = LENGTH_BYTES + FIXED_BYTES;
 /** A call must fit in one frame. On a 100 Mbit/s link, a full frame delays the next one by 5 ms. */
 export const MAX_BODY_BYTES = 64 * 1024;
 
-/** Frames are packed into slabs of this size, so that the frames of one event loop iteration need only one write. */
-const SLAB_BYTES = 64 * 1024;
+/**
+ * Frames are packed into slabs of this size, so that the frames of one event loop iteration need few writes. A slab has room
+ * for the largest frame and the small ones around it.
+ */
+const SLAB_BYTES = MAX_BODY_BYTES + 1024;
 /** The size with which a slab starts. It fits a heartbeat, an acknowledgment or a typical call. */
 const MIN_SLAB_BYTES = 256;
 const NO_SLAB: Buffer = Buffer.alloc(0);

@@ -1,12 +1,13 @@
 import { baseError, RucheError } from '../../../base/index.ts';
 import { protocolError, rpcError } from '../../errors.ts';
 import type { Codec } from '../../protocol/codec.ts';
-import { END_MESSAGE, END_STREAM, frameKinds } from '../framing/frames.ts';
+import { END_MESSAGE, END_STREAM, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
+import type { ChannelKind } from '../framing/hello.ts';
 import type { ByteBudget } from './byte-budget.ts';
 import type { ChunkSource, Multiplexer, StreamHandler } from './stream-handler.ts';
 
-/** The maximum size of a message chunk. Streams are served round-robin, one chunk at a time. */
-export const CHUNK_BYTES = 16 * 1024;
+/** The maximum size of a message chunk on each kind of connection. Streams are served round-robin, one chunk at a time. */
+export const CHUNK_BYTES: Readonly<Record<ChannelKind, number>> = { control: 16 * 1024, bulk: MAX_BODY_BYTES };
 /** Only the last chunk of a message may be smaller, because tiny chunks use far more memory than their contents. */
 export const MIN_CHUNK_BYTES = 1024;
 /** The overhead charged for each chunk or queued message, so that a flood of empty ones is also bounded. */
@@ -15,6 +16,8 @@ export const CHUNK_OVERHEAD_BYTES = 64;
 export const FLOW_CONTROLLED = 4;
 /** The bytes that may be sent on a stream before the peer grants credit. */
 export const INITIAL_CREDIT_BYTES = 64 * 1024;
+/** Each grant wakes the sender, so bulk streams get fewer and larger ones. */
+const MAX_CREDIT_BATCH_BYTES: Readonly<Record<ChannelKind, number>> = { control: 16 * 1024, bulk: 256 * 1024 };
 
 /** An ordered, bidirectional message stream. Each side ends its own direction. */
 export interface Stream<Send, Receive> {
@@ -179,7 +182,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Stre
     if (this.#failure !== undefined) return 0;
     if (first === undefined) return this.#writeEnd();
     const remainingBytes = first.length - this.#sendOffset;
-    const bytes = Math.min(remainingBytes, CHUNK_BYTES, this.#credit - CHUNK_OVERHEAD_BYTES);
+    const bytes = Math.min(remainingBytes, CHUNK_BYTES[mux.channel], this.#credit - CHUNK_OVERHEAD_BYTES);
     if (bytes < Math.min(remainingBytes, MIN_CHUNK_BYTES)) {
       this.#isQueued = false;
       return 0;
@@ -356,7 +359,8 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Stre
   #returnCredit(bytes: number): void {
     this.#pendingCredit += bytes;
     const { id, mux, limits } = this.#options;
-    if (this.#pendingCredit < Math.min(limits.windowBytes, INITIAL_CREDIT_BYTES) / 4) return;
+    const batchBytes = Math.min(limits.windowBytes / 4, MAX_CREDIT_BATCH_BYTES[mux.channel]);
+    if (this.#pendingCredit < batchBytes) return;
     if (this.#failure !== undefined || this.#hasPeerEnded) return;
     mux.writer.header(frameKinds.credit, 0, id, 4);
     mux.writer.u32(this.#pendingCredit);

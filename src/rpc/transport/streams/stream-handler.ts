@@ -1,5 +1,6 @@
 import type { Instant, RucheError } from '../../../base/index.ts';
 import type { FrameWriter } from '../framing/frames.ts';
+import type { ChannelKind } from '../framing/hello.ts';
 
 /** The local state behind a stream ID: an outgoing call, an incoming call or a message stream. */
 export interface StreamHandler {
@@ -16,6 +17,7 @@ export interface StreamHandler {
 
 /** The connection as a stream handler uses it. */
 export interface Multiplexer {
+  readonly channel: ChannelKind;
   readonly writer: FrameWriter;
   /** Schedules a flush after frames were written or a source was queued. */
   scheduleFlush(): void;

@@ -55,8 +55,8 @@ export class Tunnel extends Duplex {
 
   /** Each message fits in one chunk, so the receiver has nothing to reassemble. */
   async #send(bytes: Buffer): Promise<void> {
-    for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES)
-      await this.#stream.send(bytes.subarray(offset, offset + CHUNK_BYTES));
+    for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES.bulk)
+      await this.#stream.send(bytes.subarray(offset, offset + CHUNK_BYTES.bulk));
   }
 
   override _final(callback: Callback): void {
