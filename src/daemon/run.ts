@@ -32,6 +32,7 @@ import {
   SwarmNode,
   splitAddressOrPort,
 } from '../node/index.ts';
+import { reclaimMemory } from '../os/index.ts';
 import type { Configuration } from './configuration.ts';
 import { daemonError } from './errors.ts';
 import { apiListeners } from './listeners.ts';
@@ -91,6 +92,8 @@ async function start(
   if (metricsServer !== undefined) shutdown.add('metrics', () => metricsServer.stop());
 
   const context = { ...systemEnvironment(), configuration, log, version };
+  const stopReclaiming = reclaimMemory(context.clock);
+  shutdown.add('memory reclaimer', async () => stopReclaiming());
   const groupId = await socketGroupId(listeners.find(({ kind }) => kind === 'unix'));
   // Several daemons can share a run directory.
   const owner = ownerName(configuration.stateDirectory);

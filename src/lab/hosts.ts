@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { poll } from '../base/index.ts';
 import { callApi } from '../client/index.ts';
-import { type ChildProcess, findByArgument, spawn, systemClock } from '../os/index.ts';
+import { ALLOCATOR_ENVIRONMENT, type ChildProcess, findByArgument, spawn, systemClock } from '../os/index.ts';
 import { labError } from './errors.ts';
 import { dockerEngineConfiguration, hostCommand, hostConfiguration } from './plan/daemon.ts';
 import type { Host, Lab } from './plan/lab.ts';
@@ -69,7 +69,8 @@ async function spawnDockerEngine(lab: Lab, host: Host, { common }: DaemonLaunchO
 async function spawnOn(lab: Lab, host: Host, command: readonly string[], logFile: string): Promise<ChildProcess> {
   const log = await open(logFile, 'a', 0o600);
   const [program = '', ...args] = hostCommand(lab, host, command);
-  const child = spawn(program, args, { cwd: '/', detached: true, stdio: ['ignore', log.fd, log.fd] });
+  const env = { ...ALLOCATOR_ENVIRONMENT, ...process.env };
+  const child = spawn(program, args, { cwd: '/', env, detached: true, stdio: ['ignore', log.fd, log.fd] });
   child.unref();
   await log.close();
   return child;

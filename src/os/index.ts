@@ -59,6 +59,7 @@ export {
 } from './host-paths.ts';
 export { type Jail, type JailMount, jailCommand } from './jail.ts';
 export { tryLock, waitForLock } from './lock.ts';
+export { ALLOCATOR_ENVIRONMENT, reclaimMemory } from './memory.ts';
 export { withoutOomProtection } from './oom.ts';
 export {
   errorCode,

@@ -37,7 +37,7 @@ export interface FileFailure {
  */
 export class FileWorker {
   readonly #helper = new HelperSupervisor<readonly FileStep[], FileFailure | undefined>('file-worker', () =>
-    startHelperThread('file-worker', { env: {} }),
+    startHelperThread('file-worker', { env: {}, resourceLimits: { maxYoungGenerationSizeMb: 1 } }),
   );
 
   /** Performs the steps in order. Rejects at the first failure, and does not undo the steps before it. */
