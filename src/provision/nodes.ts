@@ -1,5 +1,5 @@
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { Node } from '../model/index.ts';
+import type { Node, Task, TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, SshSession } from './machine.ts';
 
@@ -11,6 +11,11 @@ export const isManager = (node: Node): boolean => node.Spec.Role === 'manager';
 export const listNodes = (cluster: DaemonAddress) => fetchApi<Node[]>(cluster, '/nodes');
 export const getNode = (cluster: DaemonAddress, name: string) =>
   fetchApi<Node>(cluster, `/nodes/${encodeURIComponent(name)}`);
+
+/** Lists the tasks of a node, including those that have ended. */
+export function listTasks(cluster: DaemonAddress, { ID }: Node): Promise<Array<Task & { Spec: TaskSpec }>> {
+  return fetchApi(cluster, `/tasks?filters=${encodeURIComponent(JSON.stringify({ node: [ID] }))}`);
+}
 
 /** Replaces the fields of a node's spec that `change` returns. */
 export async function updateNode(

@@ -14,6 +14,7 @@ import {
   healthProblem,
   isManager,
   listNodes,
+  listTasks,
   nameOf,
   requireSameNode,
   updateNode,
@@ -64,6 +65,11 @@ export async function planReboot(
       effects.push(`the cluster has no leader meanwhile, because it has only ${plural(managers, 'manager')}`);
     return `${nameOf(step.node)}: ${effects.join('; ') || 'no service is interrupted'}`;
   });
+  for (const node of all)
+    if (isUnfinished(node) && !selected.includes(node))
+      lines.push(
+        `${nameOf(node)} is skipped, and stays drained after an interrupted run; name it too to bring it back`,
+      );
   const apply = async () => {
     for (const step of steps) await rebootNode(step);
   };
@@ -115,7 +121,7 @@ async function rebootNode(step: Step): Promise<void> {
   const { cluster, node, machine } = step;
   const name = nameOf(node);
   const { UnlockKey } = await fetchApi<{ UnlockKey: string }>(cluster, '/swarm/unlockkey');
-  const readyBefore = new Map((await unconverged(cluster)).map((service) => [service.ID, readyTasks(service)]));
+  const readyBefore = await readyBeforeDrain(step);
   if (isManager(node)) await waitForOtherManagers(cluster, node);
   await wait(step, `${name} cannot be drained`, async () => {
     const { Risks } = await predictDrain(step);
@@ -145,6 +151,15 @@ async function rebootNode(step: Step): Promise<void> {
     return names.length === 0 ? undefined : `not all tasks of ${formatList(names)} are ready`;
   });
   machine.report(`${name} was rebooted`);
+}
+
+/** Returns the number of ready tasks of each service that lacks some, unless the drain of an interrupted run may be the cause. */
+async function readyBeforeDrain({ cluster, node }: Step): Promise<Map<string, number>> {
+  const ready = new Map((await unconverged(cluster)).map((service) => [service.ID, readyTasks(service)]));
+  const tasks = isUnfinished(node) ? await listTasks(cluster, node) : [];
+  for (const { ServiceID, Status } of tasks)
+    if (Status.State !== 'failed' && Status.State !== 'rejected') ready.delete(ServiceID);
+  return ready;
 }
 
 async function restartMachine(step: Step, unlockKey: string): Promise<void> {

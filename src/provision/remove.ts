@@ -1,10 +1,10 @@
 import { formatList, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.ts';
-import { isTerminal, type Node, type Task, type TaskSpec } from '../model/index.ts';
+import { isTerminal, type Node } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
-import { connectToNode, getNode, isManager, nameOf, requireSameNode, updateNode } from './nodes.ts';
+import { connectToNode, getNode, isManager, listTasks, nameOf, requireSameNode, updateNode } from './nodes.ts';
 import { waitUntilClear } from './wait.ts';
 
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
@@ -157,10 +157,7 @@ async function connectToMember(session: SshSession, node: Node): Promise<Machine
   return machine;
 }
 
-async function liveTasks(cluster: DaemonAddress, { ID }: Node) {
-  const tasks = await fetchApi<Array<Task & { Spec: TaskSpec }>>(
-    cluster,
-    `/tasks?filters=${encodeURIComponent(JSON.stringify({ node: [ID] }))}`,
-  );
+async function liveTasks(cluster: DaemonAddress, node: Node) {
+  const tasks = await listTasks(cluster, node);
   return tasks.filter(({ ServiceID, Status }) => ServiceID && !isTerminal(Status.State));
 }
