@@ -7,6 +7,7 @@ import {
   httpRoutes,
   isJob,
   LEVEL_0_4,
+  maxUnavailable,
   type RevisionContent,
   type Service,
   type ServiceProgress,
@@ -14,8 +15,8 @@ import {
 import type { View } from '../../store/index.ts';
 import { AvailabilityBudget } from '../budget/index.ts';
 import { workingTasks } from '../ingress/index.ts';
-import { isDirty } from '../tasks/index.ts';
-import { isPaused } from '../update/index.ts';
+import { describeMissingPrimary, isDirty } from '../tasks/index.ts';
+import { isPaused, isRolling } from '../update/index.ts';
 import type { Candidate } from './candidate.ts';
 import { matches, type ServiceChange } from './compare.ts';
 import { nameOfSpec } from './find.ts';
@@ -40,11 +41,11 @@ export function takeBaseline(
     ({ name, live, desired }) =>
       kept?.has(name) || [desired, recorded.get(name)].every((version) => version && matches(live, version)),
   );
-  // A deployment that changes nothing has only one result to report, which is whether the site responds.
+  // A deployment that changes nothing has only two results to report: whether the site responds, and whether its updates finish.
   const isOnlyCheck = origin === 'deploy' && unchanged.length === changes.length;
   for (const { name, live, startsTasks } of unchanged) {
     if (live === undefined || (isJob(live.Spec) && startsTasks)) continue;
-    if (isOnlyCheck && !kept?.has(name) && hasDeadRoute(view, live)) continue;
+    if (isOnlyCheck && !kept?.has(name) && (hasDeadRoute(view, live) || hasUpdateWithBudget(live))) continue;
     baseline.set(name, findFaults(view, live, now));
   }
   return baseline;
@@ -85,6 +86,20 @@ export function faultAfterRollback(view: View, service: Service, since: Instant)
     ({ state, task }) => state === 'absent' || creationTime(task, clockOffsetMs(view)) < since,
   );
   return isUnrelated ? faulty[0]?.description : undefined;
+}
+
+/** Returns the fault of a service with an availability budget, if it has no task left to replace and only waits for a node. */
+export function faultAfterUpdate(view: View, service: Service): string | undefined {
+  if (isRolling(service) || describeMissingPrimary(view, service) !== undefined) return undefined;
+  const budget = AvailabilityBudget.of(view, service);
+  if (budget === undefined || budget.members.some(({ task }) => isDirty(view, service, task))) return undefined;
+  const absent = budget.members.filter(({ state }) => state === 'absent');
+  const isWorking = absent.length <= budget.limit && absent.length < budget.members.length;
+  return isWorking && budget.unavailable(absent).length === 0 ? absent[0]?.description : undefined;
+}
+
+function hasUpdateWithBudget(service: Service): boolean {
+  return isRolling(service) && maxUnavailable(service.Spec) !== undefined;
 }
 
 function hasDeadRoute(view: View, service: Service): boolean {

@@ -181,7 +181,9 @@ export function findFaults(view: View, service: Service, now: Instant): Faults {
   }
   const missingPrimary = lost.length + failing.length === 0 ? describeMissingPrimary(view, service) : undefined;
   if (missingPrimary !== undefined) failing.push(missingPrimary);
-  return { lost: lost.length, failing: failing.length, message: failing[0] ?? lost[0] };
+  const obstacle = updateObstacle(service);
+  const blocked = obstacle && `it still runs an earlier version, because its update waits: ${obstacle}`;
+  return { lost: lost.length, failing: failing.length, message: blocked ?? failing[0] ?? lost[0] };
 }
 
 /** A replica that has crashed repeatedly has recovered only when it has run for twice as long as those attempts. */

@@ -15,8 +15,9 @@ import {
   updatePolicy,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { updateObstacle } from '../update/index.ts';
 import { serviceRemoval, type WriteContext } from '../writes/index.ts';
-import { faultAfterRollback, unrelatedFault } from './baseline.ts';
+import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './baseline.ts';
 import type { Batch } from './batch.ts';
 import { matches, matchesDuringDeployment } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
@@ -73,7 +74,7 @@ export class RolloutStep {
   readonly #entries: Map<string, ServiceProgress>;
   readonly #routeOrder: RouteOrder;
   readonly #readiness = new Map<string, Readiness>();
-  /** The unchanged services that are not ready through no fault of the release. */
+  /** The services that are not ready through no fault of the release. */
   readonly #tolerated = new Set<string>();
   /** The services that cannot be written, because another one has their port or route. */
   readonly #blocked = new Set<string>();
@@ -138,8 +139,10 @@ export class RolloutStep {
     if ([...this.#live.keys()].some((name) => this.#isTransferDue(name))) return stack;
     if (this.#isMonitoringRemoval()) return stack;
     const notes = failures.map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
-    for (const { Name, Message } of this.#all())
-      if (this.#tolerated.has(Name)) notes.push(`Warning: the unchanged service ${Name} is not ready: ${Message}.`);
+    for (const { Name, Message, FailingBefore } of this.#all()) {
+      const subject = FailingBefore === undefined ? Name : `the unchanged service ${Name}`;
+      if (this.#tolerated.has(Name)) notes.push(`Warning: ${subject} is not ready: ${Message}.`);
+    }
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
   }
 
@@ -221,7 +224,8 @@ export class RolloutStep {
       : undefined;
     const message =
       unrelatedFault(this.#view, live, entry, this.#context.now) ??
-      (undone && faultAfterRollback(this.#view, live, undone.StartedAt ?? 0));
+      (undone && faultAfterRollback(this.#view, live, undone.StartedAt ?? 0)) ??
+      (entry.Action === 'update' && state !== 'failed' ? faultAfterUpdate(this.#view, live) : undefined);
     if (message === undefined) return false;
     this.#tolerated.add(entry.Name);
     this.#set({ ...withState(entry, 'done', { message }), Ready: Math.max(entry.Ready, ready), Desired: desired });
@@ -395,6 +399,9 @@ export class RolloutStep {
       const readiness = this.#readiness.get(Service) ?? this.#readinessBeforeWrite(Service);
       if (readiness !== undefined && meetsCondition(readiness, Condition)) return false;
       if (entry === undefined || !this.#tolerated.has(Service)) return true;
+      const live = this.#live.get(Service);
+      // The members of a blocked update keep working, although none of them counts as ready.
+      if (live !== undefined && updateObstacle(live) !== undefined) return false;
       return readiness?.ready === 0 && !this.#isManualRollback && this.#mayRecover(entry);
     });
     return unmet.map(({ Service }) => Service);

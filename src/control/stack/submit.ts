@@ -19,6 +19,7 @@ import { unchanged } from '../runtime/writes.ts';
 import { hasVolumeRecords, keepImplicitVolumes } from '../volumes/index.ts';
 import { initialMeta, timeOfDay, UNSCHEDULED_WARNING, type WriteContext } from '../writes/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
+import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
 import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
@@ -80,8 +81,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   const { now } = options;
   requireFeature(view, { name: 'deploying a stack', level: LEVEL_0_3 });
   const stored = view.get('stack', stackId(name));
-  if (stored !== undefined && stored.Deployment.Phase !== 'ended')
-    throw controlError('stack-busy', { name, revision: latestRecord(stored).Number });
+  const earlier = endBlockedDeployment(view, stored, now);
   checkNoDumpRestore(view, name);
   if (candidate.origin !== 'removal') checkNoRecovery(view, name);
   const fallback =
@@ -109,10 +109,10 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
       ? [...rehearsal.warnings.filter((text) => !text.endsWith(UNSCHEDULED_WARNING)), ...dataWarnings(view, changes)]
       : rehearsal.warnings;
   const baseline = takeBaseline(candidate, changes, fallback?.content, now);
-  warnings.push(...baselineWarnings(baseline));
+  warnings.push(...earlier.warnings, ...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
   const { added, revision, adopted, runningRevision } = newRevisions(candidate, stored, fallback, changes, options);
-  const records = [...(stored?.History ?? []), ...added.map(({ record }) => record)];
+  const records = [...earlier.history, ...added.map(({ record }) => record)];
   const dropped = expiredRecords(records, runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
   const stack: StoredStack = {
