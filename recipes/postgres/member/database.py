@@ -15,6 +15,9 @@ from common import PGDATA, VOLUME, log, secret, sync_volume
 
 APP_USER = os.environ["POSTGRES_USER"]
 APP_DATABASE = os.environ["POSTGRES_DB"]
+CONTROL = PGDATA / "global/pg_control"
+# The control file from before a run of pg_rewind that has not succeeded. See bin/guarded-rewind.
+REWINDING = VOLUME / "rewinding"
 # A restore has only one member, so its commits cannot wait for a standby.
 LOCAL_COMMIT = "-c synchronous_commit=local"
 
@@ -62,15 +65,22 @@ def check_version():
         sys.exit(f"the data is from PostgreSQL {stored}, but the image has {installed}; return to the previous image")
 
 
+def is_half_rewound():
+    """The marker alone proves nothing: it also stays if pg_rewind fails, and Patroni then makes a new copy."""
+    if not REWINDING.exists() or not PGDATA.exists():
+        return False
+    # pg_rewind flushes the control file before the others. The label stays until PostgreSQL has started with the result.
+    return not CONTROL.exists() or CONTROL.read_bytes() == REWINDING.read_bytes() or (PGDATA / "backup_label").exists()
+
+
 def discard_interrupted_rewind():
     """Deletes a half-rewound copy. A member is rewound only after another one has taken over with all acknowledged writes."""
-    before = VOLUME / "rewinding"
-    control = PGDATA / "global/pg_control"
-    if before.exists() and control.exists() and before.read_bytes() == control.read_bytes():
+    if is_half_rewound():
         log("pg_rewind was interrupted, so this member copies the database again")
-        control.unlink()
+        CONTROL.unlink(missing_ok=True)
         shutil.rmtree(PGDATA)
-    before.unlink(missing_ok=True)
+        sync_volume()
+    REWINDING.unlink(missing_ok=True)
 
 
 def load():

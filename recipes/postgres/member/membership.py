@@ -112,8 +112,8 @@ def admit(name):
 
 
 def prepare_take_over():
-    if not (PGDATA / "global/pg_control").exists():
-        sys.exit("this member has no database; restore a backup instead")
+    if not database.CONTROL.exists() or database.is_half_rewound():
+        sys.exit("this member has no complete database; restore a backup instead")
     for peer in PEERS:
         try:
             if not ask(peer, "/is-empty"):
