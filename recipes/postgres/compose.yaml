@@ -11,7 +11,7 @@ services:
     networks: [default, db-members]
     volumes: [db-member:/data]
     configs: [{source: db_settings, target: /etc/member/settings.yaml}]
-    secrets: [db_password, db_replication_password, db_api_password]
+    secrets: [db_password, db_replication_password, db_api_password, db_etcd_password]
     init: true
     restart: always
     shm_size: 256m
@@ -32,7 +32,7 @@ services:
         ruche.backup.restore-command: member load
 
 networks:
-  # etcd trusts this network, so connect no other service to it.
+  # The members replicate over this network, so connect no other service to it.
   db-members: {internal: true}
 
 volumes:
@@ -45,3 +45,4 @@ secrets:
   db_password: {file: ./secrets/db_password}
   db_replication_password: {file: ./secrets/db_replication_password}
   db_api_password: {file: ./secrets/db_api_password}
+  db_etcd_password: {file: ./secrets/db_etcd_password}

@@ -14,6 +14,7 @@ import sys
 import time
 from contextlib import ExitStack
 
+import certificates
 import database
 import failover
 import membership
@@ -33,6 +34,7 @@ def run():
     database.discard_interrupted_rewind()
     server.start()
     address = wait_for("its address", find_address)
+    certificates.create(address)
     # Patroni stops first, because it needs etcd to give up its role.
     with ExitStack() as processes:
         etcd = wait_for("the other members", lambda: membership.start_etcd(address))

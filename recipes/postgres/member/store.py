@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import uuid
 
+import certificates
 from common import MEMBERS, NAME, VOLUME, NotYet, host_of, request
 
 DIRECTORY = VOLUME / f"etcd-{NAME}"
@@ -40,7 +41,7 @@ def put(key, value):
 
 
 def peer_url(name):
-    return f"http://{host_of(name)}:{PEER_PORT}"
+    return f"https://{host_of(name)}:{PEER_PORT}"
 
 
 def has_data():
@@ -87,7 +88,11 @@ def start(address, members, is_new=False):
         "data-dir": DIRECTORY,
         "listen-client-urls": f"http://127.0.0.1:{CLIENT_PORT}",
         "advertise-client-urls": f"http://127.0.0.1:{CLIENT_PORT}",
-        "listen-peer-urls": f"http://{address}:{PEER_PORT}",
+        "listen-peer-urls": f"https://{address}:{PEER_PORT}",
+        "peer-client-cert-auth": "true",
+        "peer-trusted-ca-file": certificates.AUTHORITY,
+        "peer-cert-file": certificates.CERTIFICATE,
+        "peer-key-file": certificates.KEY,
         "initial-advertise-peer-urls": peer_url(NAME),
         "initial-cluster": ",".join(f"{name}={peer_url(name)}" for name in members),
         "initial-cluster-state": "new" if is_new else "existing",

@@ -16,7 +16,12 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'postgres',
     description: 'PostgreSQL 17 on three nodes, with synchronous replication and automatic failover',
-    passwordFiles: ['secrets/db_password', 'secrets/db_replication_password', 'secrets/db_api_password'],
+    passwordFiles: [
+      'secrets/db_password',
+      'secrets/db_replication_password',
+      'secrets/db_api_password',
+      'secrets/db_etcd_password',
+    ],
     usage: [
       'Your services connect to db:5432 as the user postgres, with the secret db_password. The cluster needs three nodes.',
       'The database starts empty. If the project already has one, first read the guide "Run PostgreSQL with failover".',
