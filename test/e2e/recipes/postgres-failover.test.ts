@@ -1,5 +1,5 @@
 // The tutorial's shop with the PostgreSQL recipe and a floating address. Customers order all the time, and each test prints their longest pause.
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -10,33 +10,10 @@ import { FloatingCluster } from '../../support/ingress/floating-cluster.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Customers } from '../../support/recipe/customers.ts';
 import { Database, edit, RECOVERY_TIMEOUT_MS } from '../../support/recipe/database.ts';
-import { importDebian, importShopImages } from '../../support/recipe/images.ts';
+import { BUILDER, deployShop, prepareShop } from '../../support/recipe/shop.ts';
 import { isSoak } from '../../support/tier.ts';
 
-/** Each node has a web task, so a primary that is cut off still gets orders. */
-const COMPOSE_FILE = `
-name: shop
-include: [postgres/compose.yaml]
-services:
-  web:
-    build: .
-    secrets: [db_password]
-    depends_on:
-      migrate: {condition: service_completed_successfully}
-    labels: {ruche.probe.readiness: "http://:3000/"}
-    deploy:
-      mode: global
-      labels: {ruche.http.host: shop.test, ruche.http.port: "3000", ruche.http.tls: "off"}
-  migrate:
-    build: .
-    command: node migrate.js
-    secrets: [db_password]
-    depends_on:
-      db: {condition: service_healthy}
-`;
 const FAULTS = ['power failure', 'partition', 'node pause'] as const;
-/** It has the base images and the build cache. */
-const BUILDER = 'node1';
 
 let directory: string;
 let swarm: LabSwarm;
@@ -47,24 +24,17 @@ const allCustomers: Customers[] = [];
 
 const ruche = (line: string) => database.on(BUILDER).ruche(line);
 const docker = (line: string) => database.on(BUILDER).docker(line);
-const deploy = (...options: string[]) =>
-  ruche([`deploy --yes --builder cluster -f ${directory}/compose.yaml`, ...options].join(' '));
+const deploy = (...options: string[]) => deployShop(database, directory, ...options);
 const othersThan = (host: string) => swarm.hosts.filter((other) => other !== host);
 
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-failover-'));
-  await cp('examples/shop', directory, { recursive: true });
-  await edit(join(directory, 'server.js'), '{ query_timeout: 5000 }', '{ connectionTimeoutMillis: 0 }');
-  await writeFile(join(directory, 'compose.yaml'), COMPOSE_FILE);
   swarm = await LabSwarm.up(`failover-${process.pid}`, { managers: 3, workers: 0, heartbeat: 'short' });
   cluster = new FloatingCluster(swarm);
   database = new Database(swarm);
-  await importDebian(swarm.socketOf(BUILDER));
-  await importShopImages(swarm.socketOf(BUILDER));
+  await prepareShop(cluster, directory);
 });
 beforeAll(async () => {
-  await ruche(`ingress enable --floating-address ${cluster.address}`);
-  await ruche(`recipe add postgres --directory ${directory}/postgres`);
   await deploy();
   customers = orderThrough(cluster.address);
 });
@@ -136,11 +106,18 @@ test.each(
 
 const overlaps = [
   { cause: 'frozen Patroni', isFrozen: true, isAlarmed: false },
+  // It continues with an outdated view of the lock, while the standby is being promoted.
+  { cause: 'takeover from a Patroni that thaws at once', isFrozen: true, isAlarmed: true, thaws: true },
   { cause: 'false alarm', isFrozen: false, isAlarmed: true },
   ...(isSoak ? [{ cause: 'false alarm about a frozen Patroni', isFrozen: true, isAlarmed: true }] : []),
 ];
 
-test.each(overlaps)('loses no order while two primaries run after a $cause', async ({ cause, isFrozen, isAlarmed }) => {
+test.each(overlaps)('loses no order while two primaries run after a $cause', async ({
+  cause,
+  isFrozen,
+  isAlarmed,
+  thaws,
+}) => {
   const { primary, standbys } = await database.waitForCopies();
   const signal = (name: string) =>
     database.exec(primary, `kill -${name} $(grep -lx patroni /proc/[0-9]*/comm | cut -d / -f 3)`);
@@ -153,6 +130,7 @@ test.each(overlaps)('loses no order while two primaries run after a $cause', asy
     expect(await database.exec(other, alarm)).toBe('');
     if (isFrozen) await signal('STOP');
     if (isAlarmed) expect(await database.exec(synchronous, alarm)).toContain('taking over');
+    if (thaws) await signal('CONT');
     await database.waitForCopies(othersThan(primary)).finally(() => signal('CONT'));
   });
   const acknowledged = (await direct).split('\n').filter(Boolean);
@@ -160,6 +138,35 @@ test.each(overlaps)('loses no order while two primaries run after a $cause', asy
   expect(await lostOrders()).toEqual([]);
   const stored = await database.query(primary, "SELECT item FROM orders WHERE item LIKE 'direct-%'");
   expect(acknowledged.filter((item) => !stored.includes(item))).toEqual([]);
+});
+
+test("etcd's peer port responds only to a member's certificate", async () => {
+  const request = (setUp: string) =>
+    database.exec(
+      BUILDER,
+      `cd /opt/member; python3 -c "
+import ssl, urllib.request, certificates, store
+context = ssl._create_unverified_context()
+${setUp}
+print(urllib.request.urlopen(store.peer_url('db-2') + '/members', context=context).read())"`,
+    );
+  expect(await request('context.load_cert_chain(certificates.CERTIFICATE, certificates.KEY)')).toContain('peerURLs');
+  await expect(request('')).rejects.toThrow(/CERTIFICATE_REQUIRED|EOF occurred|reset by peer|Broken pipe/);
+});
+
+test('copies the database again after a power failure during pg_rewind', async () => {
+  const { primary, standbys } = await database.waitForCopies();
+  const [, victim = ''] = standbys;
+  await database.query(primary, 'CREATE TABLE rewound AS SELECT 1 AS id; CHECKPOINT');
+  await expect.poll(() => database.query(victim, 'SELECT id FROM rewound')).toBe('1');
+  await database.query(victim, 'CHECKPOINT');
+  const table = await database.query(victim, "SELECT pg_relation_filepath('rewound')");
+  // The new control file has reached the disk, and a table has not.
+  await database.exec(victim, `cd $PGDATA; echo earlier > /data/rewinding; touch backup_label; : > ${table}`);
+  const powerOn = await injectors['power failure'](swarm, victim);
+  await powerOn();
+  expect(await lostOrders()).toEqual([]);
+  expect(await database.query(victim, 'SELECT id FROM rewound')).toBe('1');
 });
 
 test('applies new settings with one switchover', async () => {
@@ -182,9 +189,11 @@ test('makes an update wait while a member is down, and releases web meanwhile', 
   await expect.poll(() => docker(`node inspect ${victim} --format {{.Status.State}}`)).toBe('down');
 
   await reportPause('blocked update and release', async () => {
-    await docker('service update --detach --force shop_db');
+    await edit(join(directory, 'postgres/settings.yaml'), 'shared_buffers: 128MB', 'shared_buffers: 96MB');
+    await deploy('--detach', 'db');
+    await expect.poll(updateStatus).toMatch(/^updating:.*wait/);
     await writeFile(join(directory, 'VERSION'), 'next');
-    await deploy();
+    expect(await deploy()).toContain('still runs an earlier version');
   });
   expect(await ruche('exec -n shop_web cat VERSION')).toBe('next');
   expect(await updateStatus()).toMatch(/^updating:.*wait/);
@@ -194,6 +203,7 @@ test('makes an update wait while a member is down, and releases web meanwhile', 
     await swarm.start(victim);
     await waitFor('the update ends', async () => (await updateStatus()).startsWith('completed'), RECOVERY_TIMEOUT_MS);
   });
+  for (const host of swarm.hosts) expect(await database.query(host, 'SHOW shared_buffers')).toBe('96MB');
   expect((await database.waitForCopies()).timeline).toBe(before.timeline + 1);
   expect(await lostOrders()).toEqual([]);
 });
