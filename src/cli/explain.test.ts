@@ -4,6 +4,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import type { TaskSummary } from '../contract/index.ts';
 import { fetchExplanation, formatExplanation, formatPlacement } from './explain.ts';
 
 /** Calls `fetchExplanation` against a server with the given handler. */
@@ -71,4 +72,18 @@ test('removes terminal escape sequences from the output of containers', () => {
   const Logs = ['\u001b]0;title\u0007\u001b[2Jfatal\rerror'];
   const Problems = [{ Reason: 'crash' as const, Message: 'exit', Current: true, Count: 1, Logs }];
   expect(formatExplanation({ Problems, OmittedProblems: 0, Nodes: [] })).toContain('\n  | fatal error\n');
+});
+
+test('does not repeat the last report of a member whose node is down', () => {
+  const Task = { Slot: 1, Role: 'primary', State: 'running' } as TaskSummary;
+  const textOf = (IsNodeDown: boolean) =>
+    formatExplanation({
+      Task,
+      Members: [{ Task, Node: 'node1', IsNodeDown }],
+      Problems: [],
+      OmittedProblems: 0,
+      Nodes: [],
+    });
+  expect(textOf(false)).toMatch(/primary +running +node1/);
+  expect(textOf(true)).toMatch(/- +unknown \(node down\) +node1/);
 });

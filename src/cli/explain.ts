@@ -12,6 +12,7 @@ const MAX_NODES = 10;
 
 const TITLES: Readonly<Record<Problem['Reason'], string>> = {
   placement: 'Cannot be placed',
+  budget: 'Waiting for the availability budget',
   network: 'Waiting for a network address or port',
   image: 'Cannot pull the image',
   crash: 'Crashed',
@@ -89,10 +90,9 @@ function formatHeadline({ Service, Task, Image }: Explanation): string {
 }
 
 function formatMembers({ Service, Members = [] }: Explanation): string[] {
-  const rows = Members.map(({ Task: { Slot, Role = '-', State, Unready }, Node }) => [
+  const rows = Members.map(({ Task: { Slot, Role = '-', State, Unready }, Node, IsNodeDown }) => [
     `${Service?.Name}.${Slot}`,
-    Role,
-    Unready ? 'not ready' : State,
+    ...(IsNodeDown ? ['-', 'unknown (node down)'] : [Role, Unready ? 'not ready' : State]),
     Node,
   ]);
   return rows.length === 0 ? [] : [alignColumns([['MEMBER', 'ROLE', 'STATE', 'NODE'], ...rows]).join('\n')];

@@ -195,6 +195,7 @@ const problem = named(
   {
     Reason: oneOf(
       'placement',
+      'budget',
       'network',
       'image',
       'crash',
@@ -224,7 +225,10 @@ export const explanationSchema = named('Explanation', {
   Image: optional(text("The service's image, and what its tag is pinned to.")),
   Probes: optional(list(Type.Object({ Result: text(), Count: integer('The number of tasks with this result.') }))),
   Members: optional(
-    list(Type.Object({ Task: taskSummary, Node: text() }), 'The current tasks of a service with a primary probe.'),
+    list(
+      Type.Object({ Task: taskSummary, Node: text(), IsNodeDown: flag() }),
+      'The current tasks of a service with a primary probe.',
+    ),
   ),
   Problems: list(problem),
   OmittedProblems: integer('The number of problems beyond the limit of the list.'),

@@ -120,13 +120,14 @@ export function Problems({ kind, id, version }: { kind: 'service' | 'task'; id: 
   const problems = data?.Problems.filter(({ Reason }) => Reason !== 'waiting') ?? [];
   if (problems.length === 0) return <Failure error={error} />;
   const current = problems.filter(({ Current }) => Current);
-  const state = current.every(({ Reason }) => Reason === 'probe') ? 'ready' : 'running';
+  const state = current.every(({ Reason }) => Reason === 'probe' || Reason === 'budget') ? 'ready' : 'running';
   return (
     <Card title={current.length > 0 ? `Why is this not ${state}?` : 'Recent failures'}>
       {problems.map(({ Message, Hint, Count, Current, Task, Logs: lines }) => (
         <div className="field" key={`${Task?.ID} ${Message}`}>
           <p>
-            <Badge tone={Current ? 'bad' : 'warn'} label={count(Count, 'task')} /> {sentence(Message)}
+            <Badge tone={Current ? 'bad' : 'warn'} label={Count > 0 ? count(Count, 'task') : 'Service'} />{' '}
+            {sentence(Message)}
           </p>
           {Hint && <p className="muted">{sentence(Hint)}</p>}
           {lines !== undefined && lines.length > 0 && <pre>{lines.join('\n')}</pre>}

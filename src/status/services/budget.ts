@@ -31,7 +31,7 @@ export function summarizeBudget(view: View, service: Service): BudgetStatus | un
 export function budgetProblems({ Name, Budget }: ServiceSummary): Problem[] {
   const Hint = `It continues when the members are ready. To accept an outage instead, run "ruche rollout force ${Name}".`;
   return (Budget?.Blocked ?? []).map(({ Message }) => ({
-    Reason: 'placement',
+    Reason: 'budget',
     Message,
     Hint,
     Current: true,

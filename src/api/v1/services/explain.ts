@@ -43,7 +43,7 @@ export function explainHandlers(ports: ApiPorts) {
         Service,
         ...(needsPrimary(service) && { Members: describeMembers(view, tasks) }),
         ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
-        ...probeResults(tasks),
+        ...probeResults(tasks.filter((task) => !isOnDownNode(view, task))),
         ...(await withLogs(ports, view, problems, exchange.signal)),
       });
     },
@@ -66,8 +66,13 @@ function describeMembers(view: View, tasks: readonly Task[]): NonNullable<Explan
     .map((task) => {
       const node = view.get('node', task.NodeID ?? '');
       const name = node?.Description?.Hostname ?? '';
-      return { Task: summarizeTask(view, task), Node: node?.Status.State === 'down' ? `${name} (down)` : name };
+      return { Task: summarizeTask(view, task), Node: name, IsNodeDown: isOnDownNode(view, task) };
     });
+}
+
+/** The last report of such a task says nothing about its present state. */
+function isOnDownNode(view: View, { NodeID }: Task): boolean {
+  return view.get('node', NodeID ?? '')?.Status.State === 'down';
 }
 
 /** Counts the tasks by the last reported result of each probe. The most common results come first. */
