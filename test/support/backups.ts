@@ -7,11 +7,10 @@ import { run, succeed, waitFor } from './command.ts';
 import { installFromConda } from './conda.ts';
 import type { LabSwarm } from './lab-swarm.ts';
 import { skipUnless } from './skip.ts';
+import { OPERATION_TIMEOUT_MS } from './timing.ts';
 
 export const hasRestic = existsSync('/usr/bin/restic');
 export const requiresRestic = skipUnless(hasRestic, "requires Debian's restic package");
-
-const COMMAND_TIMEOUT_MS = 240_000;
 
 /** Returns functions that run the ruche and docker commands against a host. A string is split at spaces, and an array is not. */
 export function commandsOn(socket: () => string) {
@@ -19,7 +18,7 @@ export function commandsOn(socket: () => string) {
   const split = (words: Words) => words.flatMap((part) => (typeof part === 'string' ? part.split(' ') : part));
   const options = (input?: string) => ({
     env: { DOCKER_HOST: `unix://${socket()}` },
-    timeoutMs: COMMAND_TIMEOUT_MS,
+    timeoutMs: OPERATION_TIMEOUT_MS,
     ...(input !== undefined && { input }),
   });
   const rucheWithInput = (input: string | undefined, ...words: Words) =>
@@ -42,7 +41,7 @@ export function commandsOn(socket: () => string) {
           const [id = '', node = '', state] = line.split(' ');
           return state === 'Running' && id !== previous ? { id, node } : undefined;
         },
-        COMMAND_TIMEOUT_MS,
+        OPERATION_TIMEOUT_MS,
       ),
   };
 }

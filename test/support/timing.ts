@@ -5,6 +5,8 @@
 export const WAIT_TIMEOUT_MS = 90_000;
 /** The deadline of one run of a program. */
 export const COMMAND_TIMEOUT_MS = 180_000;
+/** The deadline of a command that may build, deploy or restore an application. */
+export const OPERATION_TIMEOUT_MS = 480_000;
 /** The deadline of a test or a hook. It is longer than the others, because their errors say more. */
 export const TEST_TIMEOUT_MS = 600_000;
 

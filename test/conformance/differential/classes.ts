@@ -51,6 +51,7 @@ const withNote =
 
 const ANY = /(?:)/;
 const EMPTY = /^(null|absent|\[\]|\{\}|0)$/;
+const TASK_CONTAINER_READ = /^GET \/containers\/\{task-container [^/]+\/json/;
 const CONTAINER_READ = /^GET \/containers\/([^/]+\/)?json/;
 const CONTAINER_OR_NETWORK_READ = /^GET \/(networks|containers\/([^/]+\/)?json)/;
 
@@ -124,6 +125,17 @@ export const classes: readonly DifferenceClass[] = [
     name: 'log-signature',
     request: CONTAINER_READ,
     matches: field(/\.Labels\.ruche\.log-signature$/, /^absent$/, /^"[^"]+:[^"]*"$/),
+  },
+  {
+    name: 'pids-limit',
+    request: TASK_CONTAINER_READ,
+    matches: field(/^\.HostConfig\.PidsLimit$/, EMPTY, /^\d{4,}$/),
+  },
+  {
+    name: 'mac-address',
+    engine: 'docker',
+    request: TASK_CONTAINER_READ,
+    matches: field(/^\.Config\.MacAddress$/, EMPTY, /^"<mac>"$/),
   },
   {
     name: 'dns-settings',
