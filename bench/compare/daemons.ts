@@ -1,5 +1,6 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ALLOCATOR_ENVIRONMENT } from '../../src/os/index.ts';
 import { importImages } from '../../test/support/busybox.ts';
 import { succeed } from '../../test/support/command.ts';
 import { installReferenceEngine } from '../../test/support/reference-docker.ts';
@@ -31,7 +32,9 @@ export function rucheDaemon(program: readonly string[], engine: 'embedded' | 'do
     const docker = engine === 'docker' && { dockerSocket: await startDockerd(host, signal) };
     const settings = { group: 'root', engine, socket, stateDirectory: join(host.directory, 'ruche'), ...docker };
     writeFileSync(configuration, JSON.stringify(settings));
-    host.start('ruche', [...program, 'daemon', '--config', configuration]);
+    // The systemd unit sets these variables.
+    const variables = Object.entries(ALLOCATOR_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
+    host.start('ruche', ['env', ...variables, ...program, 'daemon', '--config', configuration]);
     await waitForApi(host, socket, signal);
     if (engine === 'embedded') await importImages({ socket }, { [IMAGE]: [] });
     return socket;

@@ -16,7 +16,7 @@ const TIMEOUT_PER_REPLICA_MS = 2_000;
 /** A pause before a measurement, so that background work from the previous step can finish. */
 const SETTLE_MS = 1_000;
 /** Memory is sampled after this pause. The benchmark does not force a garbage collection. */
-const MEMORY_SETTLE_MS = 3_000;
+const MEMORY_SETTLE_MS = 20_000;
 /** The time that a system has to return the memory that a deployment needed. */
 const DEPLOYMENT_SETTLE_MS = 45_000;
 /** A host fails at a random time within this period, so that the failure is not aligned with its heartbeats. */
