@@ -38,3 +38,12 @@ test('finds the same frames in chunks of any size', () => {
     expect(parser.isAtBoundary).toBe(true);
   }
 });
+
+test('keeps no reference to the later chunks of an incomplete frame', () => {
+  const parser = new FrameParser();
+  const frames = [...parser.push(Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 100))];
+  const payload = Uint8Array.from({ length: 100 }, (_, index) => index);
+  const reused = new Uint8Array(1);
+  for (const byte of payload) frames.push(...parser.push(reused.fill(byte)));
+  expect(frames).toEqual([{ stream: 1, payload }]);
+});

@@ -33,10 +33,8 @@ export function readFrameHeader(bytes: Uint8Array, offset = 0): FrameHeader | un
 export class FrameParser {
   readonly #checkHeader: ((header: FrameHeader) => void) | undefined;
   #pending: Uint8Array = new Uint8Array();
-  /** The chunks that follow `#pending`. They are joined when their frame is complete, so that each is copied only once. */
-  #laterChunks: Uint8Array[] = [];
-  /** The bytes that the frame in `#pending` still lacks, or 0 if its header is incomplete. */
-  #missingBytes = 0;
+  /** The unused bytes after `#pending` in its buffer. It is 0 unless the parser has allocated that buffer. */
+  #spareBytes = 0;
 
   /** @param checkHeader Throws to reject a frame. It runs before the payload is buffered, so it can limit the length. */
   constructor(checkHeader?: (header: FrameHeader) => void) {
@@ -50,34 +48,35 @@ export class FrameParser {
 
   /** Yields the frames that `chunk` completes. The caller must iterate the result, and must not modify `chunk` later. */
   *push(chunk: Uint8Array): Generator<StreamFrame> {
-    if (chunk.length < this.#missingBytes) {
-      this.#laterChunks.push(chunk);
-      this.#missingBytes -= chunk.length;
-      return;
-    }
-    this.#pending = this.isAtBoundary ? chunk : concat([this.#pending, ...this.#laterChunks, chunk]);
-    this.#laterChunks = [];
-    this.#missingBytes = 0;
+    this.#append(chunk);
     for (let header = readFrameHeader(this.#pending); header !== undefined; header = readFrameHeader(this.#pending)) {
       this.#checkHeader?.(header);
       const end = FRAME_HEADER_BYTES + header.length;
-      if (end > this.#pending.length) {
-        this.#missingBytes = end - this.#pending.length;
-        return;
-      }
+      if (end > this.#pending.length) return;
       const payload = this.#pending.subarray(FRAME_HEADER_BYTES, end);
       this.#pending = this.#pending.subarray(end);
       yield { stream: header.stream, payload };
     }
   }
-}
 
-function concat(chunks: readonly Uint8Array[]): Uint8Array {
-  const joined = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
-  let offset = 0;
-  for (const chunk of chunks) {
-    joined.set(chunk, offset);
-    offset += chunk.length;
+  /** Copies the chunks of an incomplete frame, because each may be a tiny view that would keep a large buffer alive. */
+  #append(chunk: Uint8Array): void {
+    const earlier = this.#pending;
+    if (earlier.length === 0) {
+      this.#pending = chunk;
+      this.#spareBytes = 0;
+      return;
+    }
+    const length = earlier.length + chunk.length;
+    if (chunk.length <= this.#spareBytes) {
+      this.#spareBytes -= chunk.length;
+      this.#pending = new Uint8Array(earlier.buffer, earlier.byteOffset, length);
+    } else {
+      // Doubling keeps the copying proportional to the size of the frame.
+      this.#spareBytes = earlier.length;
+      this.#pending = new Uint8Array(length + this.#spareBytes).subarray(0, length);
+      this.#pending.set(earlier);
+    }
+    this.#pending.set(chunk, earlier.length);
   }
-  return joined;
 }
