@@ -272,7 +272,8 @@ export class Manager {
       );
     this.#remoteManagers = new RemoteManagers(store, nodeId);
     const managers = () => this.#remoteManagers.all();
-    this.#delays = new DelayMeter(clock, () => this.#dispatcher.hasBacklog);
+    // Statuses also queue up on a manager that is cut off. It must release its nodes before the leader gives up on them.
+    this.#delays = new DelayMeter(clock, () => this.#dispatcher.hasBacklog && this.leader() !== undefined);
     this.#load = new ClusterLoad({
       ...options,
       view: store,

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { LEVEL_0_4 } from '../../src/model/index.ts';
+import { assert, expect, test, vi } from 'vitest';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../src/model/index.ts';
 import { applyFault } from './faults/apply.ts';
 import { defaultPlan, type Fault, type ServiceParams } from './plan/index.ts';
 import { drive, ms } from './virtual/index.ts';
@@ -32,8 +32,8 @@ const asVersion03: Seams['toAgent'] = (message) => {
 };
 
 /** Starts three managers and some workers, with the default heartbeat period. */
-async function startCluster(workers: number, seams = defaultSeams) {
-  const sizes = { managers: 3, workers, heartbeatMs: 1_000, snapshotEntries: 10_000, featureLevel: LEVEL_0_4 };
+async function startCluster(workers: number, seams = defaultSeams, featureLevel = LEVEL_0_4) {
+  const sizes = { managers: 3, workers, heartbeatMs: 1_000, snapshotEntries: 10_000, featureLevel };
   const plan = {
     ...defaultPlan,
     cluster: { ...defaultPlan.cluster, ...sizes },
@@ -101,4 +101,32 @@ test('sessions spread out gradually after a manager returns', { timeout: 300_000
   await run(20);
   expect(world.counts.get('message openSession')).toBe(opened);
   expect(markedDown).toEqual([]);
+});
+
+test('a small cluster detects a dead node in the usual time soon after one pause of a manager', async () => {
+  const { markedDown, inject } = await startCluster(2);
+  await inject(10, { kind: 'pause', node: 'manager2', forMs: 2_000 });
+  await inject(3.5, { kind: 'powerLoss', node: 'worker2', forMs: FOREVER_MS });
+  expect(markedDown).toEqual(['worker2']);
+});
+
+test('a small cluster detects a dead node although another node is always expected to return', async () => {
+  const { world, markedDown, inject } = await startCluster(2);
+  for (const { manager } of world.managers())
+    vi.spyOn(manager, 'loadReport').mockReturnValue({ ...manager.loadReport(), deferredNodes: 1 });
+  await inject(10, { kind: 'powerLoss', node: 'worker2', forMs: FOREVER_MS });
+  expect(markedDown).toEqual(['worker2']);
+});
+
+test('a manager that is cut off releases its nodes in time, although their statuses queue up', async () => {
+  // At this level, no load reports reach the leader, as in a partition that affects more than Raft.
+  const { world, markedDown, run } = await startCluster(6, defaultSeams, LEVEL_0_3);
+  await run(25, () => {
+    for (const by of ['manager2', 'manager3'])
+      applyFault(world, { kind: 'managerPartition', node: 'manager1', by, isBidirectional: true, forMs: FOREVER_MS });
+    const [cutOff] = world.managers();
+    assert(cutOff !== undefined && cutOff.manager.dispatcher.sessionCount > 1);
+    Object.defineProperty(cutOff.manager.dispatcher, 'hasBacklog', { value: true });
+  });
+  expect(markedDown.filter((name) => name !== 'manager1')).toEqual([]);
 });

@@ -14,6 +14,8 @@ const EXTRA_TIMEOUT_PER_DELAY = 2;
 const MAX_EXTRA_TIMEOUT_MS = 30_000;
 /** The longest that an admission queue postpones the failure of a node, in milliseconds. */
 const MAX_ADMISSION_GRACE_MS = 300_000;
+/** A small cluster cannot have a long queue, although one node that keeps giving up can make it last. */
+const ADMISSION_GRACE_PER_NODE_MS = 1_000;
 /** From this extra timeout on, an agent whose connection ends has probably given up on a slow manager, and will try again. */
 export const AGENTS_GIVE_UP_MS = 2_000;
 /** Each of these steps in the extra timeout adds one to the divisor of the rollouts' parallelism. */
@@ -71,8 +73,9 @@ export class ClusterLoad {
    * may be in it, or still before it in a TLS handshake, where its identity is unknown.
    */
   get graceMs(): number {
-    if (this.#hasQueue()) return MAX_ADMISSION_GRACE_MS;
-    return this.#isAnyStalled() ? MAX_EXTRA_TIMEOUT_MS : this.extraTimeoutMs;
+    const delayMs = this.#isAnyStalled() ? MAX_EXTRA_TIMEOUT_MS : this.extraTimeoutMs;
+    const queueMs = this.#hasQueue() ? ADMISSION_GRACE_PER_NODE_MS * this.#options.view.count('node') : 0;
+    return Math.min(MAX_ADMISSION_GRACE_MS, delayMs + queueMs);
   }
 
   /** The whole number by which the parallelism of rolling updates is divided. */

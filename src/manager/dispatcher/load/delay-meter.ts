@@ -3,6 +3,8 @@ import type { Cancel, Clock, Instant } from '../../../base/index.ts';
 const SAMPLE_INTERVAL_MS = 500;
 /** A delay is forgotten after this many milliseconds. Its effects, such as the backoff of an agent, outlast it. */
 const WINDOW_MS = 30_000;
+/** A single delay, such as a pause or a network outage, is not overload. It counts for this many times its own length. */
+const SINGLE_DELAY_LIFETIMES = 2;
 /** A healthy manager runs a timer, and completes a read barrier, within these times. Only the excess counts. */
 const NORMAL_TIMER_DELAY_MS = 200;
 const NORMAL_BARRIER_MS = 500;
@@ -27,7 +29,9 @@ export class DelayMeter {
   /** The sum of the recent delays, in whole milliseconds. It is zero on a manager that keeps up. */
   get delayMs(): number {
     // The timer of a node's deadline may run before that of the next sample.
-    return this.#samples.reduce((sum, { ms }) => sum + ms, this.#overdueMs());
+    const overdueMs = this.#overdueMs();
+    if (overdueMs === 0 && this.#hasRecoveredFromSingleDelay()) return 0;
+    return this.#samples.reduce((sum, { ms }) => sum + ms, overdueMs);
   }
 
   start(): void {
@@ -48,6 +52,12 @@ export class DelayMeter {
   /** A read barrier shows what timers do not: a busy Raft thread, and entries that wait to be applied. */
   recordBarrier(durationMs: number): void {
     this.#add(durationMs - NORMAL_BARRIER_MS);
+  }
+
+  #hasRecoveredFromSingleDelay(): boolean {
+    const [first, second] = this.#samples;
+    if (first === undefined || second !== undefined) return false;
+    return this.#clock.now() - first.at >= SINGLE_DELAY_LIFETIMES * first.ms;
   }
 
   #overdueMs(): number {
