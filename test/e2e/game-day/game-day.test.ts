@@ -37,10 +37,10 @@ const options = { ...requiresPostgres, timeout: (MINUTES + 40) * MINUTE_MS };
 test('the shop loses no write and recovers without help while nodes fail at random', options, async () => {
   log(`game day: SEED=${SEED} GAME_DAY_MINUTES=${MINUTES}`);
   const shop = await openShop();
-  const { swarm, databaseHost } = shop;
-  log(`the database runs on ${databaseHost}, and ${shop.sparedHosts.join(' and ')} are never restarted`);
+  const { swarm } = shop;
+  log(`${shop.sparedHosts.join(' and ')} are never restarted`);
 
-  const customers = new Customers(swarm.lab, await shop.rucheOk(['ingress', 'ca']));
+  const customers = new Customers(swarm.lab, shop.floatingAddress, await shop.rucheOk(['ingress', 'ca']));
   const registers = new Registers(new Map(swarm.managers.map((host) => [host, swarm.socketOf(host)])), SEED);
   const [faultsEnded, loadEnded] = [new AbortController(), new AbortController()];
   onTestFinished(() => {
@@ -52,13 +52,18 @@ test('the shop loses no write and recovers without help while nodes fail at rand
   const releases: verdicts.Release[] = [];
   const series = new Map<string, verdicts.Series>();
   const { acknowledged, failures } = customers;
-  const blame = (failure: verdicts.FailedRequest) => verdicts.blame(failure, faults, databaseHost);
+  const blame = (failure: verdicts.FailedRequest) => verdicts.blame(failure, faults);
+  const loadStartedAt = Date.now();
   // A run that ends early gets its report too.
   onTestFinished(async () => {
     const usage = [...series.values()];
     await writeFile(`${OUTPUT_DIRECTORY}/records.json`, JSON.stringify({ faults, failures, releases, usage }));
+    const failedPercent = (100 * failures.length) / (failures.length + acknowledged.length);
+    const endedAt = Math.max(loadStartedAt, failures.at(-1)?.endedAt ?? 0, acknowledged.at(-1)?.acknowledgedAt ?? 0);
+    const outageMs = verdicts.longestOutage(acknowledged, { startedAt: loadStartedAt, endedAt });
     const lines = [
       `SEED=${SEED}: ${faults.length} faults, ${releases.length} releases, ${acknowledged.length} acknowledged orders`,
+      `${failedPercent.toFixed(2)}% of the requests failed, and the longest outage took ${(outageMs / 1000).toFixed(1)} s`,
       `Cluster reads and writes: ${registers.summary()}`,
       `${failures.length} failed requests by cause:`,
       ...verdicts.tally(failures.map(({ cause }) => cause)),
@@ -166,7 +171,7 @@ async function expectRecovery(shop: Shop, customers: Customers, version: number)
     const containers = lists.flat() as Array<{ Labels: Record<string, string> }>;
     return containers.map(({ Labels }) => Labels['com.docker.swarm.service.name']).sort();
   };
-  await expect.poll(readContainers, RECOVERY).toEqual(['shop_db', 'shop_web', 'shop_web']);
+  await expect.poll(readContainers, RECOVERY).toEqual(['shop_db', 'shop_db', 'shop_db', 'shop_web', 'shop_web']);
   const { Max, Decisions } = await autoscaling(shop);
   log(`autoscaling: ${Decisions.map(({ From, To }) => `${From} -> ${To}`).join(', ')}`);
   expect.soft(await customers.servedVersions(Max)).toEqual([String(version)]);
@@ -186,24 +191,23 @@ async function expectSchedulesRun(shop: Shop, since: number): Promise<void> {
   await expect.poll(readLastBackup, RECOVERY).toBeGreaterThan(since);
 }
 
-/** Checks that each snapshot has the orders from before its start, and loads the last one into an empty database. */
+/** Checks that each snapshot has the orders from before its start, and restores the last one. */
 async function expectBackupsRestore(shop: Shop, acknowledged: readonly verdicts.AcknowledgedOrder[]): Promise<void> {
   const listing = await shop.rucheOk(['volume', 'restore', 'shop_db', '--json']);
   const snapshots = JSON.parse(listing) as Array<{ ID: string; Time: string }>;
-  let last = { dump: '', orderCount: 0 };
+  let last = { ID: '', orderCount: 0 };
   for (const { ID, Time } of snapshots.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time))) {
     await shop.rucheOk(['volume', 'restore', 'shop_db', '--snapshot', ID, '--output', shop.path(ID)]);
     const dump = await readFile(shop.path(ID), 'utf8');
     const orders = verdicts.ordersInDump(dump);
     const earlier = acknowledged.filter(({ acknowledgedAt }) => acknowledgedAt < Date.parse(Time));
     expect.soft(orders && verdicts.lostOrders(earlier, orders), `orders missing from snapshot ${ID}`).toEqual([]);
-    last = { dump, orderCount: orders?.length ?? 0 };
+    last = { ID, orderCount: orders?.length ?? 0 };
   }
-  const psql = ['exec', 'shop_db', 'psql', '-U', 'postgres', '-v', 'ON_ERROR_STOP=1', '--tuples-only'];
-  await shop.rucheOk([...psql, '-c', 'CREATE DATABASE restored']);
-  await shop.rucheOk([...psql, '-d', 'restored', '--single-transaction', '-f', '-'], { input: last.dump });
-  const count = await shop.rucheOk([...psql, '-d', 'restored', '-c', 'SELECT count(*) FROM orders']);
+  await shop.rucheOk(['volume', 'restore', 'shop_db', '--snapshot', last.ID, '--yes']);
+  const countOrders = () =>
+    shop.rucheOk(['exec', '-n', 'shop_db', 'psql', '-Atc', 'SELECT count(*) FROM orders']).then(Number);
   expect(last.orderCount).toBeGreaterThan(0);
-  expect(Number(count)).toBe(last.orderCount);
+  await expect.poll(countOrders, RECOVERY).toBe(last.orderCount);
   log(`${snapshots.length} snapshots are checked, and the last one restores ${last.orderCount} orders`);
 }

@@ -11,45 +11,48 @@ import type { AcknowledgedOrder, FailedRequest, Order } from './verdicts.ts';
 const DOMAIN = 'shop.example.com';
 /** It is longer than the shop's own timeout for queries, so that a slow database is reported as such. */
 const REQUEST_TIMEOUT_MS = 10_000;
-const PAUSE_MS = { rush: 100, quiet: 1_000 };
+const INTERVAL_MS = { rush: 25, quiet: 200 };
 
-/** One customer for each node, who places one order after another through that node's ingress, and repeats none. */
+/** Places orders through the floating address, and repeats none. The orders overlap, so that an outage does not lower their rate. */
 export class Customers {
   readonly acknowledged: AcknowledgedOrder[] = [];
   readonly failures: FailedRequest[] = [];
-  demand: keyof typeof PAUSE_MS = 'quiet';
+  demand: keyof typeof INTERVAL_MS = 'quiet';
   readonly #lab: Lab;
+  readonly #address: string;
   readonly #agent: Agent;
 
-  constructor(lab: Lab, ca: string) {
+  constructor(lab: Lab, address: string, ca: string) {
+    this.#address = address;
     this.#lab = lab;
     this.#agent = new Agent({ ca, keepAlive: true });
   }
 
   /** Places orders until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    await Promise.all(this.#lab.hosts.map(({ name }) => this.#placeOrders(name, signal)));
+    const orders: Promise<void>[] = [];
+    while (!signal.aborted) {
+      orders.push(this.#placeOrder(`item-${orders.length}`));
+      await delay(INTERVAL_MS[this.demand]);
+    }
+    await Promise.all(orders);
   }
 
-  async #placeOrders(host: string, signal: AbortSignal): Promise<void> {
-    for (let serial = 1; !signal.aborted; serial++) {
-      const startedAt = Date.now();
-      const item = `${host}-${serial}`;
-      try {
-        const { id } = await this.#request<Order>(host, 'POST', `/orders?item=${item}`);
-        this.acknowledged.push({ id, item, acknowledgedAt: Date.now() });
-      } catch (error) {
-        const code = String(errorCode(error) ?? messageOf(error));
-        this.failures.push({ host, cause: code === 'ABORT_ERR' ? 'timeout' : code, startedAt, endedAt: Date.now() });
-      }
-      await delay(PAUSE_MS[this.demand]);
+  async #placeOrder(item: string): Promise<void> {
+    const startedAt = Date.now();
+    try {
+      const { id } = await this.#request<Order>(this.#address, 'POST', `/orders?item=${item}`);
+      this.acknowledged.push({ id, item, acknowledgedAt: Date.now() });
+    } catch (error) {
+      const code = String(errorCode(error) ?? messageOf(error));
+      this.failures.push({ cause: code === 'ABORT_ERR' ? 'timeout' : code, startedAt, endedAt: Date.now() });
     }
   }
 
   async readOrders(): Promise<Order[]> {
     const orders: Order[] = [];
     for (;;) {
-      const page = await this.#request<Order[]>('node1', 'GET', `/orders?after=${orders.at(-1)?.id ?? 0}`);
+      const page = await this.#request<Order[]>(this.#address, 'GET', `/orders?after=${orders.at(-1)?.id ?? 0}`);
       if (page.length === 0) return orders;
       orders.push(...page);
     }
@@ -58,9 +61,9 @@ export class Customers {
   /** Returns the versions that the nodes serve. Each proxy gets enough requests to reach all replicas. */
   async servedVersions(maxReplicas: number): Promise<string[]> {
     const versions = new Set<string>();
-    for (const { name } of this.#lab.hosts)
+    for (const address of this.#lab.hosts.map((host) => labHostAddress(this.#lab, host)))
       for (let count = 0; count < 2 * maxReplicas; count++)
-        versions.add((await this.#request<{ version: string }>(name, 'GET', '/')).version);
+        versions.add((await this.#request<{ version: string }>(address, 'GET', '/')).version);
     return [...versions];
   }
 
@@ -68,8 +71,7 @@ export class Customers {
     this.#agent.destroy();
   }
 
-  async #request<T>(name: string, method: string, path: string): Promise<T> {
-    const host = labHostAddress(this.#lab, { name });
+  async #request<T>(host: string, method: string, path: string): Promise<T> {
     const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
     const call = request({ host, method, path, signal, agent: this.#agent, headers: { host: DOMAIN } }).end();
     const [response] = (await once(call, 'response')) as [IncomingMessage];

@@ -67,10 +67,17 @@ export async function injectFaults(
   for (const fault of sequence) {
     await delay(Math.max(0, beganAt + fault.atMs - Date.now()));
     const { kind, durationMs } = fault;
-    const host = await chooseVictim(shop, fault);
+    const primary = await shop.primaryHost();
+    const host = await chooseVictim(shop, fault, primary);
     // This throws if the daemon has crashed. The end of the fault would otherwise start it again, and hide the crash.
     if (isRestart(kind)) await swarm.daemonPid(host);
-    const record = { kind, host, startedAt: Date.now(), endedAt: Number.POSITIVE_INFINITY };
+    const record = {
+      kind,
+      host,
+      isPrimary: host === primary,
+      startedAt: Date.now(),
+      endedAt: Number.POSITIVE_INFINITY,
+    };
     injected.push(record);
     log(`fault: ${kind} of ${host} (target: ${fault.target}) for ${durationMs} ms`);
     const end = await injectors[kind](swarm, host);
@@ -83,9 +90,13 @@ export async function injectFaults(
 
 const isRestart = (kind: FaultKind) => RESTARTS.some((restart) => restart === kind);
 
-async function chooseVictim(shop: Shop, { kind, target, choice }: PlannedFault): Promise<string> {
+async function chooseVictim(
+  shop: Shop,
+  { kind, target, choice }: PlannedFault,
+  primary: string | undefined,
+): Promise<string> {
   const eligible = shop.swarm.hosts.filter((host) => !(isRestart(kind) && shop.sparedHosts.includes(host)));
-  if (target === 'database') return shop.databaseHost;
   const leader = target === 'leader' ? await shop.leader() : undefined;
-  return eligible.find((host) => host === leader) ?? eligible[choice % eligible.length] ?? '';
+  const preferred = target === 'database' ? primary : leader;
+  return eligible.find((host) => host === preferred) ?? eligible[choice % eligible.length] ?? '';
 }

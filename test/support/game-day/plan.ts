@@ -7,7 +7,7 @@ const NODE_FAULTS = [...RESTARTS, 'node pause', 'daemon pause'] as const;
 const NETWORK_FAULTS = ['partition', 'one-way partition'] as const;
 export type FaultKind = (typeof NODE_FAULTS)[number] | (typeof NETWORK_FAULTS)[number];
 
-/** The leader and the database's node get more than their share of the faults, because their loss matters most. */
+/** The leader and the node of the database's primary get more than their share of the faults, because their loss matters most. */
 const TARGETS = ['leader', 'leader', 'database', 'any', 'any', 'any'] as const;
 
 type Range = readonly [min: number, max: number];

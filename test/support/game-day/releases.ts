@@ -41,8 +41,7 @@ export async function release(
   const previous = (await readHistory()).at(-1)?.Number ?? 0;
 
   log(`release ${version}${isBroken ? ' (broken)' : ''} through ${manager}`);
-  const files = ['compose.yaml', 'compose.override.yaml'].flatMap((name) => ['--file', shop.path(`shop/${name}`)]);
-  const { status, stdout, stderr } = await shop.ruche(manager, ['deploy', '--builder', 'cluster', '--yes', ...files]);
+  const { status, stdout, stderr } = await shop.ruche(manager, shop.deployArguments());
   const accepted = /^Deploying revision (\d+)/m.exec(stdout)?.[1];
   const readEnded = async () => {
     const added = (await readHistory()).filter((revision) => revision.Number > previous);

@@ -6,6 +6,7 @@ import {
   currentVersion,
   type InjectedFault,
   keepsGrowing,
+  longestOutage,
   lostOrders,
   NO_FAULT,
   ordersInDump,
@@ -87,18 +88,24 @@ describe('releases', () => {
 
 describe('a failed request', () => {
   const faults: InjectedFault[] = [
-    { kind: 'power failure', host: 'node1', startedAt: 1_000, endedAt: 2_000 },
-    { kind: 'partition', host: 'node2', startedAt: 3_000, endedAt: 4_000 },
+    { kind: 'power failure', isPrimary: true, host: 'node1', startedAt: 1_000, endedAt: 2_000 },
+    { kind: 'partition', isPrimary: false, host: 'node2', startedAt: 3_000, endedAt: 4_000 },
   ];
 
-  test.for<[string, string, number, string]>([
-    ['node1', 'node6', 950, 'during power failure of the entry node'],
-    ['node3', 'node1', 3_500, 'after power failure of the database node'],
-    ['node3', 'node6', 3_500, 'during partition of another node'],
-    ['node1', 'node6', 500, NO_FAULT],
-    ['node2', 'node6', 4_001 + AFTERMATH_MS, NO_FAULT],
-  ])('to %s, with the database on %s, at %i ms is blamed as "%s"', ([host, databaseHost, startedAt, expected]) => {
-    expect(blame({ host, cause: 'timeout', startedAt, endedAt: startedAt + 100 }, faults, databaseHost)).toBe(expected);
+  test.for<[number, string]>([
+    [950, 'during power failure of the primary'],
+    [3_500, 'after power failure of the primary'],
+    [3_500 + AFTERMATH_MS, 'after partition of another node'],
+    [500, NO_FAULT],
+    [4_001 + AFTERMATH_MS, NO_FAULT],
+  ])('at %i ms is blamed as "%s"', ([startedAt, expected]) => {
+    expect(blame({ cause: 'timeout', startedAt, endedAt: startedAt + 100 }, faults)).toBe(expected);
+  });
+
+  test('is part of an outage that lasts until the next order, or until the end', () => {
+    const orders = [10, 50, 60].map((acknowledgedAt) => ({ id: 1, item: '', acknowledgedAt }));
+    expect(longestOutage(orders, { startedAt: 0, endedAt: 70 })).toBe(40);
+    expect(longestOutage(orders, { startedAt: 0, endedAt: 160 })).toBe(100);
   });
 
   test('is counted with the others of its cause', () => {

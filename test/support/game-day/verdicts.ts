@@ -64,18 +64,19 @@ export function currentVersion(releases: readonly Release[]): number {
   return releases.findLast(({ revisions }) => revisions.some(({ State }) => State === 'succeeded'))?.version ?? 1;
 }
 
-interface HostPeriod {
-  readonly host: string;
+interface Period {
   readonly startedAt: number;
   readonly endedAt: number;
 }
 
-export interface InjectedFault extends HostPeriod {
+export interface InjectedFault extends Period {
   readonly kind: FaultKind;
+  readonly host: string;
+  /** Whether the host had the database's primary when the fault started. */
+  readonly isPrimary: boolean;
 }
 
-/** Its host is the entry node, whose proxy got the request. */
-export interface FailedRequest extends HostPeriod {
+export interface FailedRequest extends Period {
   readonly cause: string;
 }
 
@@ -84,21 +85,28 @@ export const AFTERMATH_MS = 60_000;
 export const NO_FAULT = 'no fault';
 
 /**
- * Names the fault that most likely failed a request, such as "during partition of the database node". Every request needs its
- * entry node and the database, so their faults take precedence. After that, an active fault precedes one that has ended.
+ * Names the fault that most likely failed a request, such as "during partition of the primary". Every request needs the
+ * primary, so its faults take precedence. After that, an active fault precedes one that has ended.
  */
-export function blame(request: FailedRequest, faults: readonly InjectedFault[], databaseHost: string): string {
+export function blame(request: FailedRequest, faults: readonly InjectedFault[]): string {
   const recent = faults
     .filter(({ startedAt, endedAt }) => startedAt <= request.endedAt && request.startedAt <= endedAt + AFTERMATH_MS)
     .toSorted((a, b) => b.endedAt - a.endedAt);
-  const fault = recent.find(({ host }) => host === request.host || host === databaseHost) ?? recent[0];
+  const fault = recent.find(({ isPrimary }) => isPrimary) ?? recent[0];
   if (fault === undefined) return NO_FAULT;
-  const victims = new Map([
-    [request.host, 'the entry node'],
-    [databaseHost, 'the database node'],
-  ]);
   const phase = request.startedAt <= fault.endedAt ? 'during' : 'after';
-  return `${phase} ${fault.kind} of ${victims.get(fault.host) ?? 'another node'}`;
+  return `${phase} ${fault.kind} of ${fault.isPrimary ? 'the primary' : 'another node'}`;
+}
+
+/** Returns the longest time without an acknowledged order in a period. The orders are in the order of their acknowledgments. */
+export function longestOutage(acknowledged: readonly AcknowledgedOrder[], { startedAt, endedAt }: Period): number {
+  let previous = startedAt;
+  let longest = 0;
+  for (const time of [...acknowledged.map(({ acknowledgedAt }) => acknowledgedAt), endedAt]) {
+    longest = Math.max(longest, time - previous);
+    previous = time;
+  }
+  return longest;
 }
 
 /** Returns a line for each distinct text with its count, the most frequent first. */
