@@ -204,9 +204,12 @@ async function runFiles(): Promise<void> {
 }
 
 async function runVmTier(): Promise<void> {
-  const { name, command } = vitest('vm', 'test/vm/vitest.config.ts', [], 'verbose');
   if (!isRoot || process.arch !== 'x64') results.errors.push('vm: requires root on an x86-64 machine');
-  else await runInForeground({ name, command: sandboxed(workDirectory, command) });
+  else
+    for (const DEBIAN_SUITE of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie').split(',')) {
+      const { name, command } = vitest(`vm-${DEBIAN_SUITE}`, 'test/vm/vitest.config.ts', [], 'verbose');
+      await runInForeground({ name, command: sandboxed(workDirectory, command), env: { DEBIAN_SUITE } });
+    }
   await checkForLeaks();
 }
 

@@ -1,11 +1,15 @@
 // The tests follow one cluster through its life, so they run in order. See docs/decisions/53-vm-tests.md.
+
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { version } from '../../src/cli/version.ts';
+import type { VolumeRecordInfo } from '../../src/contract/index.ts';
+import { commandsOn } from '../support/backups.ts';
 import { importBusybox } from '../support/busybox.ts';
 import { run, succeed } from '../support/command.ts';
+import { requiresMicromamba } from '../support/conda.ts';
 import { address, boot, buildImage, on, powerOff, prepareHost, STEP_TIMEOUT_MS, writePackageDisk } from './guests.ts';
 
 const NEXT_VERSION = `${Number.parseInt(version, 10) + 1}.0.0`;
@@ -68,6 +72,11 @@ test('installs the package', async () => {
   await Promise.all(GUESTS.map((index) => expect.poll(() => importBusybox({ socket: socket(index) })).toBeUndefined()));
 });
 
+test('uses the packaged runc', requiresMicromamba, async () => {
+  const packaged = await on(MANAGER, '$(dpkg -L ruche | grep /runc$ | head -1) --version');
+  expect(await docker('info --format {{.RuncCommit.ID}}')).toBe(/version (\S+)/.exec(packaged)?.[1]);
+});
+
 test('forms a cluster', async () => {
   // An emulated daemon needs more than the default 15 seconds to restart.
   await docker(`swarm init --advertise-addr ${address(MANAGER)} --dispatcher-heartbeat 2m`);
@@ -119,6 +128,36 @@ test('stops tasks gracefully for a reboot, and starts them again', async () => {
   await expect.poll(storeLog).toContain('started\nstopped\nstarted');
   await forwardSocket(MANAGER);
   await expect.poll(replicas).toBe(RUNNING);
+  await expectTraffic();
+});
+
+test('keeps its state and its volume records in a power failure', async () => {
+  const { ruche } = commandsOn(() => socket(MANAGER));
+  const readRecords = async () => {
+    const records: VolumeRecordInfo[] = JSON.parse(await ruche('volume inspect orders'));
+    return records.map(({ ID, State, Problem }) => ({ ID, State, Problem }));
+  };
+  const readStarts = async () => docker(`exec ${await docker('ps -qf name=orders')} cat /data/starts`);
+  await on(MANAGER, 'sysctl vm.dirty_writeback_centisecs=0; mount -o remount,commit=3600 /');
+  const options = '--label ruche.volume.affinity=require --constraint node.role==manager --mount src=orders,dst=/data';
+  await docker(
+    `service create -d --no-resolve-image --name orders --stop-signal KILL ${options} busybox sh -c`,
+    'echo started | dd conv=fsync >>/data/starts; exec sleep 86400',
+  );
+  await expect.poll(readStarts).toBe('started');
+  await expect.poll(readRecords).toMatchObject([{ State: 'marked' }]);
+  const records = await readRecords();
+  await dockerOn(MANAGER, ['secret', 'create', 'last-write', '-'], SECRET);
+
+  // This resets the machine without writing the page cache, which the lost file proves.
+  await on(MANAGER, 'echo lost >/unsynced; (sleep 1; echo b >/proc/sysrq-trigger) >/dev/null 2>&1 &');
+  await run('ssh', ['-O', 'exit', address(MANAGER)]);
+  await expect.poll(storeLog).toContain('started\nstarted');
+  expect(await on(MANAGER, 'cat /unsynced || true')).toBe('');
+  await forwardSocket(MANAGER);
+  await expect.poll(readStarts).toBe('started\nstarted');
+  expect(await readRecords()).toEqual(records);
+  expect(await docker('secret ls')).toContain('last-write');
   await expectTraffic();
 });
 
