@@ -77,7 +77,7 @@ async function dockerVersion(): Promise<string> {
 
 async function versionOf(program: string, ...args: readonly string[]): Promise<string> {
   const output = await succeed(program, [...args, '--version'], { env: { CHECKPOINT_DISABLE: '1' } });
-  const version = /\d+\.\d+\.\d+/.exec(output)?.[0];
+  const version = /\d+\.\d+\.\d+(-dev)?/.exec(output)?.[0];
   if (version === undefined) throw new Error(`${program} --version printed no version: ${output}`);
   return version;
 }
