@@ -411,3 +411,11 @@ test('retains the configured number of old snapshots, but none that is encrypted
   await cluster.waitFor(log.propose(entry(13)));
   expect(await snapshots()).toHaveLength(1);
 });
+
+test('followers keep connecting to the other voters before an election needs them', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
+  await cluster.advance(5_000);
+  cluster.network.preconnected.clear();
+  await cluster.advance(5_000);
+  expect([...cluster.network.preconnected].sort()).toEqual(['n2 to n1', 'n2 to n3', 'n3 to n1', 'n3 to n2']);
+});

@@ -60,3 +60,16 @@ test('drops messages to unknown nodes and rejects messages from a worker', async
   expect(events).toContain('w is forbidden by a');
   expect(rejections).toMatchObject([{ nodeId: 'w', method: 'raft.messages', code: 'method-forbidden' }]);
 });
+
+test('sends on the connection that it has opened in advance, and ignores an unreachable member', async () => {
+  const { member, events } = members();
+  const { transport } = member('a');
+  const other = member('b');
+  for (const to of ['b', 'b', 'gone']) transport.preconnect?.(to);
+  await waitForDelivery();
+  expect(other.peers.connectionCount).toBe(1);
+  transport.send('b', 'control', Buffer.from('vote'));
+  await waitForDelivery();
+  expect(events).toEqual(['b from a: vote']);
+  expect(other.peers.connectionCount).toBe(1);
+});

@@ -20,6 +20,8 @@ export class TestNetwork {
   /** Decides whether a message is delivered. */
   shouldDeliver: (from: string, to: string, channel: MemberChannel, message: Uint8Array) => boolean = () => true;
   readonly sent: Record<MemberChannel, number> = { control: 0, bulk: 0 };
+  /** The connections that were requested ahead of a message, such as "n2 to n3". */
+  readonly preconnected = new Set<string>();
 
   transport(id: string): MemberTransport {
     return {
@@ -29,6 +31,7 @@ export class TestNetwork {
           return;
         setImmediate(() => this.#listeners.get(to)?.received(id, message));
       },
+      preconnect: (to) => this.preconnected.add(`${id} to ${to}`),
       listen: (listener): Cancel => {
         this.#listeners.set(id, listener);
         return () => {

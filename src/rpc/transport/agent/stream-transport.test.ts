@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { clusterWithRoot, member } from '../../../../test/support/ca/fixtures.ts';
-import { basePeersOptions } from '../../../../test/support/rpc/cluster.ts';
+import { basePeersOptions, memoryCluster } from '../../../../test/support/rpc/cluster.ts';
+import { a, byteStream, bytesOf, w, waitForDelivery } from '../../../../test/support/rpc/sample-methods.ts';
 import { idOf, listenOptionsFor, tlsCluster, tlsCredentialsOf } from '../../../../test/support/rpc/tls-cluster.ts';
 import { rootAuthorizer } from '../../../node/identity/peer-authorization.ts';
 import { agentOutput } from '../../protocol/agent-methods.ts';
@@ -141,4 +142,32 @@ test('a connection reports its send backlog and received bytes', async () => {
   expect(connection.backlog?.()).toBeUndefined();
   expect(connection.receivedBytes?.()).toBeGreaterThan(0);
   connection.close('the test is over');
+});
+
+test('an agent closes the connection that its session has left, but not a transfer with that manager', async () => {
+  const { node, clock } = memoryCluster({ a: 'manager', w: 'worker' });
+  const [server, peers] = [node('a'), node('w')];
+  const connectionsAfter = async (seconds: number) => {
+    for (let second = 0; second < seconds; second++) {
+      clock.advance(1_000);
+      await waitForDelivery();
+    }
+    return server.connectionCount;
+  };
+  const transfer = { ...byteStream, channel: 'bulk' } as const;
+  peers.handleStream(transfer, async (stream) => {
+    for await (const message of stream) await stream.send(message);
+  });
+  serveAgentStreams(server, clock, (connection) => connection.onMessage(() => undefined));
+  const session = await agentTransport({ peers, clock, random: new SeededRandom(1), manager: () => a }).connect(signal);
+  await waitForDelivery();
+  const stream = await server.open(w, transfer, bytesOf('x'));
+  expect(await connectionsAfter(30)).toBe(2);
+
+  session.close('the session has moved');
+  // A node that waits for admission returns within this time.
+  expect(await connectionsAfter(10)).toBe(2);
+  expect(await connectionsAfter(20)).toBe(1);
+  await stream.send(bytesOf('data'));
+  expect(await stream.receive()).toHaveLength(4);
 });
