@@ -134,6 +134,8 @@ export interface ManagerStats {
   readonly objects: ReadonlyMap<KindName, number>;
   /** The number of agent sessions on this manager. */
   readonly sessions: number;
+  /** The slowest manager, during lasting overload. */
+  readonly overloadedManager: NodeId | undefined;
 }
 
 /**
@@ -402,6 +404,7 @@ export class Manager {
       nodes,
       objects: new Map(kindNames.filter((kind) => kinds[kind].countInMetrics).map((kind) => [kind, store.count(kind)])),
       sessions: this.#dispatcher.sessionCount,
+      overloadedManager: this.#load.overloadedManager,
     };
   }
 

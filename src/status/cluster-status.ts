@@ -51,6 +51,8 @@ export interface StatusSource {
       readonly lastIndex: number;
       readonly others: ReadonlyArray<{ readonly id: string; readonly match: number }>;
     };
+    /** The slowest manager, during lasting overload. */
+    readonly overloadedManager?: NodeId | undefined;
   };
 }
 
@@ -97,6 +99,7 @@ export function* assessCluster(
     Rollouts,
     Warnings: [
       ...brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
+      ...overloadProblems(manager),
       ...ingress,
       ...deliveries,
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
@@ -119,6 +122,15 @@ export function* assessCluster(
     Health: Quorum.Available ? healthWithQuorum : 'unavailable',
     ...report,
   };
+}
+
+function overloadProblems(manager: StatusSource): ClusterStatus['Warnings'] {
+  const id = manager.stats?.().overloadedManager;
+  const node = id === undefined ? undefined : manager.view().get('node', id);
+  if (node === undefined) return [];
+  const effects = 'rolling updates are slower and dead nodes are detected later';
+  const advice = 'check its CPU, memory and network, or move its tasks to other nodes';
+  return [{ Key: 'overload', Message: `manager ${nameOf('node', node)} is overloaded, so ${effects}: ${advice}` }];
 }
 
 function byName(a: { readonly Name: string }, b: { readonly Name: string }): number {

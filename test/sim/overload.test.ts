@@ -130,3 +130,14 @@ test('a manager that is cut off releases its nodes in time, although their statu
   });
   expect(markedDown.filter((name) => name !== 'manager1')).toEqual([]);
 });
+
+test('the managers name the slowest of them while overload lasts', async () => {
+  const { world, run, inject } = await startCluster(0);
+  const named = () => [...world.managers()].map(({ manager }) => manager.stats().overloadedManager);
+  await inject(100, { kind: 'slow', node: 'manager2', byMs: 400, forMs: 140_000 });
+  expect(named()).toEqual(Array(3).fill(undefined));
+  await run(40);
+  expect(named()).toEqual(Array(3).fill(world.host('manager2')?.nodeId));
+  await run(35);
+  expect(named()).toEqual(Array(3).fill(undefined));
+});

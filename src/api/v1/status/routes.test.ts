@@ -23,3 +23,19 @@ test('does not count a manager that is still joining toward the quorum', async (
   expect(Quorum).toMatchObject({ Required: 2, FailuresTolerated: 1 });
   expect(Health).toBe('degraded');
 });
+
+test('reports an overloaded manager as a problem', async () => {
+  const store = cluster();
+  const node = nodeObject({ role: 'manager' }, 1);
+  write(store, [put('node', node)]);
+  const port: Partial<ManagerPort> = {
+    view: () => store,
+    leader: () => node.ID,
+    storeNow: () => store.storeTime,
+    stats: () => ({ log: { lastIndex: 1, others: [] }, overloadedManager: node.ID }),
+  };
+  const { Warnings, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal);
+  const Message = expect.stringContaining(`manager ${node.Description?.Hostname} is overloaded`);
+  expect(Warnings).toContainEqual({ Key: 'overload', Message });
+  expect(Health).toBe('degraded');
+});

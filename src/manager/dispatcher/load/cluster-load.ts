@@ -20,6 +20,8 @@ const ADMISSION_GRACE_PER_NODE_MS = 1_000;
 export const AGENTS_GIVE_UP_MS = 2_000;
 /** Each of these steps in the extra timeout adds one to the divisor of the rollouts' parallelism. */
 const SLOWDOWN_STEP_MS = 2_000;
+/** Shorter overload, such as that after the loss of a manager, needs no action. */
+const LASTING_OVERLOAD_MS = 120_000;
 
 export type QueryLoad = (manager: NodeId, signal: AbortSignal) => Promise<LoadReport>;
 
@@ -44,7 +46,7 @@ export class ClusterLoad {
   readonly #unansweredSince = new Map<NodeId, Instant>();
   readonly #stopped = new AbortController();
   #cancelPoll: Cancel = () => undefined;
-  #wasSlowed = false;
+  #slowedSince: Instant | undefined;
 
   constructor(options: ClusterLoadOptions) {
     this.#options = options;
@@ -84,6 +86,15 @@ export class ClusterLoad {
     return 1 + Math.floor(behindMs / SLOWDOWN_STEP_MS);
   }
 
+  /** The manager that is furthest behind, once rollouts have been slowed for two minutes without a break. */
+  get overloadedManager(): NodeId | undefined {
+    const { nodeId: self, ownReport, uptimeNow } = this.#options;
+    if (this.#slowedSince === undefined || uptimeNow() - this.#slowedSince < LASTING_OVERLOAD_MS) return undefined;
+    const reports = [...new Map<NodeId, LoadReport>(this.#reports).set(self, ownReport())];
+    const [slowest] = reports.sort(([, a], [, b]) => b.delayMs - a.delayMs || b.deferredNodes - a.deferredNodes);
+    return slowest?.[0];
+  }
+
   /** Whether a manager has recently stopped responding although Raft still reaches it. It is too busy to report its delay. */
   #isAnyStalled(): boolean {
     const { view, uptimeNow } = this.#options;
@@ -110,9 +121,10 @@ export class ClusterLoad {
     for (const manager of this.#unansweredSince.keys())
       if (!others.includes(manager)) this.#unansweredSince.delete(manager);
     const isSlowed = this.rolloutSlowdown > 1;
-    if (isSlowed && !this.#wasSlowed) log.warn({}, 'managers are overloaded; slowing rollouts and failure detection');
-    if (!isSlowed && this.#wasSlowed) log.info({}, 'managers are no longer overloaded');
-    this.#wasSlowed = isSlowed;
+    const wasSlowed = this.#slowedSince !== undefined;
+    if (isSlowed && !wasSlowed) log.warn({}, 'managers are overloaded; slowing rollouts and failure detection');
+    if (!isSlowed && wasSlowed) log.info({}, 'managers are no longer overloaded');
+    this.#slowedSince = isSlowed ? (this.#slowedSince ?? uptimeNow()) : undefined;
     if (!hasFeatureLevel(view, LEVEL_0_4)) return;
     for (const manager of others) if (!this.#querying.has(manager)) void this.#query(manager);
   }
