@@ -65,7 +65,7 @@ export const bench: Bench = {
   },
 };
 
-/** Returns the longest pause of the orders, in milliseconds. It rejects if the new primary lacks an acknowledged one. */
+/** Returns the longest pause of the orders, in milliseconds. It rejects if the new primary is missing an acknowledged one. */
 async function measurePause(database: Database, address: string, { inject, repair }: Fault): Promise<number> {
   const { primary, standbys } = await database.waitForCopies();
   const customers = new Customers(address);

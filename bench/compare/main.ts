@@ -17,7 +17,7 @@ import {
   type SystemId,
   systemNames,
   type Trial,
-  whyUnsupported,
+  unsupportedReason,
 } from './results.ts';
 import { describeRows, type WorkloadId } from './rows.ts';
 import type { System } from './system.ts';
@@ -85,7 +85,7 @@ async function measure(options: Options, output: string, signal: AbortSignal): P
       log(`${systemNames[id]}${'reason' in system ? ` is left out: ${system.reason}` : `: ${system.version}`}`);
     }
     const plan = planTrials(options, systems).filter(
-      ({ workload, id }) => whyUnsupported(workload, id, hasIpvs) === undefined,
+      ({ workload, id }) => unsupportedReason(workload, id, hasIpvs) === undefined,
     );
     for (const [index, { workload, id, system }] of plan.entries()) {
       if (signal.aborted) break;

@@ -39,7 +39,7 @@ describe('the table', () => {
     ]);
   });
 
-  test('says why a system cannot run a workload', () => {
+  test('explains why a system cannot run a workload', () => {
     const requests: Trial = {
       ...ok('ruche', 0),
       workload: 'failed-requests',

@@ -65,7 +65,7 @@ export function mergeResults(earlier: Results, later: Results): Results {
 }
 
 /** Returns why a system cannot run a workload, or `undefined` if it can. */
-export function whyUnsupported(workload: WorkloadId, system: SystemId, hasIpvs: boolean): string | undefined {
+export function unsupportedReason(workload: WorkloadId, system: SystemId, hasIpvs: boolean): string | undefined {
   if (workload !== 'failed-requests') return undefined;
   if (system === 'nomad') return 'it has no load balancer';
   if (system === 'swarm' && !hasIpvs) return 'its load balancer requires IPVS, which this kernel does not have';
@@ -101,7 +101,7 @@ export function summarizeResults({ trials, sizes, hasIpvs }: Results): Summary {
 
 /** One failed trial makes the cell a failure, because the median of the other trials would hide it. */
 function summarizeCell(row: Row, system: SystemId, all: readonly Trial[], hasIpvs: boolean): Cell {
-  const reason = whyUnsupported(row.workload, system, hasIpvs);
+  const reason = unsupportedReason(row.workload, system, hasIpvs);
   if (reason !== undefined) return { system, status: 'n/a', reason };
   const trials = all.filter((trial) => trial.workload === row.workload && trial.system === system);
   const failure = trials.find((trial) => trial.status === 'failed');

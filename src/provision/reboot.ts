@@ -153,7 +153,7 @@ async function rebootNode(step: Step): Promise<void> {
   machine.report(`${name} was rebooted`);
 }
 
-/** Returns the number of ready tasks of each service that lacks some, unless the drain of an interrupted run may be the cause. */
+/** Returns the number of ready tasks of each service that is missing some, unless the drain of an interrupted run may be the cause. */
 async function readyBeforeDrain({ cluster, node }: Step): Promise<Map<string, number>> {
   const ready = new Map((await unconverged(cluster)).map((service) => [service.ID, readyTasks(service)]));
   const tasks = isUnfinished(node) ? await listTasks(cluster, node) : [];

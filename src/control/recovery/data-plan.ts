@@ -93,9 +93,9 @@ function reasonToRebuild(
 ): string | undefined {
   const isLost = (nodeId: string) => lost.some(({ NodeID }) => NodeID === nodeId);
   const sites = findVolumeSites(view, service.ID);
-  const survivor = sites.find(({ NodeID }) => !isLost(NodeID) && view.get('node', NodeID) !== undefined);
-  if (survivor !== undefined)
-    return `it is rebuilt from the newer data on ${survivor.Hostname}, once that replica is ready`;
+  const remainingCopy = sites.find(({ NodeID }) => !isLost(NodeID) && view.get('node', NodeID) !== undefined);
+  if (remainingCopy !== undefined)
+    return `it is rebuilt from the newer data on ${remainingCopy.Hostname}, once that replica is ready`;
   const loader = sites.find(({ NodeID }) => isLost(NodeID));
   const isLoader = loader === undefined || loader.NodeID === record.NodeID;
   return dump === undefined || isLoader ? undefined : 'it is rebuilt from the replica that loads the dump';

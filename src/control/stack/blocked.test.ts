@@ -40,7 +40,7 @@ test('a bad release rolls back without the waiting update', () => {
   expect([world.images, world.taskIds('db')]).toEqual([{ db: 'db:2', web: 'web:1' }, members]);
 });
 
-test('a release can be rolled back by hand while the update waits', () => {
+test('a release can be rolled back manually while the update waits', () => {
   const { world } = blocked();
   world.deploy([database(2), web('web:2')]);
   expect([world.rollBack().State, world.images]).toEqual(['succeeded', { db: 'db:2', web: 'web:1' }]);
@@ -52,7 +52,7 @@ test('repeating a blocked deployment does not make it succeed', () => {
   expect([repeat(), repeat()]).toEqual(Array(2).fill(expect.stringContaining('the update waits')));
 });
 
-test('a deployment that has more to write is not replaced, and its plan says how to avoid the wait', () => {
+test('a deployment that has more to write is not replaced, and its plan explains how to avoid the wait', () => {
   const { world, warnings } = blocked('web:2');
   expect(warnings.join()).toMatch(/will wait, because shop_db.3 .* "ruche deploy --detach db"/);
   expect(() => world.start([database(2), web('web:2')])).toThrow('still in progress');

@@ -107,7 +107,7 @@ test.each(
 const overlaps = [
   { cause: 'frozen Patroni', isFrozen: true, isAlarmed: false },
   // It continues with an outdated view of the lock, while the standby is being promoted.
-  { cause: 'takeover from a Patroni that thaws at once', isFrozen: true, isAlarmed: true, thaws: true },
+  { cause: 'takeover from a Patroni that resumes immediately', isFrozen: true, isAlarmed: true, thaws: true },
   { cause: 'false alarm', isFrozen: false, isAlarmed: true },
   ...(isSoak ? [{ cause: 'false alarm about a frozen Patroni', isFrozen: true, isAlarmed: true }] : []),
 ];
