@@ -135,7 +135,7 @@ test('keeps its state and its volume records in a power failure', async () => {
   const { ruche } = commandsOn(() => socket(MANAGER));
   const readRecords = async () => {
     const records: VolumeRecordInfo[] = JSON.parse(await ruche('volume inspect orders'));
-    return records.map(({ ID, State, Problem }) => ({ ID, State, Problem }));
+    return records.map(({ ID, Generation, Problem }) => ({ ID, Generation, Problem }));
   };
   const readStarts = async () => docker(`exec ${await docker('ps -qf name=orders')} cat /data/starts`);
   await on(MANAGER, 'sysctl vm.dirty_writeback_centisecs=0; mount -o remount,commit=3600 /');
@@ -145,7 +145,7 @@ test('keeps its state and its volume records in a power failure', async () => {
     'echo started | dd conv=fsync >>/data/starts; exec sleep 86400',
   );
   await expect.poll(readStarts).toBe('started');
-  await expect.poll(readRecords).toMatchObject([{ State: 'marked' }]);
+  await expect.poll(readRecords).toMatchObject([{ Problem: undefined }]);
   const records = await readRecords();
   await dockerOn(MANAGER, ['secret', 'create', 'last-write', '-'], SECRET);
 
