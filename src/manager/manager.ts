@@ -116,7 +116,7 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly nextTurn?: NextTurn;
   /** Queries another manager about whether its nodes have applied a change. Absent if there are no other managers. */
   readonly queryManager?: QueryManager;
-  /** Asks another manager how busy it is. Absent if there are no other managers. */
+  /** Queries the load of another manager. Absent if there are no other managers. */
   readonly queryLoad?: QueryLoad;
   /** Tells a manager whose daemon has crashed from one whose host is dead. It must not reject. */
   readonly isHostRunning?: (address: string) => Promise<boolean>;

@@ -114,7 +114,7 @@ function replaceSlots(
 ): Transaction[] {
   if (awaitsStableReplica(view, service)) return [];
   const { parallelism, order } = rolloutPolicy(service);
-  // An update of all tasks at once is never slowed, because its versions may be unable to run side by side.
+  // An update with unlimited parallelism is never slowed, because its versions may be unable to run side by side.
   const slowed = parallelism >= slots ? parallelism : Math.ceil(parallelism / (context.rolloutSlowdown ?? 1));
   const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : slowed;
   const transactions: Transaction[] = [];

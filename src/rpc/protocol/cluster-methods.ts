@@ -305,7 +305,7 @@ export const networksSync = callMethod({
 const loadReport = object({
   /** The sum of the manager's recent delays, in milliseconds. */
   delayMs: count,
-  /** The nodes that the manager has told to return later. */
+  /** The nodes whose registration the manager has deferred. */
   deferredNodes: count,
   sessions: count,
   /** Whether the manager accepts sessions. */

@@ -70,7 +70,7 @@ function describeMembers(view: View, tasks: readonly Task[]): NonNullable<Explan
     });
 }
 
-/** The last report of such a task says nothing about its present state. */
+/** The last report of such a task may be out of date. */
 function isOnDownNode(view: View, { NodeID }: Task): boolean {
   return view.get('node', NodeID ?? '')?.Status.State === 'down';
 }

@@ -3,7 +3,7 @@ import { setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { MAX_OPENING_SESSIONS, MAX_QUEUE_WAIT_MS } from './admission-queue.ts';
 
-test('tells the nodes beyond the limit when to return, and expects them until any manager registers them', async () => {
+test('defers the nodes beyond the limit, and expects them until any manager registers them', async () => {
   const nodes = MAX_OPENING_SESSIONS + 1;
   const { clock, connect, join, startDispatcher } = setUp({ nodes, service: {} });
   const slow = startDispatcher('other', () => new Promise(() => undefined));

@@ -30,7 +30,7 @@ export class AdmissionQueue {
   readonly #opening = new Set<NodeId>();
   /** The functions that admit the waiting requests, oldest first. */
   readonly #waiting = new Set<() => void>();
-  /** The nodes that were told to return later or gave up waiting, each with the timer that forgets it. */
+  /** The nodes that were deferred or gave up waiting, each with the timer that forgets it. */
   readonly #deferred = new Map<NodeId, Cancel>();
   #lastOpeningMs = 0;
 

@@ -145,7 +145,7 @@ export class ConnectionAcceptor {
     turn.release();
   }
 
-  /** Tells an agent when to return. It returns to this manager, because another one would cost a TLS handshake. */
+  /** Sends an agent its retry delay. It retries with this manager, because another one would cost a TLS handshake. */
   #defer(connection: ManagerConnection, afterMs: number): void {
     const { nodeId: manager, load } = this.#options;
     const reason = 'this manager is busy admitting other nodes';

@@ -37,7 +37,7 @@ export const HEADER_BYTES = LENGTH_BYTES + FIXED_BYTES;
 export const MAX_BODY_BYTES = 64 * 1024;
 
 /**
- * Frames are packed into slabs of this size, so that the frames of one event loop iteration need few writes. A slab has room
+ * Frames are packed into slabs of this size, so that the frames of one event loop iteration need few writes. A slab has space
  * for the largest frame and the small ones around it.
  */
 const SLAB_BYTES = MAX_BODY_BYTES + 1024;
