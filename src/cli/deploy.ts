@@ -89,6 +89,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     ...timeout,
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
+    ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
   };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const notesFor = (plan: Plan) => {

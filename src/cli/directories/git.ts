@@ -16,6 +16,11 @@ export class GitFiles {
     this.#project = realpathSync(projectDirectory);
   }
 
+  /** Reports whether the project is a checkout, which need not have the untracked files of other checkouts. */
+  async isCheckout(): Promise<boolean> {
+    return (await this.statusInside(this.#project)) === 'tracked';
+  }
+
   /** @param path An absolute path whose parents are not links. */
   async statusOf(path: string): Promise<GitStatus> {
     if (dirname(path) === path) return 'untracked';

@@ -41,6 +41,8 @@ export interface Scan {
   readonly privateFiles: readonly PrivateFile[];
   /** Whether Git tracks all of these files. */
   readonly isVersioned: boolean;
+  /** Whether this is a writable directory that exists in a Git checkout. */
+  readonly isInCheckout: boolean;
   /** Describes the content of a writable directory that does not travel. */
   readonly localData: string | undefined;
 }
@@ -81,6 +83,7 @@ class Scanner {
   readonly #privateFiles: PrivateFile[] = [];
   readonly #skipped: string[] = [];
   #isVersioned = false;
+  #isInCheckout = false;
   #totalBytes = 0;
 
   constructor(
@@ -110,6 +113,7 @@ class Scanner {
       sources: this.#sources,
       privateFiles: this.#privateFiles,
       isVersioned: this.#isVersioned,
+      isInCheckout: this.#isInCheckout,
       localData: examples === '' ? undefined : `files that Git ignores${detail}`,
     };
   }
@@ -123,6 +127,7 @@ class Scanner {
     }
     const status = kind === 'data' ? await this.#context.git.statusInside(root) : 'tracked';
     this.#isVersioned = status === 'tracked';
+    this.#isInCheckout = kind === 'data' && (await this.#context.git.isCheckout());
     if (this.#excluded.includes(status) && hasFiles(root)) return void this.#skipped.push(path);
     await this.#visit(root, '', false);
     // An empty directory equals a missing one, unless it has been prepared for the user of a container.

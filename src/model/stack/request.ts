@@ -49,6 +49,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   FileConflicts: stringEnum('string', ...conflictResolutions),
   /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
   UnversionedVolumes: list(string()),
+  /** Whether those directories are in a Git checkout. Deleting files that another checkout may have sent is then a conflict. */
+  IsCheckout: bool(),
   TimeoutSeconds: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

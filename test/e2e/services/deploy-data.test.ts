@@ -80,6 +80,25 @@ describe('a cluster that is upgraded from 0.3', withRelease('0.3.0'), () => {
     expect(await inside('site', 'cat /data/*')).toBe('photo 2');
   });
 
+  test('neither a rollback nor a checkout with other untracked files deletes untracked files unnoticed', async () => {
+    const deploy = project('blog', ['./data:/data']);
+    write('blog/data/settings', '');
+    await trackFiles(join(root, 'blog'));
+    await ruche(deploy);
+    const photo = write('blog/data/photo', 'photo\n');
+    await ruche(deploy, '--yes');
+    await expect(ruche('stack rollback blog 1')).rejects.toThrow('1 deleted, which may not be in Git');
+    await ruche('stack rollback blog 1 --yes');
+    expect(await inside('blog', 'ls /data')).toBe('settings');
+    await ruche('stack rollback blog 2 --yes');
+
+    rmSync(photo);
+    write('blog/data/other', '');
+    await expect(ruche(deploy, '--yes')).rejects.toThrow('would delete or replace photo');
+    await ruche(deploy, '--yes --file-conflicts keep');
+    expect(await inside('blog', 'ls /data')).toBe('other photo settings');
+  });
+
   test("the plan of an import warns that it replaces the project's files", async () => {
     expect(await ruche(`volume import site_data-d872e2a5 ${root}/host --dry-run`)).toContain(
       "replaces the project's files in ./data",

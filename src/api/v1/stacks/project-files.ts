@@ -23,6 +23,8 @@ export interface FilePolicy {
   readonly resolution: ConflictResolution | undefined;
   /** The volumes whose directories have files that Git does not track. */
   readonly unversioned: readonly string[];
+  /** Whether those directories are in a Git checkout. */
+  readonly isCheckout?: boolean | undefined;
   readonly isRollback?: true;
 }
 
@@ -68,7 +70,9 @@ export async function checkProjectFiles(
     // The directory may have been the data of a server, which this client does not have.
     const hasVanished = isUnversioned && Image === undefined;
     // The same goes for files that an earlier deployment sent, if Git now ignores them or this checkout never had them.
-    const mayDeleteUntracked = !isUnversioned && !policy.isRollback && mayHaveUntrackedFiles(update);
+    const hasUntracked = mayHaveUntrackedFiles(update);
+    const usesGit = !isUnversioned || policy.isCheckout === true;
+    const mayDeleteUntracked = usesGit && !policy.isRollback && hasUntracked;
     for (const record of update.copies) {
       const subject = `${sanitizeLine(Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
@@ -81,6 +85,9 @@ export async function checkProjectFiles(
       if (found.written + found.deleted === 0) continue;
       const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
       if (isUnversioned) report.questions.push(`${summary}, and not all of its files are in Git`);
+      // A rollback must be able to remove a file that broke the release. The newer revision still has that file.
+      else if (policy.isRollback && hasUntracked && found.deleted > 0)
+        report.questions.push(`${summary}, which may not be in Git; a rollback to the current revision restores them`);
       else report.notes.push(summary);
       if (found.conflictCount === 0) continue;
       let cause = 'the application has also created or changed';

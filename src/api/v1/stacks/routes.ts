@@ -98,7 +98,7 @@ async function deploy(
     beforeWrites: data?.adopt,
     filePolicy: isCheckOnly
       ? undefined
-      : { resolution: body.FileConflicts, unversioned: body.UnversionedVolumes ?? [] },
+      : { resolution: body.FileConflicts, unversioned: body.UnversionedVolumes ?? [], isCheckout: body.IsCheckout },
     skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
     candidateOf(view, context) {
