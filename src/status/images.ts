@@ -1,6 +1,6 @@
 import { formatList } from '../base/index.ts';
 import type { CatalogImage, ClusterStatus } from '../contract/index.ts';
-import { availableManagers, type ImageUse, managersWithCopy, neededImages } from '../control/index.ts';
+import { availableManagers, currentImages, type ImageUse, managersWithCopy, neededImages } from '../control/index.ts';
 import { type ClusterProblem, equalCanonical, type ImageUpload, nameOf, type Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -62,7 +62,8 @@ type Warnings = ClusterStatus['Warnings'];
 /**
  * Describes the needed images that have fewer than two copies, for `ruche status`.
  *
- * @returns `problems` are failures that degrade the cluster. `warnings` are images that have one copy without a failure.
+ * @returns `problems` are failures that degrade the cluster. `warnings` are images that have one copy without a failure, and
+ *   missing images that no service runs. Those are normal after a recovery, because a backup saves only the images that run.
  */
 export function imageWarnings(
   view: View,
@@ -70,6 +71,8 @@ export function imageWarnings(
 ): { problems: ClusterProblem[]; warnings: Warnings } {
   const problems: ClusterProblem[] = [];
   const singles: CatalogImage[] = [];
+  const missingEarlier: CatalogImage[] = [];
+  let current: ReadonlyMap<string, string> | undefined;
   for (const image of catalogImages(view, permissions)) {
     const { Name, Stack, ID, Copies, Failures, Services } = image;
     // An image without an entry is being copied for the first time.
@@ -78,6 +81,11 @@ export function imageWarnings(
     const cause = failure === undefined ? '' : ` (${failure.Node}: ${failure.Reason})`;
     const identity = { Key: `image/${Stack ?? ''}/${ID}`, ...(Stack !== undefined && { Stack }) };
     if (Copies.length === 0) {
+      current ??= currentImages(view);
+      if (!current.has(ID)) {
+        missingEarlier.push(image);
+        continue;
+      }
       const advice = 'bring back a node that has it, or build or upload it again and update the service with --force';
       const Message = `image ${Name} of ${formatList(Services)} has no copy on an available manager${cause}: ${advice}`;
       problems.push({ Message, ...identity });
@@ -93,5 +101,15 @@ export function imageWarnings(
     const subject = names.length === 1 ? `image ${names[0]} has` : `images ${formatList(names)} have`;
     return { Message: `${subject} only one copy, on ${Copies[0]}: ${advice}`, ...(Stack && { Stack }) };
   });
-  return { problems, warnings };
+  return { problems, warnings: [...warnings, ...rollbackWarnings(missingEarlier)] };
+}
+
+/** Returns one warning for each stack. */
+function rollbackWarnings(missing: readonly CatalogImage[]): Warnings {
+  const byStack = Map.groupBy(missing, ({ Stack }) => Stack);
+  return Array.from(byStack, ([Stack, images]) => {
+    const names = formatList([...new Set(images.map(({ Name }) => Name))]);
+    const Message = `no available manager has ${names}, which no service runs now; to return to such a version, deploy it from its source`;
+    return { Message, ...(Stack && { Stack }) };
+  });
 }

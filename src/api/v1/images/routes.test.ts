@@ -145,3 +145,15 @@ test('the status reports a needed image with fewer than two copies on available 
   report('m2', { kind: 'stored', image });
   expect(messages()).toEqual([[], []]);
 });
+
+test('a missing image that only a rollback needs does not degrade the cluster', () => {
+  const store = new Store();
+  const manager = nodeObject({ id: 'm1', role: 'manager' });
+  write(store, [put('cluster', clusterObject()), put('node', manager), put('service', serviceObject({ image: ID }))]);
+  write(store, recordCopy(store, ID, manager.ID, { kind: 'failed', reason: 'not found' }, 0)?.changes ?? []);
+  expect(imageWarnings(store).problems).toHaveLength(1);
+  const stored = store.get('service', 'service1') ?? expect.unreachable();
+  const object = { ...stored, Spec: serviceObject({ image: 'app:2' }).Spec, PreviousSpec: stored.Spec };
+  write(store, [{ kind: 'put', table: 'service', object, newVersion: true }]);
+  expect(imageWarnings(store)).toEqual({ problems: [], warnings: [{ Message: expect.stringContaining(ID) }] });
+});
