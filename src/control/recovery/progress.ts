@@ -18,7 +18,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { checkRestoreCanStart, planRestore } from '../backups/index.ts';
 import { findHold } from '../holds/index.ts';
-import { isKnownReady, isLive, isReplicated, newestOf, slotKeyOf } from '../tasks/index.ts';
+import { isDirty, isKnownReady, isLive, isReplicated, newestOf, slotKeyOf } from '../tasks/index.ts';
 import {
   findClaim,
   findVolumeRecord,
@@ -194,7 +194,9 @@ export function unreadyServices(view: View): UnreadyService[] {
     );
     if (latest.length - unready.length >= desired) return [];
     const fetching = unready.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
-    const error = (fetching ?? newestOf(tasks.filter(({ Status }) => Status.Err)))?.Status.Err;
+    // The history also has the errors of releases that were rolled back.
+    const failed = tasks.filter((task) => task.Status.Err && (unready.includes(task) || !isDirty(view, service, task)));
+    const error = (fetching ?? newestOf(failed))?.Status.Err;
     const Reason = error ?? 'its tasks are not ready';
     return [{ Name: nameOf('service', service), Reason, IsFetchingImage: fetching !== undefined }];
   });

@@ -324,6 +324,15 @@ test('does not wait for the volumes that a global service had on several nodes',
   expect(world.counts('agent')).toEqual([1]);
 });
 
+test('does not report the error of a release that was rolled back', () => {
+  const world = new RecoveryWorld([service('web', 'slow:1')]);
+  expect(world.deploy([service('web', 'crash:1')]).State).toBe('rolled-back');
+  const [task] = world.running(world.named('web').ID);
+  world.setAvailability(task?.NodeID ?? expect.unreachable(), 'drain');
+  world.run(20);
+  expect(unreadyServices(world.view)).toMatchObject([{ Reason: 'its tasks are not ready' }]);
+});
+
 test('does not wait for the task of a global service on a drained node', () => {
   const world = new RecoveryWorld([service('agent', 'web:1', { Mode: { Global: {} } })]);
   const [task] = world.running(world.named('agent').ID);
