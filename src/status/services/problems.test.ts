@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { cluster } from '../../../test/support/store/fixtures.ts';
 import type { TaskErrorReason, TaskStatus } from '../../model/index.ts';
 import { taskProblems } from './problems.ts';
@@ -17,4 +18,15 @@ test.each<[string, Partial<TaskStatus>]>([
   const [task = expect.unreachable('no task')] = store.list('task');
   const Status: TaskStatus = { ...task.Status, State: 'failed', Message: 'reworded', Err: 'reworded', ...status };
   expect(taskProblems(store, { ...task, Status }, 0)).toMatchObject([{ Reason }]);
+});
+
+test('explains that a task waits for the node that has its data', () => {
+  const world = new StackWorld();
+  const container = { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' } as const] };
+  world.deploy([service('db', 'db:1', { Labels: { 'ruche.volume.affinity': 'require' }, container })]);
+  const task = world.assignedTask(world.named('db').ID);
+  world.setState(task.NodeID, 'down');
+  expect(taskProblems(world.view, task, world.clock.now())).toMatchObject([
+    { Reason: 'node', Hint: expect.stringContaining('which has its data') },
+  ]);
 });

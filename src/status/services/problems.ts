@@ -9,6 +9,7 @@ import {
   endedOnItsOwn,
   errorReasonOf,
   fixConditions,
+  hasRequiredData,
   hasTasks,
   isHealthReason,
   isJob,
@@ -175,13 +176,22 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
     return { Reason: 'stopped', Message: Err || probeProblem(task.Status) || 'the cluster shut the task down' };
   const node = view.get('node', task.NodeID ?? '');
   const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
-  if (State === 'orphaned' || (isNodeLost && !isTerminal(State)))
-    return { Reason: 'node', Message: node ? `node ${nameOf('node', node)} went down` : "the task's node was removed" };
+  if (State === 'orphaned' || (isNodeLost && !isTerminal(State))) return causeOfNodeLoss(view, task);
   if (isKnownToRun(view, task))
     return IsFailing
       ? { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
       : probeCauseOf(task, now);
   return causeOfNotRunning(view, task, now);
+}
+
+function causeOfNodeLoss(view: View, task: Task): Cause {
+  const node = view.get('node', task.NodeID ?? '');
+  if (node === undefined) return { Reason: 'node', Message: "the task's node was removed" };
+  const cause: Cause = { Reason: 'node', Message: `node ${nameOf('node', node)} went down` };
+  const service = view.get('service', task.ServiceID);
+  const waitsForData = isLive(task) && service !== undefined && hasRequiredData(service.Spec);
+  if (!waitsForData) return cause;
+  return withHint(cause, 'The task waits for that node, which has its data, even if other nodes have room.');
 }
 
 /** Explains a task that has failed or has not started yet. The most specific cause comes first. */
