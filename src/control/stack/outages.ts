@@ -24,6 +24,7 @@ import { replicasAfter, taskEffects } from './effects.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
 import { claimedPorts, portReleases } from './port-handover.ts';
 import { routeGapWarnings } from './route-order.ts';
+import { hasCheck } from './startup.ts';
 
 /** The change of a service that has ready tasks. Any other service has nothing to lose. */
 interface ServingChange extends ServiceChange {
@@ -49,6 +50,7 @@ export function outageWarnings(view: View, changes: readonly ServiceChange[]): s
     ...[...changed, ...releases].flatMap((change) => stopWarnings(view, change, changes)),
     ...changed.flatMap((change) => [
       ...rollbackWarnings(view, change),
+      ...missingCheckWarnings(view, change),
       ...droppedRouteWarnings(change, owners),
       ...routeTargetWarnings(view, change),
       ...(handingOver.has(change.name) ? [] : portWarnings(change, specs)),
@@ -120,6 +122,17 @@ function rollbackWarnings(view: View, change: ServingChange): string[] {
   const list = formatList([...new Set(addresses.map(formatAddress))]);
   return [
     `${name}: if the release is rolled back, expect an outage for ${list}, because the current version is stop-first`,
+  ];
+}
+
+/** Unlike the port of a route, a published port is not checked, so a new task is ready as soon as its process starts. */
+function missingCheckWarnings(view: View, change: ServingChange): string[] {
+  const spec = change.desired?.Spec;
+  if (spec === undefined || hasCheck(spec) || updatePolicy(spec).order !== 'start-first') return [];
+  const port = spec.EndpointSpec?.Ports?.find(({ Protocol = 'tcp' }) => Protocol === 'tcp');
+  if (port === undefined || taskEffects(view, change).replaced === 0) return [];
+  return [
+    `${change.name}: unless its image has a health check, connections fail until a new task listens; to keep the old task until then, add "ruche.probe.readiness: tcp://:${port.TargetPort}" under labels`,
   ];
 }
 

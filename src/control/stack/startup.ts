@@ -97,7 +97,8 @@ function isKnownToBeUp(view: View, services: DeployedServices, name: string): bo
   return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
 }
 
-function hasCheck({ Labels, TaskTemplate }: ServiceSpec): boolean {
+/** Reports whether the spec has a check that a new task must pass before it is ready. */
+export function hasCheck({ Labels, TaskTemplate }: ServiceSpec): boolean {
   const container = TaskTemplate?.ContainerSpec;
   const [test = 'NONE'] = container?.Healthcheck?.Test ?? [];
   return test !== 'NONE' || hasHttpRoutes(Labels) || probesOf(container).some(({ kind }) => kind === 'Readiness');
