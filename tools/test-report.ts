@@ -122,7 +122,7 @@ function failuresOf(module: TestModule): string[] {
 
 /** Formats an error with its diff, and without the stack frames of vitest itself. */
 function formatError({ message, stack = '', diff, cause }: SerializedError): string {
-  const lines = stack.split('\n').filter((line) => !line.includes('/node_modules/'));
+  const lines = stack.split('\n').filter((line) => !/^\s+at .*\/node_modules\//.test(line));
   if (cause?.message !== undefined) lines.push(`Caused by: ${formatError(cause)}`);
   return [...(stack.includes(message) ? [] : [message]), ...lines, ...(typeof diff === 'string' ? [diff] : [])].join(
     '\n',

@@ -12,6 +12,7 @@ import { findByArguments, findHelperProcesses } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
+import { keepLabLogs } from '../../support/daemon-logs.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { MountNamespace } from '../../support/mount-namespace.ts';
 
@@ -52,6 +53,7 @@ class FaultLab {
   }
 
   async dispose(): Promise<void> {
+    keepLabLogs(this.name);
     for (const host of this.#hostsWithDisks) {
       await this.command('kill', host);
       // The kernel closes the files of killed processes asynchronously, so the disk can be busy for a moment.

@@ -42,7 +42,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-backup-'));
     await writeFile(join(directory, 'password'), 'password\n');
-    swarm = await LabSwarm.up('backups', { managers: 3, workers: 2 });
+    swarm = await LabSwarm.up('backups', { managers: 3, workers: 2, heartbeat: 'long' });
     await swarm.switchToDockerEngine('node5');
     await importBusybox({ socket: swarm.socketOf('node5') });
   });
