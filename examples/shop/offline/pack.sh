@@ -34,5 +34,6 @@ mkdir "$root/lib"
 cp $pg/lib/plpgsql.so $pg/lib/dict_snowball.so "$root/lib"
 ruche image pack "$root" --tag postgres:15 --program busybox --program setpriv --program chown \
   --program $pg/bin/postgres --program $pg/bin/initdb --program $pg/bin/psql --program $pg/bin/pg_dump \
+  --program $pg/bin/pg_dumpall \
   --program $pg/bin/pg_isready --change 'ENV PGDATA=/var/lib/postgresql/data/15 PGHOST=/tmp PGUSER=postgres' \
   --change 'STOPSIGNAL SIGINT' --change 'CMD ["start-postgres.sh"]'
