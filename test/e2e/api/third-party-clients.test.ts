@@ -23,8 +23,8 @@ describe('a manager with the embedded engine and a worker with a Docker Engine',
       RegistryConfig: { IndexConfigs: { 'docker.io': { Official: true } }, Mirrors: [] },
     });
     expect(await cluster.docker('info')).toMatch(/Insecure Registries:[\s\S]*127\.0\.0\.0\/8/);
-    expect(await cluster.docker('node', 'inspect', 'self', '-f', '{{.Description.Engine.EngineVersion}}')).toEqual(
-      dockerVersion,
+    expect(await cluster.docker('node', 'inspect', 'self', '-f', '{{.Description.Engine.EngineVersion}}')).toMatch(
+      /^28\.3\.0\+ruche\.\d+\.\d+\.\d+/,
     );
   });
 
