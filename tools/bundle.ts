@@ -94,6 +94,9 @@ const common = {
 /** The definition that `readScript` needs in a bundle. */
 export const BUNDLED_SCRIPTS = JSON.stringify(Object.fromEntries(SCRIPT_NAMES.map((name) => [name, readScript(name)])));
 
+/** Only nodes run the other scripts. */
+const CLIENT_SCRIPTS = JSON.stringify({ 'inspect-machine.sh': readScript('inspect-machine.sh') });
+
 /** The definition that `readRecipe` needs in a bundle. */
 const BUNDLED_RECIPES = JSON.stringify(Object.fromEntries(RECIPES.map((recipe) => [recipe.name, readRecipe(recipe)])));
 
@@ -280,7 +283,7 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     ...asFunction,
     entryPoints: ['src/cli/package-main.ts'],
     plugins: [undiciSubset, ...plugins],
-    define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS, BUNDLED_RECIPES },
+    define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS: CLIENT_SCRIPTS, BUNDLED_RECIPES },
   });
   const program = await withCompiledCode('ruche-package', outputFiles[0]?.text ?? '', 'require, bundleUrl');
   await writeFile(outfile, `${prelude}\n${program}`, { mode: 0o755 });

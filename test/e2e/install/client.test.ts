@@ -68,6 +68,8 @@ test('the package installs without root or a network, and contains no daemon', a
   expect((await ruche('status')).stderr).toContain('ruche login');
   const program = await readFile(join(home, 'installed/bin/ruche'), 'utf8');
   expect(program.match(/["'`](nft|runc|conmon|nsenter|setpriv|unshare|flock|\/proc\/[\w/]*)["'`]/g)).toBeNull();
+  // The package has no other script that it could read.
+  expect(program.match(/(?<=readScript\(\\")[\w.-]+/g)).toEqual(['inspect-machine.sh']);
 });
 
 test('it logs in, and keeps working while each manager is stopped in turn', async () => {
