@@ -191,7 +191,7 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
   const service = view.get('service', task.ServiceID);
   const waitsForData = isLive(task) && service !== undefined && hasRequiredData(service.Spec);
   if (!waitsForData) return cause;
-  return withHint(cause, 'The task waits for that node, which has its data, even if other nodes have room.');
+  return withHint(cause, 'The task waits for that node, which has its data, even if other nodes have capacity.');
 }
 
 /** Explains a task that has failed or has not started yet. The most specific cause comes first. */
