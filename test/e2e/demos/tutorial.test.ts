@@ -3,10 +3,13 @@
 // A `text` block shows the output of the commands before it. Each of its lines must occur in the output, which may have
 // other lines only if the block has a line "...". A comment such as `<!-- test: fails -->` before an `sh` block
 // sets one of the modes in test/support/tutorial.ts.
+
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { LabSwarm } from '../../support/lab-swarm.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
+import { importDebian } from '../../support/recipe/images.ts';
 import { createHome, firstBlock, parseSteps, removeHome, runStep, STEP_TIMEOUT_MS } from '../../support/tutorial.ts';
 
 const OMISSION = '...';
@@ -35,7 +38,7 @@ describe('the tutorial', () => {
     expect(composeFile.split('\n')).toEqual(expect.arrayContaining(excerpt.filter((line) => !line.endsWith('# ...'))));
   });
 
-  test('prints what it and the README show', { ...requiresPostgres, timeout: 1_200_000 }, async (context) => {
+  test('prints what it and the README show', { ...requiresPostgres, timeout: 2_400_000 }, async (context) => {
     const labName = `tutorial-${process.pid}`;
     const home = await createHome();
     context.onTestFinished(async () => {
@@ -48,6 +51,7 @@ describe('the tutorial', () => {
     for (const step of parseSteps(tutorial.replaceAll('--lab tutorial', `--lab ${labName}`))) {
       if (step.mode === 'skip') continue;
       const { script, mode, expectedOutput = OMISSION } = step;
+      if (script.includes('ruche recipe add')) await importDebian((await LabSwarm.attach(labName)).socketOf('node1'));
       const deadline = performance.now() + STEP_TIMEOUT_MS;
       let result = await runStep(home, step);
       while (
