@@ -60,7 +60,7 @@ const USAGE = `Usage: npm test
 `;
 
 /** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
-const STEP_DEADLINE_MINUTES = { fast: 40, full: 300, soak: 600, vm: 30 };
+const STEP_DEADLINE_MINUTES = { fast: 40, full: 300, soak: 600, vm: 90 };
 /** If more files fail, load is not the likely cause, and repeating them one by one would take too long. */
 const MAX_REPEATED_FILES = 15;
 const PARENT_CHECK_INTERVAL_MS = 500;
