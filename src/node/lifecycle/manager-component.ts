@@ -105,7 +105,8 @@ export class ManagerComponent {
       return new ManagerComponent(running);
     } catch (error) {
       await history.close();
-      await thread.close();
+      // Other nodes may have connected already, and they have no reason to disconnect.
+      await thread.abort('the manager failed to start');
       throw error;
     }
   }

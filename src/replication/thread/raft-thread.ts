@@ -36,6 +36,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
   readonly #options: RaftThreadOptions;
   readonly #worker: Worker;
   readonly #control: Channel<ToThread, FromThread>;
+  readonly #closeRelayedLinks: (reason: string) => void;
   readonly #pendingRequests = new Map<number, PromiseWithResolvers<Done>>();
   readonly #listening = Promise.withResolvers<void>();
   #lastRequestId = 0;
@@ -47,7 +48,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
     const [log, links, control] = [new MessageChannel(), new MessageChannel(), new MessageChannel()];
     const ports = { log: log.port2, links: links.port2, control: control.port2 };
     this.channel = portChannel(log.port1);
-    acceptRelayedConnections(relayChannel(links.port1), peers);
+    this.#closeRelayedLinks = acceptRelayedConnections(relayChannel(links.port1), peers);
     this.#control = portChannel(control.port1);
     this.#control.listen((message) => this.#handleMessage(message));
     shareHelperWithThreads('wal-disk');
@@ -111,6 +112,12 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
   async close(): Promise<void> {
     await this.#sendRequest({ kind: 'close-listener' });
     await this.#terminate();
+  }
+
+  /** Terminates the thread at once, which ends all of its connections, including the relayed ones. */
+  async abort(reason: string): Promise<void> {
+    await this.#terminate();
+    this.#closeRelayedLinks(reason);
   }
 
   async #terminate(): Promise<void> {

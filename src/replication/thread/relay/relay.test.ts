@@ -40,14 +40,27 @@ function setUp() {
   const relay = new ConnectionRelay(relayChannel<FromRelay, ToRelay>(channel.port1), clock);
   const accepted: (PeerLink & { readonly onAuthenticated: () => void })[] = [];
   const rejected: string[] = [];
-  acceptRelayedConnections(relayChannel<ToRelay, FromRelay>(channel.port2), {
+  const closeAll = acceptRelayedConnections(relayChannel<ToRelay, FromRelay>(channel.port2), {
     handleConnection: (peerLink, onAuthenticated) => accepted.push({ ...peerLink, onAuthenticated }),
     recordRejection: (address, { code }) => rejected.push(`${address} ${code}`),
   });
-  return { relay, clock, accepted, rejected };
+  return { relay, clock, accepted, rejected, closeAll };
 }
 
 const remote = { address: '192.0.2.7', problem: rpcError('certificate-rejected', { problem: 'it has expired' }) };
+
+test('closes the connections of a terminated thread, and ignores those that were still in flight', async () => {
+  const { relay, accepted, closeAll } = setUp();
+  relay.handleConnection({ link: new StubLink(), remote }, () => undefined);
+  await expect.poll(() => accepted).toHaveLength(1);
+  const reasons: string[] = [];
+  accepted[0]?.link.listen({ data: () => undefined, closed: (reason) => reasons.push(reason) });
+  relay.handleConnection({ link: new StubLink(), remote }, () => undefined);
+  closeAll('terminated');
+  await sleep(50);
+  expect(reasons).toEqual(['terminated']);
+  expect(accepted).toHaveLength(1);
+});
 
 test("relays a connection's peer, its bytes in order, and its close to the other thread", async () => {
   const { relay, accepted, rejected } = setUp();

@@ -106,13 +106,19 @@ class RelayedLink implements Link {
   }
 }
 
-/** Passes the connections from a `ConnectionRelay` on another thread to `peers`. */
+/**
+ * Passes the connections from a `ConnectionRelay` on another thread to `peers`.
+ *
+ * @returns a function that reports all of them as closed, which that thread cannot do once it has been terminated.
+ */
 export function acceptRelayedConnections(
   channel: RelayChannel,
   peers: Pick<Peers, 'handleConnection' | 'recordRejection'>,
-): void {
+): (reason: string) => void {
   const links = new Map<number, RelayedLink>();
+  let isClosed = false;
   const handleMessage = (message: FromRelay): void => {
+    if (isClosed) return;
     if (message.kind === 'rejected') {
       const error = deserializeError(message.error);
       if (error instanceof RucheError) peers.recordRejection(message.address, error);
@@ -138,4 +144,9 @@ export function acceptRelayedConnections(
   };
   const inbox = new FairInbox(handleMessage);
   channel.listen((message) => inbox.put(message));
+  return (reason) => {
+    isClosed = true;
+    for (const link of links.values()) link.closed(reason);
+    links.clear();
+  };
 }
