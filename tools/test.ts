@@ -205,7 +205,7 @@ async function runFiles(): Promise<void> {
 
 async function runVmTier(): Promise<void> {
   if (!isRoot || process.arch !== 'x64') results.errors.push('vm: requires root on an x86-64 machine');
-  else
+  else if (await buildBundle())
     for (const DEBIAN_SUITE of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie').split(',')) {
       const { name, command } = vitest(`vm-${DEBIAN_SUITE}`, 'test/vm/vitest.config.ts', [], 'verbose');
       await runInForeground({ name, command: sandboxed(workDirectory, command), env: { DEBIAN_SUITE } });
