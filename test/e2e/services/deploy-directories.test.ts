@@ -150,7 +150,9 @@ describe.each([
 
   test('an export pauses a container that writes to a path in the volume', async () => {
     await exitsWith(0, ruche(`volume export ${stack}_data-d872e2a5 ${root}/${stack}.tar --yes`));
-    expect(await docker(host, 'events', '--since=10m', '--until=0s', '--filter=event=pause')).toContain(`${stack}_web`);
+    // The CLI rounds `--until` down to a whole second, so it omits the newest events.
+    const pauses = () => docker(host, 'events', '--since=10m', '--until=0s', '--filter=event=pause');
+    await expect.poll(pauses).toContain(`${stack}_web`);
   });
 
   test('a link in a volume cannot lead a mount to the host', async () => {
