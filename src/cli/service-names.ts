@@ -8,13 +8,25 @@ export function namesServices(command: Command, argument: Argument): boolean {
   return argument.name().startsWith('service') && command.name() !== 'deploy';
 }
 
+export interface RequestedService {
+  /** The name on the command line. */
+  readonly given: string;
+  /** The name that was looked up. In a project, it includes the project's stack. */
+  readonly resolved: string;
+}
+
 /** Returns the services of the cluster that a command's arguments name. */
-export function serviceArguments(command: Command): string[] {
-  const values: string[] = command.registeredArguments.flatMap((argument, at) =>
-    namesServices(command, argument) ? (command.processedArgs[at] ?? []) : [],
-  );
+export function serviceArguments(command: Command): RequestedService[] {
   // The forms `db.1` and `db=3` name a service too.
-  return values.map((value) => value.replace(/[.=]\d+$/, ''));
+  const serviceOf = (value: string) => value.replace(/[.=]\d+$/, '');
+  return command.registeredArguments.flatMap((argument, at) => {
+    if (!namesServices(command, argument)) return [];
+    const values: string[] = [command.processedArgs[at] ?? []].flat();
+    return values.map((value, offset) => ({
+      given: serviceOf(command.args[at + offset] ?? value),
+      resolved: serviceOf(value),
+    }));
+  });
 }
 
 /**
@@ -23,7 +35,7 @@ export function serviceArguments(command: Command): string[] {
  */
 export async function messageWithSuggestion(
   error: unknown,
-  requested: readonly string[],
+  requested: readonly RequestedService[],
   options: ConnectionOptions,
   listServices = (connection: ConnectionOptions) => objectNames('service', connection),
 ): Promise<string> {
@@ -31,8 +43,8 @@ export async function messageWithSuggestion(
   if (requested.length === 0 || !isNotFound(error)) return message;
   // The original error matters more than a failure of this lookup.
   const names = await listServices(options).catch((): string[] => []);
-  const unknown = requested.filter((name) => !names.includes(name));
-  const matches = names.filter((candidate) => unknown.some((name) => candidate.endsWith(`_${name}`))).sort();
+  const unknown = requested.filter(({ resolved }) => !names.includes(resolved));
+  const matches = names.filter((candidate) => unknown.some(({ given }) => candidate.endsWith(`_${given}`))).sort();
   if (matches.length === 0) return message;
   return `${message}\nThe name of a service includes its stack. Did you mean ${formatList(matches)}?`;
 }
