@@ -130,8 +130,8 @@ test('enabling returns only when every proxy uses the new settings, and warns if
 test('publishes an event for each certificate', async () => {
   await ruche('ingress renew shop.test');
   const format = '{{.Action}}:{{.Actor.ID}}';
-  const events = await docker(...words(`events --since 1h --until 0s --filter type=certificate --format ${format}`));
-  expect(events.split('\n')).toEqual(['issue:shop.test', 'renew:shop.test']);
+  const events = () => docker(...words(`events --since 1h --until 0s --filter type=certificate --format ${format}`));
+  await expect.poll(events).toBe('issue:shop.test\nrenew:shop.test');
 });
 
 test('rejects a host name of another stack, an invalid route and a port of the proxy', async () => {

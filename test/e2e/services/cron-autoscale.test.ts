@@ -85,7 +85,7 @@ describe('scheduled jobs', () => {
       stdout: expect.stringContaining('run 2 of report failed'),
     });
     expect(await ruche('cron logs report 1')).toMatchObject({ status: 0, stdout: 'out\n' });
-    expect(await eventsOf('report')).toMatch(/run\.number=2, run\.state=failed/);
+    await expect.poll(() => eventsOf('report')).toMatch(/run\.number=2, run\.state=failed/);
   });
 
   test('the dashboard starts a run and links to its log', async () => {
@@ -145,7 +145,9 @@ describe('autoscaling', { timeout: 900_000 }, () => {
     await expect.poll(replicas, patiently).toBe(1);
     await waitForConvergence(swarm, 'web', 1);
     expect(await background.stop()).toMatchObject({ failures: [] });
-    expect(await eventsOf('web')).toMatch(/scaled from 1 to \d replicas, because the average CPU usage is \d+%/);
+    await expect
+      .poll(() => eventsOf('web'))
+      .toMatch(/scaled from 1 to \d replicas, because the average CPU usage is \d+%/);
     await page.goto(`${dashboard.origin}/ui/services/web`);
     await page.getByText('The dashed line shows the replicas').first().waitFor();
     await expectAccessible(page);
