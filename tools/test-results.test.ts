@@ -35,3 +35,13 @@ test.each([
   expect(results.hasPassed('a.test.ts')).toBe(false);
   expect(results.summary()).toContain('FAILED a.test.ts: timed out\nLogs: first\n\n1 passed, 1 failed, 0 skipped\n');
 });
+
+test.each([
+  ['first', failed, passed],
+  ['second', passed, failed],
+])('reports a file that fails only on the %s platform as failed', (_position, first, second) => {
+  const results = new TestResults();
+  results.addFile(first, 'bookworm');
+  results.addFile(second, 'trixie');
+  expect(results.summary()).toContain('3 passed, 1 failed, 0 skipped\n');
+});

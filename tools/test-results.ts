@@ -13,12 +13,17 @@ export class TestResults {
   /** The failed runs of the files that passed when they were repeated. */
   readonly #flaky: FileReport[] = [];
 
-  /** Adds a run of a file. A repetition replaces the first run only if it has passed. */
-  addFile(file: FileReport): void {
-    const first = this.#files.get(file.path);
+  /**
+   * Adds a run of a file. A repetition replaces the first run only if it has passed.
+   *
+   * @param platform Distinguishes runs of the same file that must each pass.
+   */
+  addFile(file: FileReport, platform?: string): void {
+    const path = platform === undefined ? file.path : `${file.path} on ${platform}`;
+    const first = this.#files.get(path);
     if (first !== undefined && !file.ok) return;
     if (first !== undefined) this.#flaky.push(first);
-    this.#files.set(file.path, file);
+    this.#files.set(path, { ...file, path });
   }
 
   /** @param path The path relative to the repository. */

@@ -37,6 +37,8 @@ interface Step {
   readonly name: string;
   readonly command: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
+  /** Set if other steps run the same files on other platforms. */
+  readonly platform?: string;
 }
 
 interface StepResult {
@@ -208,7 +210,12 @@ async function runVmTier(): Promise<void> {
   else if (await buildBundle())
     for (const DEBIAN_SUITE of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie').split(',')) {
       const { name, command } = vitest(`vm-${DEBIAN_SUITE}`, 'test/vm/vitest.config.ts', [], 'verbose');
-      await runInForeground({ name, command: sandboxed(workDirectory, command), env: { DEBIAN_SUITE } });
+      await runInForeground({
+        name,
+        command: sandboxed(workDirectory, command),
+        env: { DEBIAN_SUITE },
+        platform: DEBIAN_SUITE,
+      });
     }
   await checkForLeaks();
 }
@@ -278,7 +285,7 @@ async function runStep(step: Step, output: number | 'inherit'): Promise<StepResu
     ? JSON.parse(readFileSync(reportFile, 'utf8'))
     : { files: [], errors: [] };
   if (ok && report.files.length === 0) results.passedSteps++;
-  for (const file of report.files) results.addFile(file);
+  for (const file of report.files) results.addFile(file, step.platform);
   results.errors.push(...report.errors.map((error) => `${name}: ${error}`));
   const failedFiles = report.files.filter((file) => file.failures.length > 0).map(({ path }) => path);
   const isExplained = failedFiles.length > 0 || report.errors.length > 0;
