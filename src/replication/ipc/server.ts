@@ -59,12 +59,6 @@ export class RaftServer {
     options.channel.listen((message) => this.#receive(message));
   }
 
-  /** Whether this member follows a known leader. Then only the leader waits for it, and can progress without it. */
-  get isFollowing(): boolean {
-    const { role, leader } = this.#driver?.leadership() ?? {};
-    return role === 'follower' && leader !== undefined;
-  }
-
   /** Returns whether the member is in the latest local configuration, committed or not. */
   hasMember(member: MemberId): boolean {
     return this.#driver !== undefined && isMember(this.#driver.status().configuration, member);

@@ -1,12 +1,5 @@
 import { workerData } from 'node:worker_threads';
-import {
-  type Channel,
-  type Clock,
-  type Instant,
-  type Random,
-  type Stopwatch,
-  serializeError,
-} from '../../base/index.ts';
+import { type Channel, type Clock, type Instant, type Random, serializeError } from '../../base/index.ts';
 import { peerCertificate, serverOptions } from '../../ca/index.ts';
 import type { ClusterId, NodeId } from '../../model/index.ts';
 import { type CertificateReader, listenTls, type Peers, type TlsListener } from '../../rpc/index.ts';
@@ -53,40 +46,6 @@ export interface RaftThreadEnvironment {
   readonly openPeers: (options: RaftPeersOptions) => Peers;
   /** Creates a stopwatch that records WAL sync durations in the given shared memory. */
   readonly syncStopwatch: (memory: SharedArrayBuffer) => () => () => void;
-}
-
-/** A WAL write that takes longer than this marks the disk as slow. It is half the heartbeat interval. */
-const SLOW_WRITE_MS = 50;
-
-/** How long the disk counts as slow after a slow write, in milliseconds. */
-const SLOW_DISK_COOLDOWN_MS = 1_000;
-
-/** Tracks whether recent WAL writes were fast enough for a mostly idle thread to block on them. */
-export class DiskLatencyTracker {
-  readonly #clock: Clock;
-  readonly #time: Stopwatch;
-  #slowUntil: Instant = Number.NEGATIVE_INFINITY;
-
-  /** @param time An additional stopwatch that also measures each write. */
-  constructor(clock: Clock, time: Stopwatch) {
-    this.#clock = clock;
-    this.#time = time;
-  }
-
-  /** A `Stopwatch` that measures one write. */
-  readonly time = (): (() => void) => {
-    const startedAt = this.#clock.now();
-    const stopTimer = this.#time();
-    return () => {
-      stopTimer();
-      const now = this.#clock.now();
-      if (now - startedAt > SLOW_WRITE_MS) this.#slowUntil = now + SLOW_DISK_COOLDOWN_MS;
-    };
-  };
-
-  get isFast(): boolean {
-    return this.#clock.now() >= this.#slowUntil;
-  }
 }
 
 /**
@@ -202,15 +161,15 @@ class RaftWorker {
 
   async #openLog(): ReturnType<typeof openLog> {
     const { logDirectory, dataKey, olderDataKeys, syncs } = this.#data;
-    const { clock, random, syncStopwatch } = this.#environment;
-    const latency = new DiskLatencyTracker(clock, syncStopwatch(syncs));
-    const mayBlock = () => this.#hasNoConnections || (this.#server?.isFollowing === true && latency.isFast);
+    const { random, syncStopwatch } = this.#environment;
+    // A stalled disk must not block a connection. Even a follower's connections carry heartbeats, including its own node's.
+    const mayBlock = () => this.#hasNoConnections;
     const opened = await openLog({
       disk: await openNodeDisk(logDirectory, mayBlock),
       dataKey,
       olderDataKeys,
       randomBytes: (length) => random.bytes(length),
-      timeSync: latency.time,
+      timeSync: syncStopwatch(syncs),
       onFatal: (error) => this.#control.post({ kind: 'fatal', error: serializeError(error) }),
     });
     const { truncatedBytes } = opened.recovered;

@@ -1,11 +1,13 @@
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { connect } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ClusterStatus } from '../../../src/contract/index.ts';
-import { findLab, hostPaths, type Lab } from '../../../src/lab/index.ts';
+import { findLab, hostPaths, type Lab, labHostAddress } from '../../../src/lab/index.ts';
 import { hostNamespace } from '../../../src/lab/plan/names.ts';
 import { ownerName } from '../../../src/node/index.ts';
 import { findByArguments, findHelperProcesses } from '../../../src/os/index.ts';
@@ -350,6 +352,24 @@ describe.each([
       await lab.waitUntilHealthy();
       if (fault.needsReboot !== true) expect(await lab.running('resident')).toEqual(residents);
     });
+
+    if (engine === 'embedded')
+      test('a follower with a stalled disk, whose cluster port keeps responding', async () => {
+        await lab.waitForTasks('resident', 5);
+        await lab.waitUntilHealthy();
+        const { state } = lab.paths(MANAGER);
+        await lab.mounts.run('fsfreeze', '--freeze', state);
+        try {
+          await lab.docker('node', 'update', '--label-add', 'written=yes', WORKER);
+          // The node's own heartbeats can use a connection that another manager has opened to this port.
+          const host = labHostAddress(lab.lab, { name: MANAGER });
+          const socket = connect({ host, port: 2377, rejectUnauthorized: false });
+          const handshake = once(socket, 'secureConnect', { signal: AbortSignal.timeout(REPORT_MS) });
+          await expect(handshake.finally(() => socket.destroy())).resolves.toEqual([]);
+        } finally {
+          await lab.mounts.run('fsfreeze', '--unfreeze', state);
+        }
+      });
 
     if (engine === 'embedded')
       test('a manager that restarts with a read-only disk, until it rejoins after a remount', async () => {
