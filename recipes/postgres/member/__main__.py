@@ -15,6 +15,7 @@ import time
 from contextlib import ExitStack
 
 import certificates
+import connections
 import database
 import failover
 import membership
@@ -43,10 +44,12 @@ def run():
         patroni = replication.start(address)
         processes.callback(stop, patroni)
         stalls = replication.StallDetector()
+        exhaustion = connections.ExhaustionDetector()
         while patroni.poll() is None:
             membership.check_etcd(etcd)
             failover.check_primary()
             stalls.check()
+            exhaustion.check()
             time.sleep(CHECK_SECONDS)
         sys.exit(f"Patroni has exited with status {patroni.returncode}")
 

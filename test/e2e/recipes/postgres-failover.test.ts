@@ -169,6 +169,29 @@ test('copies the database again after a power failure during pg_rewind', async (
   expect(await database.query(victim, 'SELECT id FROM rewound')).toBe('1');
 });
 
+test('frees connections for the standbys when waiting commits have taken all, and acknowledges none of those', async () => {
+  const { primary, standbys } = await database.waitForCopies();
+  const receivers = await Array.fromAsync(standbys, (host) =>
+    database.query(host, 'SELECT pid FROM pg_stat_wal_receiver'),
+  );
+  const signalReceivers = (name: string) =>
+    Promise.all(standbys.map((host, index) => database.exec(host, `kill -${name} ${receivers[index]}`)));
+  const insert = `PGPASSWORD=$(cat /run/secrets/db_password) psql -h 127.0.0.1 -c "INSERT INTO orders (item) VALUES ('blocked-$i')"`;
+  const output = () => database.exec(primary, 'cat /tmp/blocked');
+  await signalReceivers('STOP');
+  try {
+    await database.exec(primary, `for i in $(seq 110); do ${insert} >>/tmp/blocked 2>&1 & done`);
+    await expect.poll(output).toContain('too many clients');
+    await expect.poll(output).toContain('terminating connection');
+    await expect.poll(() => database.query(primary, 'SELECT 1')).toBe('1');
+    expect(await output()).not.toContain('INSERT 0 1');
+  } finally {
+    await signalReceivers('CONT');
+  }
+  await customers.waitForService();
+  expect(await lostOrders()).toEqual([]);
+});
+
 test('applies new settings with one switchover', async () => {
   const before = await database.waitForCopies();
   await edit(join(directory, 'postgres/settings.yaml'), 'max_connections: 100', 'max_connections: 120');
