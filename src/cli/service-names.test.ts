@@ -5,7 +5,7 @@ import { cliError } from './errors.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 
 const notFound = (message: string) => responseError({ status: 404, message });
-const named = (given: string) => ({ given, resolved: given });
+const named = (argument: string) => ({ argument, resolved: argument });
 const listServices = async () => ['shop_web', 'shop_cobweb', 'blog_web', 'shop_db'];
 
 test.each([
@@ -19,7 +19,7 @@ test.each([
 });
 
 test('suggests the service of a project that was deployed under another name', async () => {
-  const requested = [{ given: 'db', resolved: 'checkout_db' }];
+  const requested = [{ argument: 'db', resolved: 'checkout_db' }];
   expect(await messageWithSuggestion(notFound('no'), requested, {}, listServices)).toContain('Did you mean shop_db?');
 });
 

@@ -10,7 +10,7 @@ export function namesServices(command: Command, argument: Argument): boolean {
 
 export interface RequestedService {
   /** The name on the command line. */
-  readonly given: string;
+  readonly argument: string;
   /** The name that was looked up. In a project, it includes the project's stack. */
   readonly resolved: string;
 }
@@ -23,7 +23,7 @@ export function serviceArguments(command: Command): RequestedService[] {
     if (!namesServices(command, argument)) return [];
     const values: string[] = [command.processedArgs[at] ?? []].flat();
     return values.map((value, offset) => ({
-      given: serviceOf(command.args[at + offset] ?? value),
+      argument: serviceOf(command.args[at + offset] ?? value),
       resolved: serviceOf(value),
     }));
   });
@@ -44,7 +44,9 @@ export async function messageWithSuggestion(
   // The original error matters more than a failure of this lookup.
   const names = await listServices(options).catch((): string[] => []);
   const unknown = requested.filter(({ resolved }) => !names.includes(resolved));
-  const matches = names.filter((candidate) => unknown.some(({ given }) => candidate.endsWith(`_${given}`))).sort();
+  const matches = names
+    .filter((candidate) => unknown.some(({ argument }) => candidate.endsWith(`_${argument}`)))
+    .sort();
   if (matches.length === 0) return message;
   return `${message}\nThe name of a service includes its stack. Did you mean ${formatList(matches)}?`;
 }

@@ -114,7 +114,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
     await this.#terminate();
   }
 
-  /** Terminates the thread at once, which ends all of its connections, including the relayed ones. */
+  /** Terminates the thread immediately, which ends all of its connections, including the relayed ones. */
   async abort(reason: string): Promise<void> {
     await this.#terminate();
     this.#closeRelayedLinks(reason);
