@@ -20,6 +20,7 @@ import { serviceRemoval, type WriteContext } from '../writes/index.ts';
 import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './baseline.ts';
 import type { Batch } from './batch.ts';
 import { matches, matchesDuringDeployment } from './compare.ts';
+import { describeDisconnection } from './disconnected.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
 import { awaitsFailureLog } from './failure-log.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
@@ -80,6 +81,8 @@ export class RolloutStep {
   readonly #blocked = new Set<string>();
   /** The services that give up a volume for which another one waits. */
   readonly #handingOver = new Set<string>();
+  /** Why new tasks cannot reach an unchanged service, by its name. The release neither writes a service nor succeeds meanwhile. */
+  readonly #disconnections = new Map<string, string>();
 
   constructor(view: View, stack: StoredStack, batch: Batch, context: WriteContext) {
     const { State, Number: latest, RollbackTo, Origin } = latestRecord(stack);
@@ -113,6 +116,7 @@ export class RolloutStep {
       const note = 'The stack was not rolled back, because that would undo the other change.';
       return stopDeployment(this.#updated(), this.#failureOf(foreign.Name), note);
     }
+    if (!this.#isRollback) this.#findDisconnections();
     for (const entry of this.#all()) if (entry.State === 'rolling' || entry.State === 'done') this.#observe(entry);
     // A rollback restores as many services as it can before it gives up.
     const failed = this.#all().find((entry) => entry.State === 'failed' && !this.#isOptional(entry.Name));
@@ -144,6 +148,14 @@ export class RolloutStep {
       if (this.#tolerated.has(Name)) notes.push(`Warning: ${subject} is not ready: ${Message}.`);
     }
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
+  }
+
+  #findDisconnections(): void {
+    for (const { Name, Action } of this.#all()) {
+      const live = Action === 'none' ? this.#live.get(Name) : undefined;
+      const message = live && describeDisconnection(this.#view, live);
+      if (message !== undefined) this.#disconnections.set(Name, message);
+    }
   }
 
   #updateRetryDeadlines(): void {
@@ -190,6 +202,12 @@ export class RolloutStep {
     const readiness = assessService(this.#view, live, StartedAt, this.#context.now);
     this.#readiness.set(Name, readiness);
     this.scanned += readiness.scanned;
+    const disconnection = this.#disconnections.get(Name);
+    if (disconnection !== undefined) {
+      this.#readiness.set(Name, { ...readiness, state: 'pending' });
+      this.#set(withState(entry, entry.State, { message: disconnection }));
+      return;
+    }
     if (this.#tolerate(entry, live, readiness)) return;
     // The flag is stored, because the task that proves it may be deleted before the deployment fails.
     const hasTouchedData =
@@ -257,6 +275,11 @@ export class RolloutStep {
     // A service can roll itself back at any time, so a rollback does not rely on its earlier comparison.
     if (Action === 'none' && matches(live, this.#desiredOf(Name))) {
       this.#observe(rolling);
+      return;
+    }
+    const [disconnection] = this.#disconnections.values();
+    if (disconnection !== undefined && RemovedID === undefined) {
+      this.#set(withState(entry, 'waiting', { message: disconnection }));
       return;
     }
     if (this.#batch.isFull || this.#holdsFailedTask(Name, live)) return;
