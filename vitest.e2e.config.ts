@@ -1,42 +1,15 @@
 import { availableParallelism } from 'node:os';
+import { relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { POLL_INTERVAL_MS, TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './test/support/timing.ts';
 import { shareCompileCache } from './tools/compile-cache.ts';
+import { costOf, readCosts } from './tools/test-costs.ts';
 
 shareCompileCache();
 
 /** Bounds the memory of a run on a machine with many cores. */
 const MAX_WORKERS = 8;
-
-/** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
-const SLOWEST = [
-  'recipes/postgres-recovery',
-  'conformance/differential',
-  'services/volume-moves',
-  'services/volume-backups',
-  'chaos/node-faults',
-  'chaos/daemon-kill',
-  'demos/demo-updates',
-  'demos/examples',
-  'demos/tutorial',
-  'install/ssh-setup',
-  'install/packages',
-  'services/cron-autoscale',
-  'services/deploy-release',
-  'cluster/migrate',
-  'conformance/cli-commands',
-  'chaos/manager-faults',
-  'chaos/random-swarm',
-  'services/lifecycle',
-  'embedded/recovery',
-  'services/health',
-  'demos/demo-scheduling',
-  'demos/demo-cluster',
-  'cluster/lab',
-  'demos/demo-discovery',
-  'chaos/slow-link',
-];
 
 /** These files run one at a time, before all others. */
 const ALONE = [
@@ -56,14 +29,12 @@ const ALONE = [
 /** Runs alone, after all other files, because it keeps six daemons and their application busy. */
 const GAME_DAY = 'test/e2e/game-day/*.test.ts';
 
-/** After the slowest files, runs one suite after another, so that an interrupted run leaves whole suites completed. */
-class SlowestFirst extends BaseSequencer {
+/** Starts the costliest files first, so that the run does not end with a single busy worker. */
+class CostliestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification) => {
-      const index = SLOWEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`));
-      return index < 0 ? SLOWEST.length : index;
-    };
-    return files.toSorted((a, b) => rank(a) - rank(b) || a.moduleId.localeCompare(b.moduleId));
+    const costs = readCosts();
+    const cost = ({ moduleId }: TestSpecification) => costOf(relative(import.meta.dirname, moduleId), costs);
+    return files.toSorted((a, b) => cost(b) - cost(a) || a.moduleId.localeCompare(b.moduleId));
   }
 }
 
@@ -71,7 +42,7 @@ class SlowestFirst extends BaseSequencer {
  * Tests that use the real kernel and real engines. They require root and a current dist/ruche.mjs.
  *
  * Up to two files run on each core, because they mostly wait and give unique names to everything that they create. The
- * setup file admits fewer if their clusters are large. Workers keep their loaded modules from one file to the next, so a
+ * setup file admits fewer if they are costly. Workers keep their loaded modules from one file to the next, so a
  * test must not change module state.
  */
 export default defineConfig({
@@ -93,7 +64,7 @@ export default defineConfig({
     isolate: false,
     experimental: { viteModuleRunner: false, nodeLoader: false },
     maxWorkers: Math.min(2 * availableParallelism(), MAX_WORKERS),
-    sequence: { sequencer: SlowestFirst },
+    sequence: { sequencer: CostliestFirst },
     setupFiles: ['test/support/e2e-setup.ts'],
     testTimeout: TEST_TIMEOUT_MS,
     hookTimeout: TEST_TIMEOUT_MS,

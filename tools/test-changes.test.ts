@@ -4,12 +4,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { skipUnless } from '../test/support/skip.ts';
-import { canAffect, changesOfBranch, changesSince, takeSnapshot } from './test-changes.ts';
+import { branchPoint, canAffect, changesSince, takeSnapshot } from './test-changes.ts';
 
-const SUITES = ['api', 'dashboard', 'demos', 'unit', 'sim-data'];
+const TESTS = {
+  api: 'test/e2e/api/top.test.ts',
+  dashboard: 'test/e2e/dashboard/sso.test.ts',
+  demos: 'test/e2e/demos/site.test.ts',
+  unit: 'unit',
+  'sim-data': 'sim-data',
+};
+const SUITES = Object.keys(TESTS);
 
 test.each([
   ['test/e2e/api/top.test.ts', ['api']],
+  ['test/e2e/api/copy.test.ts', []],
+  ['test/e2e/api/helper.ts', ['api']],
+  ['test/costs.txt', []],
   ['src/store/store.test.ts', ['unit']],
   ['test/sim/run.ts', ['unit', 'sim-data']],
   ['docs/tutorial.md', ['demos']],
@@ -19,7 +29,8 @@ test.each([
   ['src/store/store.ts', SUITES],
   ['unknown/file', SUITES],
 ])('a change to %s selects %j', (file, suites) => {
-  expect(SUITES.filter((suite) => canAffect(file, suite))).toEqual(suites);
+  const selected = Object.entries(TESTS).filter(([, name]) => canAffect(file, name));
+  expect(selected.map(([suite]) => suite)).toEqual(suites);
 });
 
 describe('in a checkout', skipUnless(spawnSync('git', ['--version']).status === 0, 'Git is not installed'), () => {
@@ -44,12 +55,17 @@ describe('in a checkout', skipUnless(spawnSync('git', ['--version']).status === 
 
   test("a branch's changes include both names of a moved file, but no later commits of its base", () => {
     shell(`git branch topic; echo later > c; ${COMMIT}; git switch -q topic; mv a moved; ${COMMIT}; touch new`);
-    expect(changesOfBranch('main', checkout)).toEqual(['a', 'moved', 'new']);
+    const commit = branchPoint(checkout) ?? expect.unreachable('no branch point');
+    expect(changesSince({ commit, uncommitted: {} }, checkout)).toEqual(['a', 'moved', 'new']);
+  });
+
+  test('the branch point is the current commit in a clone without a main branch', () => {
+    shell('git branch -m other');
+    expect(branchPoint(checkout)).toBe(shell('git rev-parse HEAD').toString().trim());
   });
 
   test('an unknown commit does not count as unchanged', () => {
     expect(changesSince({ commit: '1'.repeat(40), uncommitted: {} }, checkout)).toBeUndefined();
-    expect(() => changesOfBranch('missing', checkout)).toThrow('cannot find the commit "missing"');
   });
 });
 
@@ -57,8 +73,7 @@ test('a change to a guide selects every suite that reads it', () => {
   const readers = globSync('test/e2e/*/*.ts').filter((file) => readFileSync(file, 'utf8').includes('docs/guides/'));
   expect(readers).not.toEqual([]);
   for (const file of readers) {
-    const [, , suite = ''] = file.split('/');
     const guides = readFileSync(file, 'utf8').match(/docs\/guides\/[\w-]+\.md(?=')/g) ?? [];
-    for (const guide of guides) expect(canAffect(guide, suite), file).toBe(true);
+    for (const guide of guides) expect(canAffect(guide, file), file).toBe(true);
   }
 });

@@ -1,4 +1,4 @@
-// Finds the files that have changed, and the suites of the full tier that they can affect.
+// Finds the files that have changed, and the tests of the full tier that they can affect.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
@@ -13,7 +13,7 @@ export interface Snapshot {
 
 /** The suites that a file can affect. The first row that matches applies, and any other file can affect all suites. */
 const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = [
-  [/^test\/(smoke|vm)\/|^\.(github|devcontainer|ci)\/|^biome\.json$/, /^$/],
+  [/^test\/(smoke|vm)\/|^\.(github|devcontainer|ci)\/|^(biome\.json|test\/costs\.txt)$/, /^$/],
   [/\.test\.ts$|^test\/(tidy|golden)\//, /^unit$/],
   // The end-to-end tests of faults use the simulator's check of linearizability.
   [/^test\/sim\/history\//, /^(unit|sim-.*|chaos|game-day)$/],
@@ -28,8 +28,14 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
   [/^src\/(cli|lab|migrate)\//, /^(?!sim-)/],
 ];
 
-/** Returns whether a change to a file can affect a suite. The path is relative to the repository. */
-export function canAffect(file: string, suite: string): boolean {
+/**
+ * Returns whether a change to a file can affect a test. Paths are relative to the repository.
+ *
+ * @param test The path of an end-to-end file, or the name of a suite that has no such files.
+ */
+export function canAffect(file: string, test: string): boolean {
+  const [, suite = test] = /^test\/e2e\/([^/]+)\//.exec(test) ?? [];
+  if (/^test\/e2e\/.*\.test\.ts$/.test(file)) return file === test;
   if (file.startsWith('test/e2e/')) return file.startsWith(`test/e2e/${suite}/`);
   const [, suites] = AFFECTED_SUITES.find(([pattern]) => pattern.test(file)) ?? [];
   return suites?.test(suite) ?? true;
@@ -51,14 +57,15 @@ export function changesSince({ commit, uncommitted }: Snapshot, checkout = '.'):
 }
 
 /**
- * Returns the files that have changed since the checkout branched off `base`, including uncommitted ones.
- *
- * @throws {Error} If Git does not know `base`.
+ * Returns the newest commit of the main branch that the checkout contains. Unlike the commits of a topic branch, it
+ * survives a rebase. Without a main branch, this is the current commit, and without Git, it is `undefined`.
  */
-export function changesOfBranch(base: string, checkout = '.'): string[] {
-  const commit = resolveCommit(base, checkout);
-  if (commit === undefined) throw new Error(`cannot find the commit "${base}": name another one with --base`);
-  return filesDifferingFrom(git(['merge-base', commit, 'HEAD'], checkout).trim(), checkout);
+export function branchPoint(checkout = '.'): string | undefined {
+  const mainBranches = ['main', 'origin/main'].flatMap((name) => resolveCommit(name, checkout) ?? []);
+  // With several other commits, Git compares the first with a merge of them, so a stale `main` does no harm.
+  const args = ['merge-base', 'HEAD', ...mainBranches];
+  const { status, stdout } = spawnSync('git', args, { cwd: checkout, encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : resolveCommit('HEAD', checkout);
 }
 
 function resolveCommit(name: string, cwd: string): string | undefined {

@@ -1,8 +1,10 @@
-// A vitest reporter that writes the results for the summary of `tools/test.ts` and records which suites have passed.
+// A vitest reporter that writes the results for the summary of `tools/test.ts` and records which files have passed.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import type { Reporter, SerializedError, TestCase, TestModule, TestSpecification, TestSuite } from 'vitest/node';
+import type { Reporter, SerializedError, TestCase, TestModule, TestSuite } from 'vitest/node';
+import type { Measurement } from '../test/support/cost-meter.ts';
 import { logDirectoryOf } from '../test/support/daemon-logs.ts';
-import { clearPassed, filesOfSuite, markPassed, suiteOfFile } from './test-suites.ts';
+import { RECORDED_COMMIT, recordMeasurement } from './test-costs.ts';
+import { clearPassed, isEndToEndFile, markPassed } from './test-suites.ts';
 
 /** A test or a `describe` block that did not run. */
 export interface Skip {
@@ -20,7 +22,6 @@ export interface FileReport {
   /** The location and the error of each failed test and hook, or the reason why the file could not be loaded. */
   readonly failures: readonly string[];
   readonly skips: readonly Skip[];
-  readonly durationMs: number;
   /** The directory with the errors and the daemons' logs, if the file has failed. */
   readonly logs: string | undefined;
 }
@@ -35,40 +36,29 @@ export interface TestReport {
 export const REPORT_FILE = 'RUCHE_TEST_REPORT';
 
 export default class ReportWriter implements Reporter {
-  /** The files of each end-to-end suite that have not passed yet. */
-  readonly #remaining = new Map<string, Set<string>>();
-
-  onTestRunStart(files: readonly TestSpecification[]): void {
-    for (const { moduleId } of files) {
-      const suite = suiteOfFile(moduleId);
-      if (suite !== undefined) this.#remaining.set(suite, new Set(filesOfSuite(suite)));
-    }
-  }
-
   /**
-   * Prints a file's failures as soon as it ends, and records a suite as soon as its last file passes. An interrupted run
-   * then shows its errors and can be resumed.
+   * Prints a file's failures or records its pass as soon as it ends. An interrupted run then shows its errors and can be
+   * resumed.
    */
   onTestModuleEnd(module: TestModule): void {
-    const { ok, failures, logs } = reportOf(module);
+    const { path, ok, failures, logs } = reportOf(module);
     for (const failure of failures) process.stderr.write(`\nFAILED ${failure}\n\n`);
     if (logs !== undefined && ok) rmSync(logs, { recursive: true, force: true });
     if (logs !== undefined && !ok) {
       mkdirSync(logs, { recursive: true });
       writeFileSync(`${logs}/errors.txt`, failures.join('\n\n'));
     }
-    const suite = suiteOfFile(module.moduleId);
-    if (suite === undefined || !ok) return;
-    const remaining = this.#remaining.get(suite);
-    remaining?.delete(module.moduleId);
-    if (remaining?.size === 0) markPassed(suite);
+    if (!ok || !isEndToEndFile(path)) return;
+    if (isWhole(module)) markPassed(path);
+    const commit = process.env[RECORDED_COMMIT];
+    if (commit !== undefined) recordMeasurement(path, measurementOf(module), commit);
   }
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     const file = process.env[REPORT_FILE];
     if (file === undefined) throw new Error(`${REPORT_FILE} must be set to the path of the report`);
-    // An unhandled error can come from any of the suites.
-    if (unhandled.length > 0) clearPassed([...this.#remaining.keys()]);
+    // An unhandled error can come from any of the files.
+    if (unhandled.length > 0) clearPassed(modules.map(({ relativeModuleId }) => relativeModuleId));
     const report: TestReport = {
       files: modules.map(reportOf),
       errors: unhandled.map((error) => `unhandled error: ${formatError(error)}`),
@@ -90,9 +80,18 @@ function reportOf(module: TestModule): FileReport {
     passed: [...module.children.allTests('passed')].length,
     failures: failuresOf(module),
     skips,
-    durationMs: module.diagnostic().duration - (module.meta().queuedMs ?? 0),
     logs: logDirectoryOf(module.moduleId),
   };
+}
+
+/** Returns whether every test that applies has run. */
+function isWhole(module: TestModule): boolean {
+  return [...module.children.allTests('skipped')].every((test) => skippedScope(test)?.meta().isInapplicable);
+}
+
+function measurementOf(module: TestModule): Measurement {
+  if (!isWhole(module)) return { problem: 'some of its tests were skipped' };
+  return module.meta().measurement ?? { problem: 'it has no tests that apply' };
 }
 
 /** Groups skipped tests under the outermost `describe` block that was skipped with a reason. */

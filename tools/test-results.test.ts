@@ -8,7 +8,6 @@ const passed: FileReport = {
   passed: 2,
   failures: [],
   skips: [],
-  durationMs: 1,
   logs: 'second',
 };
 const failed: FileReport = { ...passed, ok: false, passed: 1, failures: ['a.test.ts: timed out'], logs: 'first' };
@@ -21,7 +20,6 @@ function resultsOf(...files: readonly FileReport[]): TestResults {
 
 test('reports a file that passes when it is repeated as flaky, with the logs of its failure', () => {
   const results = resultsOf(failed, passed);
-  expect(results.hasPassed('a.test.ts')).toBe(true);
   expect(results.summary()).toContain(
     'FLAKY a.test.ts: timed out\nLogs: first\n\n2 passed, 0 failed, 0 skipped, 1 flaky file\n',
   );
@@ -32,7 +30,6 @@ test.each([
   ['is canceled', { ...passed, ok: false }],
 ])('keeps the failure of a file whose repetition %s', (_outcome, repetition) => {
   const results = resultsOf(failed, repetition);
-  expect(results.hasPassed('a.test.ts')).toBe(false);
   expect(results.summary()).toContain('FAILED a.test.ts: timed out\nLogs: first\n\n1 passed, 1 failed, 0 skipped\n');
 });
 

@@ -1,8 +1,6 @@
 // Collects the results of a test run for its summary.
 import type { FileReport } from './test-report.ts';
 
-const SLOWEST_FILES = 10;
-
 export class TestResults {
   /** The number of passed steps that have no test files, such as the type check. Each counts as one test. */
   passedSteps = 0;
@@ -26,11 +24,6 @@ export class TestResults {
     this.#files.set(path, { ...file, path });
   }
 
-  /** @param path The path relative to the repository. */
-  hasPassed(path: string): boolean {
-    return this.#files.get(path)?.ok === true;
-  }
-
   get failures(): readonly string[] {
     return [...[...this.#files.values()].flatMap(failuresWithLogs), ...this.errors];
   }
@@ -42,13 +35,11 @@ export class TestResults {
   summary(): string {
     const { failures, skippedSuites } = this;
     const files = [...this.#files.values()];
-    const slowest = files.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SLOWEST_FILES);
     const skips = files.flatMap((file) => file.skips);
     const skippedTests = skips.reduce((sum, skip) => sum + skip.tests, 0);
     const passed = files.reduce((sum, file) => sum + file.passed, this.passedSteps);
     const flaky = this.#flaky.length > 0 ? `, ${plural(this.#flaky.length, 'flaky file')}` : '';
     return [
-      ...(slowest.length > 1 ? ['', 'The slowest files:', ...slowest.map(formatDuration)] : []),
       '',
       `Skipped ${plural(skippedSuites.length, 'suite')} and ${plural(skippedTests, 'test')}.`,
       ...skippedSuites.map(({ name, reason }) => `SKIPPED suite ${name}: ${reason}`),
@@ -63,10 +54,6 @@ export class TestResults {
 
 function failuresWithLogs({ failures, logs }: FileReport): readonly string[] {
   return logs === undefined ? failures : failures.map((failure) => `${failure}\nLogs: ${logs}`);
-}
-
-function formatDuration({ path, durationMs }: FileReport): string {
-  return `${(durationMs / 1000).toFixed(0).padStart(6)} s  ${path}`;
 }
 
 function plural(count: number, noun: string): string {

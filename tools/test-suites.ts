@@ -1,15 +1,17 @@
-// The suites of `npm run test:full`, and the record of those that have passed, which `--resume` reads.
+// The tests of `npm run test:full`, and the local record of those that have passed, which `--resume` reads.
+//
+// A test is named by the path of an end-to-end file, or by a suite that has no such files.
 import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { join } from 'node:path';
 import { isSoak, repetitions } from '../test/support/tier.ts';
 import { canAffect, changesSince, type Snapshot } from './test-changes.ts';
 
-const E2E_DIRECTORY = join(import.meta.dirname, '../test/e2e');
-/** Holds a file for each suite that passed the last time it ran, with the `Snapshot` that was tested. */
-const STATE_DIRECTORY = join(import.meta.dirname, '../dist/passed-suites', isSoak ? 'soak' : 'full');
+const REPOSITORY = join(import.meta.dirname, '..');
+/** Holds a file for each test that passed the last time it ran, with the `Snapshot` that was tested. */
+const STATE_DIRECTORY = join(REPOSITORY, 'dist/passed-tests', isSoak ? 'soak' : 'full');
 
 /** Each folder in test/e2e is one suite. */
-export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFileTypes: true })
+export const e2eSuites: readonly string[] = readdirSync(join(REPOSITORY, 'test/e2e'), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name)
   .sort();
@@ -63,48 +65,48 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],
 ]);
 
-/** Returns the end-to-end suite that contains the file at this absolute path, if any. */
-export function suiteOfFile(path: string): string | undefined {
-  const [folder] = relative(E2E_DIRECTORY, dirname(path)).split(sep);
-  return e2eSuites.find((suite) => suite === folder);
+export const allSuites: readonly string[] = [...e2eSuites, 'unit', ...simulatorSuites.keys()];
+
+/** The suites that run if none is named. */
+export const defaultSuites: readonly string[] = allSuites.filter((suite) => isSoak || !soakOnlySuites.includes(suite));
+
+export function testsOfSuite(suite: string): string[] {
+  return e2eSuites.includes(suite) ? globSync(`test/e2e/${suite}/**/*.test.ts`, { cwd: REPOSITORY }).sort() : [suite];
 }
 
-/** Returns the absolute paths of the test files of an end-to-end suite. */
-export function filesOfSuite(suite: string): string[] {
-  return readdirSync(join(E2E_DIRECTORY, suite), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts'))
-    .map((name) => join(E2E_DIRECTORY, suite, name));
+export function isEndToEndFile(test: string): boolean {
+  return test.startsWith('test/e2e/');
 }
 
-/** Returns the commit at which a suite has passed, unless a change since then can affect the suite. */
-export function passedAt(suite: string): string | undefined {
-  if (!existsSync(recordOf(suite))) return undefined;
-  const snapshot: Snapshot = JSON.parse(readFileSync(recordOf(suite), 'utf8'));
-  const isCurrent = changesSince(snapshot)?.every((file) => !canAffect(file, suite));
+/** Returns the commit at which a test has passed, unless a change since then can affect the test. */
+export function passedAt(test: string): string | undefined {
+  if (!existsSync(recordOf(test))) return undefined;
+  const snapshot: Snapshot = JSON.parse(readFileSync(recordOf(test), 'utf8'));
+  const isCurrent = changesSince(snapshot)?.every((file) => !canAffect(file, test));
   return isCurrent ? snapshot.commit : undefined;
 }
 
-/** Forgets the earlier results of these suites, and records what they are about to test. Files may change while they run. */
-export function markStarted(suites: readonly string[], snapshot: Snapshot | undefined): void {
-  clearPassed(suites);
+/** Forgets the earlier results of these tests, and records what they are about to test. Files may change while they run. */
+export function markStarted(tests: readonly string[], snapshot: Snapshot | undefined): void {
+  clearPassed(tests);
   if (snapshot === undefined) return;
   mkdirSync(STATE_DIRECTORY, { recursive: true });
-  for (const suite of suites) writeFileSync(pendingRecordOf(suite), JSON.stringify(snapshot));
+  for (const test of tests) writeFileSync(pendingRecordOf(test), JSON.stringify(snapshot));
 }
 
-/** Does nothing unless `markStarted` has recorded a snapshot for the suite. */
-export function markPassed(suite: string): void {
-  if (existsSync(pendingRecordOf(suite))) renameSync(pendingRecordOf(suite), recordOf(suite));
+/** Does nothing unless `markStarted` has recorded a snapshot for the test. */
+export function markPassed(test: string): void {
+  if (existsSync(pendingRecordOf(test))) renameSync(pendingRecordOf(test), recordOf(test));
 }
 
-export function clearPassed(suites: readonly string[]): void {
-  for (const file of [...suites.map(recordOf), ...suites.map(pendingRecordOf)]) rmSync(file, { force: true });
+export function clearPassed(tests: readonly string[]): void {
+  for (const file of [...tests.map(recordOf), ...tests.map(pendingRecordOf)]) rmSync(file, { force: true });
 }
 
-function recordOf(suite: string): string {
-  return join(STATE_DIRECTORY, `${suite}.json`);
+function recordOf(test: string): string {
+  return join(STATE_DIRECTORY, `${encodeURIComponent(test)}.json`);
 }
 
-function pendingRecordOf(suite: string): string {
-  return `${recordOf(suite)}.pending`;
+function pendingRecordOf(test: string): string {
+  return `${recordOf(test)}.pending`;
 }

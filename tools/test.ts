@@ -11,26 +11,29 @@ import { join, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
+import { startCostMeter } from '../test/support/cost-meter.ts';
 import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
 import { installReferenceEngine, requiresReferenceDocker } from '../test/support/reference-docker.ts';
 import { isSoak } from '../test/support/tier.ts';
 import { pureFolders } from '../test/tidy/rules.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
-import { canAffect, changesOfBranch, takeSnapshot } from './test-changes.ts';
+import { branchPoint, takeSnapshot } from './test-changes.ts';
+import { COSTS_FILE, compactCosts, describeCost, RECORDED_COMMIT, readCosts, recordMeasurement } from './test-costs.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 import { TestResults } from './test-results.ts';
 import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
+import { parseShard, testsOfShard } from './test-shards.ts';
 import {
+  allSuites,
   clearPassed,
-  e2eSuites,
-  filesOfSuite,
+  defaultSuites,
   filesOfUnitSuite,
+  isEndToEndFile,
   markPassed,
   markStarted,
   passedAt,
   simulatorSuites,
-  soakOnlySuites,
-  suiteOfFile,
+  testsOfSuite,
 } from './test-suites.ts';
 
 interface Step {
@@ -39,6 +42,15 @@ interface Step {
   readonly env?: NodeJS.ProcessEnv;
   /** Set if other steps run the same files on other platforms. */
   readonly platform?: string;
+  /** Set if the step is a whole test of the full tier, whose pass and cost are recorded under the step's name. */
+  readonly isTest?: boolean;
+}
+
+interface RunningStep {
+  /** `undefined` if the program could not be started. */
+  readonly pid: number | undefined;
+  /** Resolves with the exit status. */
+  readonly exited: Promise<number>;
 }
 
 interface StepResult {
@@ -49,14 +61,13 @@ interface StepResult {
 }
 
 const USAGE = `Usage: npm test
-       npm run test:full -- [OPTION...] [SUITE... | FILE...]
-       npm run soak -- [OPTION...] [SUITE... | FILE...]
+       npm run test:full -- [OPTION...] [SUITE | FILE]...
+       npm run soak -- [OPTION...] [SUITE | FILE]...
        npm run test:vm
 
-  --list           list the suites and show which of them have passed
-  --resume         skip the suites that have passed, unless a change since then can affect them
-  --changed        skip the suites that the changes of this branch cannot affect
-  --base COMMIT    the commit from which --changed starts (default: main)
+  --list           list the tests with their costs, and run nothing
+  --resume         skip the tests that have passed, unless a change since then can affect them
+  --shard N/COUNT  run one of COUNT parts, such as 1/3
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
   --system-docker  use this machine's Docker Engine instead of version 26
 `;
@@ -65,15 +76,27 @@ const USAGE = `Usage: npm test
 const STEP_DEADLINE_MINUTES = { fast: 40, full: 300, soak: 600, vm: 90 };
 /** If more files fail, load is not the likely cause, and repeating them one by one would take too long. */
 const MAX_REPEATED_FILES = 15;
+const COMMIT_LENGTH = 12;
 const PARENT_CHECK_INTERVAL_MS = 500;
 /** The conventional exit status of an interrupted process. */
 const EXIT_INTERRUPTED = 130;
+/** These environment variables change how much work a test does. */
+const WORKLOAD_VARIABLES = [
+  'CHANGES',
+  'CHAOS_SECONDS',
+  'GAME_DAY_MINUTES',
+  'KILLS',
+  'LINK_MBIT',
+  'ROUTE_SEEDS',
+  'SEED',
+  'SNAPSHOT_MB',
+];
 
-const allSuites = [...e2eSuites, 'unit', ...simulatorSuites.keys()];
-const defaultSuites = allSuites.filter((suite) => isSoak || !soakOnlySuites.includes(suite));
 const options = readArguments();
+const costsAtStart = readCosts();
+const selectedTests = options.full ? selectTests() : [];
 if (options.list) {
-  listSuites();
+  listTests(selectedTests);
   process.exit(0);
 }
 
@@ -91,6 +114,7 @@ if (options['packaged-runc']) writeRunc(await fetchRunc(), join(workDirectory, '
 
 const logsDirectory = resolve('dist/test-logs', new Date().toISOString().replaceAll(':', '-'));
 const results = new TestResults();
+const recordedCommit = options.full ? commitToRecord() : undefined;
 
 /** The process group IDs of the running steps. */
 const runningSteps = new Set<number>();
@@ -101,8 +125,7 @@ const parent = process.ppid;
 setInterval(() => process.ppid === parent || interrupt(), PARENT_CHECK_INTERVAL_MS).unref();
 
 if (options.vm) await runVmTier();
-else if (options.files.length > 0) await runFiles();
-else if (options.full) await runFullTier();
+else if (options.full) await runTests(selectedTests);
 else await runFastTier();
 process.stdout.write(`\nThe run took ${(performance.now() / 60_000).toFixed(1)} minutes.\n${results.summary()}`);
 process.exitCode = results.failures.length === 0 ? 0 : 1;
@@ -135,43 +158,58 @@ async function runFastTier(): Promise<void> {
   process.stdout.write(`\nThe ${defaultSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
 }
 
-async function runFullTier(): Promise<void> {
-  const requested =
-    options.suites.length === 0 ? defaultSuites : allSuites.filter((suite) => options.suites.includes(suite));
-  const suites: string[] = [];
-  for (const name of requested) {
-    const reason = reasonToSkip(name);
-    if (reason === undefined) suites.push(name);
-    else results.skippedSuites.push({ name, reason });
-  }
-  markStarted(suites, takeSnapshot());
+function selectTests(): readonly string[] {
+  const { tests, shard } = options;
+  return shard === undefined ? tests : testsOfShard(tests, shard);
+}
 
-  const queue = [...simulatorSuites].flatMap(([name, args]) => (suites.includes(name) ? [simulation(name, args)] : []));
-  if (suites.includes('unit'))
-    queue.unshift(vitest('unit', 'vitest.config.ts', ['--maxWorkers=2', ...filesOfUnitSuite()]));
-  const runners = [runInBackground(queue, markPassed), runInBackground(queue, markPassed)];
-  const e2e = suites.filter((suite) => e2eSuites.includes(suite));
-  if (e2e.length > 0 && canRunOnKernel(e2e, await buildBundle())) {
+/** Returns the commit under which this run records its passes, or `undefined` if its costs would not be typical. */
+function commitToRecord(): string | undefined {
+  const deviations = [
+    ...(isSoak ? ['the soak tier'] : []),
+    ...(['packaged-runc', 'system-docker'] as const).filter((name) => options[name]).map((name) => `--${name}`),
+    ...WORKLOAD_VARIABLES.filter((name) => process.env[name] !== undefined),
+    ...(requiresReferenceDocker.skip ? ['the lack of Docker 26'] : []),
+  ];
+  if (deviations.length === 0) return branchPoint()?.slice(0, COMMIT_LENGTH);
+  process.stdout.write(`This run records no costs, because of ${deviations.join(' and ')}.\n`);
+  return undefined;
+}
+
+async function runTests(selected: readonly string[]): Promise<void> {
+  const tests = selected.filter((test) => !options.resume || passedAt(test) === undefined);
+  const resumed = selected.length - tests.length;
+  if (resumed > 0)
+    results.skippedSuites.push({
+      name: `${resumed} of ${selected.length} files and suites`,
+      reason: 'they have passed, and no change since then can affect them (--resume)',
+    });
+  markStarted(tests, takeSnapshot());
+
+  const queue = [...simulatorSuites].flatMap(([name, args]) => (tests.includes(name) ? [simulation(name, args)] : []));
+  if (tests.includes('unit'))
+    queue.unshift({ ...vitest('unit', 'vitest.config.ts', ['--maxWorkers=2', ...filesOfUnitSuite()]), isTest: true });
+  const runners = [runInBackground(queue), runInBackground(queue)];
+  const files = tests.filter((test) => test.endsWith('.test.ts'));
+  if (files.length > 0 && canRunOnKernel(files, await buildBundle())) {
     // A simulation takes 50% longer next to the many short-lived processes of the end-to-end tests. Those tests
     // therefore start when one of the two runners is idle, and overlap only with the end of the last simulation.
     await Promise.race(runners);
-    // All suites share one vitest run, so that its workers stay busy from one suite to the next.
-    const folders = e2e.map((suite) => `test/e2e/${suite}/`);
-    await runEndToEnd('e2e', folders);
-    // The reporter has recorded the suites that passed without a repetition.
-    for (const suite of e2e)
-      if (filesOfSuite(suite).every((file) => results.hasPassed(relative('.', file)))) markPassed(suite);
+    // All files share one vitest run, so that its workers stay busy.
+    await runEndToEnd('e2e', files);
   }
   for (const output of await Promise.all(runners)) process.stdout.write(output);
-  // A leak cannot be attributed to one suite, so `--resume` has to repeat all of them.
-  if (!(await checkForLeaks())) clearPassed(e2e);
+  // A leak cannot be attributed to one file, so `--resume` has to repeat all of them.
+  if (!(await checkForLeaks())) clearPassed(files);
+  reportNewCosts(tests);
 }
 
-function reasonToSkip(suite: string): string | undefined {
-  if (options.changes?.every((file) => !canAffect(file, suite)))
-    return `no change since ${options.base} can affect it (--changed)`;
-  const commit = options.resume ? passedAt(suite) : undefined;
-  return commit && `passed at ${commit.slice(0, 8)}, and no change since then can affect it (--resume)`;
+function reportNewCosts(tests: readonly string[]): void {
+  const costs = readCosts();
+  const recorded = tests.filter((test) => costs.get(test)?.time !== costsAtStart.get(test)?.time);
+  if (recorded.length === 0) return;
+  compactCosts(allSuites.flatMap(testsOfSuite));
+  process.stdout.write(`\nRecorded ${describeCost(recorded, costs)} in ${COSTS_FILE}. Commit it with your change.\n`);
 }
 
 /** Runs end-to-end tests, and then each failed file once more, alone. */
@@ -196,13 +234,6 @@ async function useReferenceEngine(): Promise<void> {
       reason: "requires mmdebstrap, so the tests used this machine's engine",
     });
   else process.env.PATH = `${await installReferenceEngine()}:${process.env.PATH}`;
-}
-
-async function runFiles(): Promise<void> {
-  // Otherwise, `--resume` would skip a suite in which one of these files fails.
-  clearPassed(options.files.flatMap((file) => suiteOfFile(resolve(file)) ?? []));
-  if (canRunOnKernel(options.files, await buildBundle())) await runEndToEnd('e2e', options.files);
-  await checkForLeaks();
 }
 
 async function runVmTier(): Promise<void> {
@@ -249,7 +280,7 @@ function endToEnd(name: string, filters: readonly string[]): Step {
 /** Uses one thread, because every thread compiles the code again and the other CPUs are already busy. */
 function simulation(name: string, args: string): Step {
   const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
-  return { name, command: [...program, '--no-shrink', '--threads', '1', ...args.split(' ')] };
+  return { name, command: [...program, '--no-shrink', '--threads', '1', ...args.split(' ')], isTest: true };
 }
 
 /** Runs a step with its output on the terminal. */
@@ -261,13 +292,12 @@ async function runInForeground(step: Step): Promise<StepResult> {
 }
 
 /** Takes steps from `queue`, which several callers may share, until it is empty. Returns their output. */
-async function runInBackground(queue: Step[], onPassed?: (name: string) => void): Promise<string> {
+async function runInBackground(queue: Step[]): Promise<string> {
   let output = '';
   for (let step = queue.shift(); step !== undefined; step = queue.shift()) {
     process.stdout.write(`=== ${step.name}: started in the background\n`);
     const file = join(workDirectory, `${step.name}.txt`);
-    const { ok, footer } = await runStep(step, openSync(file, 'w'));
-    if (ok) onPassed?.(step.name);
+    const { footer } = await runStep(step, openSync(file, 'w'));
     output += `\n=== ${step.name}\n${readFileSync(file, 'utf8')}${footer}`;
   }
   return output;
@@ -278,9 +308,14 @@ async function runStep(step: Step, output: number | 'inherit'): Promise<StepResu
   const { name } = step;
   const reportFile = join(workDirectory, `${name}.json`);
   const startedAt = performance.now();
-  const status = await spawnStep(step, reportFile, output);
+  const { pid, exited } = spawnStep(step, reportFile, output);
+  const isMeasured = step.isTest && recordedCommit !== undefined && pid !== undefined;
+  const [status, stopMeter] = await Promise.all([exited, isMeasured ? startCostMeter(pid) : undefined]);
+  const measurement = await stopMeter?.();
   const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
   const ok = status === 0;
+  if (ok && step.isTest) markPassed(name);
+  if (ok && measurement && recordedCommit) recordMeasurement(name, measurement, recordedCommit);
   const report: TestReport = existsSync(reportFile)
     ? JSON.parse(readFileSync(reportFile, 'utf8'))
     : { files: [], errors: [] };
@@ -293,32 +328,33 @@ async function runStep(step: Step, output: number | 'inherit'): Promise<StepResu
   return { ok, failedFiles, footer: `=== ${name}: ${ok ? 'ok' : `failed (exit status ${status})`} in ${seconds} s\n` };
 }
 
-/** Resolves with the step's exit status. It never resolves after an interruption, so that no further step starts. */
-function spawnStep({ name, command, env }: Step, reportFile: string, output: number | 'inherit'): Promise<number> {
-  return new Promise((resolve, reject) => {
-    // The kernel kills the step if the runner is killed.
-    const [program = '', ...args] = isLinux ? ['setpriv', '--pdeathsig', 'KILL', ...command] : command;
-    const child = spawn(program, args, {
-      detached: true,
-      stdio: ['ignore', output, output],
-      env: {
-        ...process.env,
-        TMPDIR: scratch,
-        RUCHE_TEST_TIER: tier,
-        // vitest writes color codes to files and pipes too.
-        ...(!process.stdout.isTTY && { NO_COLOR: '1', FORCE_COLOR: undefined }),
-        // The tests trust only their own CAs, and Node.js would read these certificates at every start.
-        NODE_EXTRA_CA_CERTS: undefined,
-        // `succeedOnline` restores them, because npm may need them to reach a mirror or a proxy.
-        RUCHE_TEST_HOST_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
-        // All CPUs are busy, so additional garbage collector threads would only wait for each other.
-        NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
-        // The tests start hundreds of daemons. The systemd unit uses a compile cache too.
-        NODE_COMPILE_CACHE: join(workDirectory, 'compiled'),
-        [REPORT_FILE]: reportFile,
-        ...env,
-      },
-    });
+/** Starts a step. `exited` never resolves after an interruption, so that no further step starts. */
+function spawnStep({ name, command, env }: Step, reportFile: string, output: number | 'inherit'): RunningStep {
+  // The kernel kills the step if the runner is killed.
+  const [program = '', ...args] = isLinux ? ['setpriv', '--pdeathsig', 'KILL', ...command] : command;
+  const child = spawn(program, args, {
+    detached: true,
+    stdio: ['ignore', output, output],
+    env: {
+      ...process.env,
+      TMPDIR: scratch,
+      RUCHE_TEST_TIER: tier,
+      // vitest writes color codes to files and pipes too.
+      ...(!process.stdout.isTTY && { NO_COLOR: '1', FORCE_COLOR: undefined }),
+      // The tests trust only their own CAs, and Node.js would read these certificates at every start.
+      NODE_EXTRA_CA_CERTS: undefined,
+      // `succeedOnline` restores them, because npm may need them to reach a mirror or a proxy.
+      RUCHE_TEST_HOST_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
+      // All CPUs are busy, so additional garbage collector threads would only wait for each other.
+      NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
+      // The tests start hundreds of daemons. The systemd unit uses a compile cache too.
+      NODE_COMPILE_CACHE: join(workDirectory, 'compiled'),
+      [REPORT_FILE]: reportFile,
+      [RECORDED_COMMIT]: recordedCommit,
+      ...env,
+    },
+  });
+  const exited = new Promise<number>((resolve, reject) => {
     child.on('error', reject);
     const group = child.pid;
     if (group === undefined) return;
@@ -333,6 +369,7 @@ function spawnStep({ name, command, env }: Step, reportFile: string, output: num
       if (!isInterrupted) resolve(code ?? (signal === null ? 1 : 128));
     });
   });
+  return { pid: child.pid, exited };
 }
 
 /** Records leaked files and kernel objects as failures. Returns true if nothing has leaked. */
@@ -346,55 +383,47 @@ async function checkForLeaks(): Promise<boolean> {
   return files.length === 0 && objects.length === 0;
 }
 
-function listSuites(): void {
-  for (const suite of allSuites) {
-    const content = describeSuite(suite);
-    const commit = passedAt(suite);
-    const state = commit === undefined ? '-' : `passed at ${commit.slice(0, 8)}`;
-    const note = defaultSuites.includes(suite) ? '' : ' (only by name, or in the soak tier)';
-    process.stdout.write(`${suite.padEnd(20)}${state.padEnd(20)}${content}${note}\n`);
+function listTests(tests: readonly string[]): void {
+  process.stdout.write(`${'CPU SECONDS'.padStart(11)}  ${'LAST PASS'.padEnd(10)}  TEST\n`);
+  for (const test of tests) {
+    const pass = costsAtStart.get(test);
+    const cost = String(pass?.cost ?? 'unknown');
+    const [date = '-'] = pass?.time.split('T') ?? [];
+    process.stdout.write(`${cost.padStart(11)}  ${date.padEnd(10)}  ${test}\n`);
   }
+  process.stdout.write(`\nTotal: ${describeCost(tests, costsAtStart)}\n`);
 }
 
-function describeSuite(suite: string): string {
-  if (suite === 'unit') return 'the unit tests that the fast tier omits or shortens';
-  const args = simulatorSuites.get(suite);
-  return args === undefined ? `test/e2e/${suite}/` : `npm run sim -- ${args}`;
+/** Returns the tests of a suite, or the file with this path. */
+function testsNamed(name: string): string[] {
+  if (allSuites.includes(name)) return testsOfSuite(name);
+  const path = relative('.', name);
+  const isRunnable = isEndToEndFile(path) || path.startsWith('test/smoke/');
+  if (isRunnable && path.endsWith('.test.ts') && existsSync(path)) return [path];
+  throw new Error(`"${name}" is neither an end-to-end file nor a suite; the suites are ${allSuites.join(', ')}`);
 }
 
 function readArguments() {
   try {
     const flag = { type: 'boolean', default: false } as const;
-    const { values, positionals: suites } = parseArgs({
+    const { values, positionals: names } = parseArgs({
       allowPositionals: true,
       options: {
         full: flag,
         vm: flag,
         list: flag,
         resume: flag,
-        changed: flag,
-        base: { type: 'string' },
+        shard: { type: 'string' },
         'packaged-runc': flag,
         'system-docker': flag,
       },
     });
-    if (
-      !values.full &&
-      (values.list || values.resume || values.changed || values['packaged-runc'] || suites.length > 0)
-    )
+    if (!values.full && (values.list || values.resume || values.shard || values['packaged-runc'] || names.length > 0))
       throw new Error('this tier takes no arguments');
     const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(process.arch === 'x64' ? 'amd64' : 'arm64');
     if (obstacle) throw new Error(`cannot use --packaged-runc, because ${obstacle}`);
-    if (values.base !== undefined && !values.changed) throw new Error('--base requires --changed');
-    const { base = 'main' } = values;
-    const common = { ...values, base, changes: values.changed ? changesOfBranch(base) : undefined };
-    if (suites.length > 0 && suites.every((name) => name.endsWith('.test.ts') && existsSync(name))) {
-      if (values.changed || values.resume) throw new Error('--changed and --resume select suites, not files');
-      return { ...common, suites: [] as string[], files: suites };
-    }
-    const unknown = suites.find((suite) => !allSuites.includes(suite));
-    if (unknown !== undefined) throw new Error(`unknown suite "${unknown}"; the suites are ${allSuites.join(', ')}`);
-    return { ...common, suites, files: [] };
+    const tests = new Set((names.length > 0 ? names : defaultSuites).flatMap(testsNamed));
+    return { ...values, tests: [...tests], shard: values.shard === undefined ? undefined : parseShard(values.shard) };
   } catch (error) {
     process.stderr.write(`${messageOf(error)}\n\n${USAGE}`);
     return process.exit(2);

@@ -1,29 +1,34 @@
 // Runs before each end-to-end test file.
-import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { beforeAll } from 'vitest';
+import { costOf, RECORDED_COMMIT, readCosts } from '../../tools/test-costs.ts';
+import { type Measurement, startCostMeter } from './cost-meter.ts';
 import { keepLogsFor } from './daemon-logs.ts';
-import { acquireSlots, estimateDaemons } from './daemon-slots.ts';
+import { acquireSlots } from './slots.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
-    /** How long a file waited for other files to end. The duration that vitest reports includes this time. */
-    queuedMs?: number;
+    /** The cost of a file, if the run records costs. */
+    measurement?: Measurement;
   }
 }
 
-/** A daemon under test uses about a fifth of a core, together with its containers and clients. */
-const DAEMONS_PER_CORE = 5;
+const SLOTS_PER_CORE = 5;
+/** A costly file usually has a large cluster, so it takes more slots, up to those of a whole core. */
+const CPU_SECONDS_PER_SLOT = 15;
 const NO_TIMEOUT = 0;
 
 // biome-ignore lint/correctness/noEmptyPattern: vitest requires a pattern, in which it looks for fixtures.
 beforeAll(async ({}, { file }) => {
   keepLogsFor(file.filepath);
   // All workers of a run have the same parent.
-  const pool = { name: `ruche-test-${process.ppid}`, size: DAEMONS_PER_CORE * availableParallelism() };
-  const queuedAt = performance.now();
-  const release = await acquireSlots(pool, estimateDaemons(readFileSync(file.filepath, 'utf8')));
-  file.meta.queuedMs = performance.now() - queuedAt;
+  const pool = { name: `ruche-test-${process.ppid}`, size: SLOTS_PER_CORE * availableParallelism() };
+  const slots = Math.ceil(costOf(file.name, readCosts()) / CPU_SECONDS_PER_SLOT);
+  const release = await acquireSlots(pool, Math.min(slots, SLOTS_PER_CORE));
+  const stopMeter = process.env[RECORDED_COMMIT] ? await startCostMeter(process.pid) : undefined;
   // vitest calls this function after the file's `afterAll` hooks.
-  return release;
+  return async () => {
+    release();
+    if (stopMeter !== undefined) file.meta.measurement = await stopMeter();
+  };
 }, NO_TIMEOUT);

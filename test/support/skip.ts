@@ -4,6 +4,8 @@ declare module 'vitest' {
   interface TaskMeta {
     /** Why the test or `describe` block was skipped. The summary of `tools/test.ts` prints it. */
     skipReason?: string;
+    /** Set if nothing is missing, so that the run of the file is complete without this test. */
+    isInapplicable?: boolean;
   }
 }
 
@@ -15,4 +17,12 @@ declare module 'vitest' {
  */
 export function skipUnless(condition: boolean, reason: string): TestOptions {
   return condition ? {} : { skip: true, meta: { skipReason: reason } };
+}
+
+/**
+ * Like `skipUnless`, for a test that does not apply to a variant, such as one of the engines. The cost of a file is
+ * recorded despite such a skip, but not if a prerequisite is missing.
+ */
+export function appliesIf(condition: boolean, reason: string): TestOptions {
+  return condition ? {} : { skip: true, meta: { skipReason: reason, isInapplicable: true } };
 }

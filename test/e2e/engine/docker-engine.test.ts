@@ -7,7 +7,7 @@ import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
 import { type Dockerd, dockerdMajor, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { engineSuite } from '../../support/engine/contract/suite.ts';
-import { skipUnless } from '../../support/skip.ts';
+import { appliesIf } from '../../support/skip.ts';
 
 const open = (dockerd: Dockerd, deadlines = {}) => {
   const connection = new EngineConnection(parseEngineAddress(`unix://${dockerd.socket}`));
@@ -15,7 +15,7 @@ const open = (dockerd: Dockerd, deadlines = {}) => {
 };
 
 const major = await dockerdMajor();
-const requiresOldEngine = skipUnless(major < 25, 'requires a Docker Engine before version 25');
+const requiresOldEngine = appliesIf(major < 25, 'requires a Docker Engine before version 25');
 
 describe('the Docker Engine from Debian', requiresDockerd, () => {
   engineSuite({

@@ -10,7 +10,7 @@ import { stackOf } from '../../support/compose-model.ts';
 import { createDaemonFixture, type DaemonFixture, engineKinds } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
-import { skipUnless } from '../../support/skip.ts';
+import { appliesIf, skipUnless } from '../../support/skip.ts';
 
 const START_TIMEOUT_MS = 120_000;
 const HOST = '198.51.100.1';
@@ -144,7 +144,7 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', (eng
     expect(await errorOf('missing')).toBe('no suitable node (missing device /dev/ttyUSB77 on 1 node)');
   });
 
-  const canRunPrivileged = skipUnless(
+  const canRunPrivileged = appliesIf(
     engine === 'embedded' || HAS_ALL_CAPABILITIES,
     'a Docker Engine needs all capabilities to run a privileged container',
   );
@@ -218,7 +218,7 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', (eng
     expect(await get('outside', '127.0.0.1/5434')).toBe('');
   });
 
-  const onEmbedded = skipUnless(engine === 'embedded', 'the node publishes this range in the same way on both engines');
+  const onEmbedded = appliesIf(engine === 'embedded', 'the node publishes this range in the same way on both engines');
 
   test('publishes a range of 10,000 ports in the routing mesh, and updates its service', onEmbedded, async () => {
     const range = '10000-19999:10000-19999';

@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, type TestOptions, tes
 import { messageOf } from '../../../../src/base/index.ts';
 import type { ContainerLogOptions } from '../../../../src/engine/interface/container.ts';
 import { type ContainerId, compareTimestamps } from '../../../../src/model/index.ts';
-import { skipUnless } from '../../skip.ts';
+import { appliesIf } from '../../skip.ts';
 import { eachRecord } from '../log-records.ts';
 import { CALL_TIMEOUT_MS, EngineHarness, type EngineSuite, logText, shell } from './harness.ts';
 import { healthCheckTests } from './health.ts';
@@ -332,7 +332,7 @@ const skipReasons: Readonly<Record<OptionalFeature, string>> = {
 
 /** Returns options that skip a test on an engine that does not have the feature. */
 function requires(suite: EngineSuite, feature: OptionalFeature): TestOptions {
-  return skipUnless(
+  return appliesIf(
     !suite.unsupportedFeatures?.includes(feature),
     `not supported by the ${suite.name} engine: ${skipReasons[feature]}`,
   );

@@ -1,17 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { acquireSlots, estimateDaemons } from './daemon-slots.ts';
-
-test.each([
-  ["LabSwarm.up('a', { managers: 1, workers: 1 }); LabSwarm.up('b', { managers: 3, workers: 5 })", 8],
-  ['Cluster.start({ workers: 2 })', 3],
-  ["labOk(['up', '--managers', '3', '--workers', '2'])", 5],
-  ["from '../../support/upgrade-lab.ts'", 4],
-  ["createDaemonFixture('embedded')", 1],
-])('estimates the daemons of %s', (source, daemons) => {
-  expect(estimateDaemons(source)).toBe(daemons);
-});
+import { acquireSlots } from './slots.ts';
 
 test('admits requests that fit together, and one that exceeds the pool alone', async () => {
   const pool = { name: randomUUID(), size: 4 };

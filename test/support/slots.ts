@@ -1,23 +1,9 @@
-// Limits the number of daemons that the test files of a run start together. Small files still run side by side.
+// Limits how many test files of a run are active together.
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 
 const RETRY_INTERVAL_MS = 200;
-/** The usual size of a cluster, for a file that does not state its size in numbers. */
-const TYPICAL_CLUSTER_SIZE = 4;
-
-/** Estimates from the source of a test file how many daemons its largest cluster has. */
-export function estimateDaemons(source: string): number {
-  const clusters = [
-    ...source.matchAll(/(?:managers: (\d+),\s+)?workers: (\d+)/g),
-    ...source.matchAll(/--managers\W+(\d+)\W+workers\W+(\d+)/g),
-  ];
-  const sizes = clusters.map(([, managers = '1', workers]) => Number(managers) + Number(workers));
-  if (sizes.length > 0) return Math.max(...sizes);
-  const importsCluster = /support\/(lab|lab-swarm|cluster|upgrade-lab|tutorial|machines\/machines)\.ts/.test(source);
-  return importsCluster ? TYPICAL_CLUSTER_SIZE : 1;
-}
 
 /** A semaphore that several processes share. */
 export interface SlotPool {
