@@ -1,7 +1,7 @@
 import { assert } from '../../src/base/index.ts';
 import { createLoops } from '../../src/control/index.ts';
+import { scheduleLoop } from '../../src/control/placement/scheduler/index.ts';
 import { pipeline } from '../../src/control/runtime/pipeline.ts';
-import { scheduleLoop } from '../../src/control/scheduler/index.ts';
 import type { ServiceSpec } from '../../src/model/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../../src/base/index.ts';
-import { isLive } from '../../src/control/tasks/index.ts';
+import { isLive } from '../../src/control/replicas/tasks/index.ts';
 import {
   isTerminal,
   type Node,

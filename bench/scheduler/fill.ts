@@ -1,4 +1,4 @@
-import { PENDING_MESSAGE } from '../../src/control/allocator/index.ts';
+import { PENDING_MESSAGE } from '../../src/control/replicas/tasks/index.ts';
 import {
   type ContainerId,
   type Network,

@@ -8,7 +8,7 @@ import {
   member,
   runHandshake,
 } from '../../test/support/ca/fixtures.ts';
-import { rootRotationLoop } from '../control/root-rotation/index.ts';
+import { rootRotationLoop } from '../control/cluster/root-rotation/index.ts';
 import type { Cluster, Node, NodeId, NodeRole } from '../model/index.ts';
 import { type Change, Store } from '../store/index.ts';
 import { trustInfo } from './authority.ts';

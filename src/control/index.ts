@@ -1,19 +1,6 @@
 /**
  * The leader's control loops. Each loop lives in its own folder and is a pure function from a store view to
- * transactions.
- *
- * - `replicated`, `global` and `jobs` decide how many tasks a service has.
- * - `update` runs rolling updates, and `restart` replaces tasks that have stopped.
- * - `enforcer` evicts tasks that no longer fit their node, and `rebalance` moves tasks to restore their spread.
- * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
- * - `volumes` records which node has the local volumes of each slot.
- * - `holds` keeps tasks stopped while their volumes change, and `backups` has the leader jobs for backups and restores.
- * - `moves` moves volumes to another node, together with their tasks.
- * - `stack` deploys the revisions of stacks, and rolls them back.
- * - `run` creates, starts and expires the one-off tasks of `ruche run`.
- * - `reaper` prunes task history, and `members` plans Raft membership.
- *
- * `writes` is not a loop. It decides the writes that API handlers and loops have in common.
+ * transactions. The folders are grouped into layered areas, which docs/architecture.md describes.
  *
  * All loops follow these rules:
  * - Loops communicate only through the store. A failed loop is rebuilt from it.
@@ -21,21 +8,59 @@
  * - `reconcile` is not called again until the outcome of every transaction it returned is known.
  */
 
-export { affinityViolations, RuleGraph } from './affinity/index.ts';
 export {
-  addressUsage,
-  addressWarning,
-  describeOverlaps,
-  missingIngressAddress,
-  NEARLY_FULL,
-  networksOfService,
-  networkUsage,
-  newOverlaps,
-  standaloneAttachments,
-  tasksInNetwork,
-  WAITING_MESSAGE,
-} from './allocator/index.ts';
-export type { TaskUsage, UsageReader } from './autoscale/index.ts';
+  availableManagers,
+  type CopyReport,
+  clusterCredentials,
+  currentImages,
+  findUpload,
+  type ImageUse,
+  imagesOfStack,
+  imagesToReplicate,
+  imageUses,
+  isReplicationSettled,
+  managersWithCopy,
+  neededImages,
+  recordCopy,
+  registryLoginCreation,
+  uploadCreation,
+  uploadExpiry,
+} from './cluster/image-catalog/index.ts';
+export {
+  affectsMembership,
+  checkPromotion,
+  demoteNode,
+  demotionPreconditions,
+  type MemberChange,
+  type MembershipView,
+  nodeRemoval,
+  planMembers,
+} from './cluster/members/index.ts';
+export {
+  type Delivery,
+  deliveryJob,
+  deliveryOf,
+  deliveryProblems,
+  destinationWrite,
+  type Findings,
+  type ObservedProblem,
+  problemCheckJob,
+  type SendDelivery,
+} from './cluster/notifications/index.ts';
+export {
+  type ClusterRestorePlan,
+  chooseState,
+  clusterRestoreStart,
+  type DataPlan,
+  type MissingVolume,
+  missingVolumes,
+  planClusterRestore,
+  planRecoveries,
+  recoveryCancellation,
+  recoveryCreation,
+  restoredStateChanges,
+  unreadyServices,
+} from './cluster/recovery/index.ts';
 export {
   type BackupIo,
   type BackupResult,
@@ -71,39 +96,34 @@ export {
   UPLOAD_LEASE_MS,
   uploadRenewal,
   verificationUpdate,
-} from './backups/index.ts';
-export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
-export { AvailabilityBudget } from './budget/index.ts';
-export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';
+} from './data/backups/index.ts';
+export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
+export {
+  type MoveIo,
+  type MovePlan,
+  moveCancellation,
+  moveCreation,
+  moveProgress,
+  planMove,
+  replicasWithDataOn,
+  templatesOfMove,
+} from './data/moves/index.ts';
 export { controlError } from './errors.ts';
-export { evictionTime } from './eviction-pause/index.ts';
+export { createLeaderJobs, type LeaderIo, type NotificationIo, type VolumeIo } from './leader-jobs.ts';
+export { createLoops, serviceLoops } from './loops.ts';
 export {
-  Forecast,
-  type Prediction,
-  type ReplicaOutcome,
-  type Scenario,
-  type ServiceOutcome,
-} from './forecast/index.ts';
-export { findHold } from './holds/index.ts';
-export {
-  availableManagers,
-  type CopyReport,
-  clusterCredentials,
-  currentImages,
-  findUpload,
-  type ImageUse,
-  imagesOfStack,
-  imagesToReplicate,
-  imageUses,
-  isReplicationSettled,
-  managersWithCopy,
-  neededImages,
-  recordCopy,
-  registryLoginCreation,
-  uploadCreation,
-  uploadExpiry,
-} from './image-catalog/index.ts';
-export { describeResolutionFailure, type ImageQuery, type ImageResolver } from './images/index.ts';
+  addressUsage,
+  addressWarning,
+  describeOverlaps,
+  missingIngressAddress,
+  NEARLY_FULL,
+  networksOfService,
+  networkUsage,
+  newOverlaps,
+  standaloneAttachments,
+  tasksInNetwork,
+  WAITING_MESSAGE,
+} from './network/allocator/index.ts';
 export {
   type AccountKey,
   type AcmeOrder,
@@ -120,64 +140,9 @@ export {
   hasSubstitute,
   taskRouting,
   workingTasks,
-} from './ingress/index.ts';
-export { createLeaderJobs, type LeaderIo, type NotificationIo, type VolumeIo } from './leader-jobs.ts';
-export { createLoops, serviceLoops } from './loops.ts';
-export {
-  affectsMembership,
-  checkPromotion,
-  demoteNode,
-  demotionPreconditions,
-  type MemberChange,
-  type MembershipView,
-  nodeRemoval,
-  planMembers,
-} from './members/index.ts';
-export {
-  type MoveIo,
-  type MovePlan,
-  moveCancellation,
-  moveCreation,
-  moveProgress,
-  planMove,
-  replicasWithDataOn,
-  templatesOfMove,
-} from './moves/index.ts';
-export {
-  type Delivery,
-  deliveryJob,
-  deliveryOf,
-  deliveryProblems,
-  destinationWrite,
-  type Findings,
-  type ObservedProblem,
-  problemCheckJob,
-  type SendDelivery,
-} from './notifications/index.ts';
-export { findObstacle, rebalanceCancellation, rebalanceStart } from './rebalance/index.ts';
-export {
-  type ClusterRestorePlan,
-  chooseState,
-  clusterRestoreStart,
-  type DataPlan,
-  type MissingVolume,
-  missingVolumes,
-  planClusterRestore,
-  planRecoveries,
-  recoveryCancellation,
-  recoveryCreation,
-  restoredStateChanges,
-  unreadyServices,
-} from './recovery/index.ts';
-export { drainObstacle, isOnDrained } from './restart/index.ts';
-export { payloadsOf } from './rotated/index.ts';
-export { findRunTask, runCreation, runRenewal, runStart } from './run/index.ts';
-export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
-export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
-export { revertedChanges } from './runtime/reverted-changes.ts';
-export { StagedView } from './runtime/staged-view.ts';
-export { runSteps, runToCompletion } from './runtime/steps.ts';
-export { allOf, putIfUnchanged } from './runtime/writes.ts';
+} from './network/ingress/index.ts';
+export { affinityViolations, RuleGraph } from './placement/affinity/index.ts';
+export { findObstacle, rebalanceCancellation, rebalanceStart } from './placement/rebalance/index.ts';
 export {
   conditionsAgainst,
   explainNode,
@@ -185,7 +150,73 @@ export {
   type NodeExplanation,
   planMoves,
   type VolumeExplanation,
-} from './scheduler/index.ts';
+} from './placement/scheduler/index.ts';
+export { AvailabilityBudget } from './replicas/budget/index.ts';
+export { evictionTime } from './replicas/eviction-pause/index.ts';
+export { drainObstacle, isOnDrained } from './replicas/restart/index.ts';
+export {
+  type AttachmentRequest,
+  attach,
+  awaitsPreStop,
+  describeAttachment,
+  detach,
+  isPrimary,
+  requireAttachable,
+  roleOf,
+  STOP_WAIT_MS,
+  slotKeyOf,
+  toleratedConditions,
+} from './replicas/tasks/index.ts';
+export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
+export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
+export { revertedChanges } from './runtime/reverted-changes.ts';
+export { StagedView } from './runtime/staged-view.ts';
+export { runSteps, runToCompletion } from './runtime/steps.ts';
+export type { Write, WriteContext } from './runtime/write-context.ts';
+export { allOf, putIfUnchanged } from './runtime/writes.ts';
+export type { TaskUsage, UsageReader } from './services/autoscale/index.ts';
+export { manualRun, requireSchedule, runCancellation } from './services/cron/index.ts';
+export {
+  Forecast,
+  type Prediction,
+  type ReplicaOutcome,
+  type Scenario,
+  type ServiceOutcome,
+} from './services/forecast/index.ts';
+export { describeResolutionFailure, type ImageQuery, type ImageResolver } from './services/images/index.ts';
+export { payloadsOf } from './services/rotated/index.ts';
+export {
+  budgetOverride,
+  canaryPromotion,
+  isDirty,
+  mayKeepPreviousSpec,
+  promotionTime,
+  requireCanary,
+  updateObstacle,
+  updateSpec,
+} from './services/update/index.ts';
+export {
+  acceptSwarmNetwork,
+  checkSubnetsAndVxlanIdsFree,
+  findNetworkExact,
+  ingressNetwork,
+  isNetworkUsed,
+  lastPinOfTag,
+  type NetworkLookup,
+  needsResolution,
+  networkCreation,
+  payloadCreation,
+  payloadRemoval,
+  payloadUpdate,
+  portClaims,
+  type ServiceRequest,
+  serviceCreation,
+  serviceRemoval,
+  serviceRestart,
+  serviceRollback,
+  serviceUpdate,
+  unusedNetworkRemoval,
+} from './services/writes/index.ts';
 export {
   type AcceptedRequest,
   type AnonymousData,
@@ -231,32 +262,11 @@ export {
   volumesToLookUp,
   withComposeStartup,
   withExistingVolumes,
-} from './stack/index.ts';
-export { stackOf, stackOfTask } from './stack/stack-of.ts';
-export {
-  type AttachmentRequest,
-  attach,
-  awaitsPreStop,
-  describeAttachment,
-  detach,
-  isPrimary,
-  requireAttachable,
-  roleOf,
-  STOP_WAIT_MS,
-  slotKeyOf,
-  toleratedConditions,
-} from './tasks/index.ts';
-export {
-  budgetOverride,
-  canaryPromotion,
-  isDirty,
-  mayKeepPreviousSpec,
-  promotionTime,
-  requireCanary,
-  updateObstacle,
-  updateSpec,
-} from './update/index.ts';
-export { hasHiddenContainers, visibleView, withoutHiddenNames } from './visibility/visible-view.ts';
+} from './stacks/deployment/index.ts';
+export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
+export { findRunTask, runCreation, runRenewal, runStart } from './stacks/run/index.ts';
+export { hasHiddenContainers, visibleView, withoutHiddenNames } from './stacks/visibility/visible-view.ts';
+export { findHold } from './volumes/holds/index.ts';
 export {
   anonymousPaths,
   canRebuild,
@@ -281,28 +291,4 @@ export {
   volumeMountsOn,
   volumeRecordProblems,
   volumeReset,
-} from './volumes/index.ts';
-export {
-  acceptSwarmNetwork,
-  checkSubnetsAndVxlanIdsFree,
-  findNetworkExact,
-  ingressNetwork,
-  isNetworkUsed,
-  lastPinOfTag,
-  type NetworkLookup,
-  needsResolution,
-  networkCreation,
-  payloadCreation,
-  payloadRemoval,
-  payloadUpdate,
-  portClaims,
-  type ServiceRequest,
-  serviceCreation,
-  serviceRemoval,
-  serviceRestart,
-  serviceRollback,
-  serviceUpdate,
-  unusedNetworkRemoval,
-  type Write,
-  type WriteContext,
-} from './writes/index.ts';
+} from './volumes/records/index.ts';

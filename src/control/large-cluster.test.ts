@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { globalWeb, toImageWith, web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
 import type { ServiceSpec, Task } from '../model/index.ts';
-import { AddressState } from './allocator/address-state.ts';
+import { AddressState } from './network/allocator/address-state.ts';
 import { MAX_OBJECTS_PER_PASS } from './runtime/loop.ts';
 import { StagedView } from './runtime/staged-view.ts';
 

@@ -1,4 +1,7 @@
-import { autoscaleJob, type UsageReader } from './autoscale/index.ts';
+import { credentialRefreshJob } from './cluster/image-catalog/index.ts';
+import type { RunCredentialHelper } from './cluster/image-catalog/registry-logins.ts';
+import type { ReadFindings } from './cluster/notifications/check-job.ts';
+import { deliveryJob, problemCheckJob, type SendDelivery } from './cluster/notifications/index.ts';
 import {
   type BackupIo,
   backupJob,
@@ -6,17 +9,14 @@ import {
   maintenanceJob,
   type RestoreIo,
   restoreJob,
-} from './backups/index.ts';
-import { credentialRefreshJob } from './image-catalog/index.ts';
-import type { RunCredentialHelper } from './image-catalog/registry-logins.ts';
-import { type ImageResolver, imageJobs } from './images/index.ts';
-import { type CertificateIssuer, certificateJobs } from './ingress/index.ts';
-import { type MoveIo, moveJob } from './moves/index.ts';
-import type { ReadFindings } from './notifications/check-job.ts';
-import { deliveryJob, problemCheckJob, type SendDelivery } from './notifications/index.ts';
+} from './data/backups/index.ts';
+import { type MoveIo, moveJob } from './data/moves/index.ts';
+import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
-import { failureLogJob, type LogTailReader } from './stack/index.ts';
-import { type VolumeCheckIo, volumeCheckJob } from './volumes/index.ts';
+import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
+import { type ImageResolver, imageJobs } from './services/images/index.ts';
+import { failureLogJob, type LogTailReader } from './stacks/deployment/index.ts';
+import { type VolumeCheckIo, volumeCheckJob } from './volumes/records/index.ts';
 
 /** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
 export interface LeaderIo {

@@ -7,7 +7,7 @@ import { randomCases } from '../../test/support/tier.ts';
 import { assert } from '../base/index.ts';
 import type { ServiceId, ServiceSpec } from '../model/index.ts';
 import { isDirty } from './index.ts';
-import { LARGE_SERVICE_REPLICAS } from './tasks/index.ts';
+import { LARGE_SERVICE_REPLICAS } from './replicas/tasks/index.ts';
 
 type Action =
   | { readonly kind: 'scale'; readonly to: number }

@@ -3,11 +3,11 @@ import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
 import type { Service } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { globalLoop } from './global/index.ts';
-import { replicateLoop } from './replicated/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from './runtime/loop.ts';
 import { runSteps } from './runtime/steps.ts';
-import { updateLoop } from './update/index.ts';
+import { globalLoop } from './services/global/index.ts';
+import { replicateLoop } from './services/replicated/index.ts';
+import { updateLoop } from './services/update/index.ts';
 
 /** Counts the full scans of a service's tasks that a change to the service triggers. */
 function scansAfter(loop: Loop, mode: object, change: (service: Service) => Service): number {

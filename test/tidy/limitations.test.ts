@@ -26,7 +26,8 @@ const featureErrors = [
 
 /** The places that pass a variable instead, with the entries for the values that it can have. */
 const computedFeatures: Readonly<Record<string, () => string[]>> = {
-  'src/control/writes/service.ts': () => unsupportedFeatures.map(({ option, path }) => `${option} (\`${path}\`)`),
+  'src/control/services/writes/service.ts': () =>
+    unsupportedFeatures.map(({ option, path }) => `${option} (\`${path}\`)`),
   'src/api/docker/engine/backend.ts': () => find('src/api/docker/engine/backend.ts', /\bunsupported\('([^']+)'\)/g),
   'src/engine/embedded/build/options.ts': () => Object.values(buildParameters),
   'src/engine/embedded/spec/unsupported.ts': containerOptions,

@@ -97,7 +97,7 @@ describe('packages', () => {
     expect(direct).toEqual([]);
   });
 
-  test.each(['api', 'node'])('the folders of %s have no import cycles, at any depth', (name) => {
+  test.each(['api', 'control', 'node'])('the folders of %s have no import cycles, at any depth', (name) => {
     expect(folderCycles(production.filter(({ packageName }) => packageName === name))).toEqual([]);
   });
 

@@ -72,32 +72,36 @@ const observedBy: Readonly<Record<string, Readonly<Record<string, readonly strin
     ],
     'rotates and compresses the logs': under(`${TASK}.LogDriver`, 'Name Options'),
   },
-  'src/control/scheduler/scheduler.test.ts': {
+  'src/control/placement/scheduler/scheduler.test.ts': {
     "never exceeds a node's resources": under(`${TASK}.Resources.Reservations`, 'NanoCPUs MemoryBytes'),
     'reports an unsupported platform': under(`${TASK}.Placement.Platforms`, 'Architecture OS'),
     'the maximum replicas per node': [`${TASK}.Placement.MaxReplicas`],
     'spreads evenly over label values': [`${TASK}.Placement.Preferences.Spread.SpreadDescriptor`],
   },
-  'src/control/restart/restart.test.ts': {
+  'src/control/replicas/restart/restart.test.ts': {
     'with condition on-failure': [`${TASK}.RestartPolicy.Condition`],
     'during the restart delay': [`${TASK}.RestartPolicy.Delay`],
     'enforces MaxAttempts': [`${TASK}.RestartPolicy.MaxAttempts`],
     'within the restart window': [`${TASK}.RestartPolicy.Window`],
   },
   // Updates and rollbacks run the same code. status.test.ts checks that a rollback selects its own settings.
-  'src/control/update/update.test.ts': {
+  'src/control/services/update/update.test.ts': {
     'two slots at a time with a delay': [...rollout('Parallelism'), ...rollout('Delay')],
     'ignores a failure after the monitor period': rollout('Monitor'),
     'up to the maximum failure ratio': rollout('MaxFailureRatio'),
     'failure action continue': rollout('FailureAction'),
     'a new constraint moves only the tasks': [`${TASK}.Placement.Constraints`],
   },
-  'src/control/update/start-first.test.ts': { 'stops the old task once the new one is running': rollout('Order') },
-  'src/control/update/deadline.test.ts': { 'when a new task misses the deadline': ['service.Labels'] },
-  'src/control/replicated/replicated.test.ts': { 'scales down to one task': ['service.Mode.Replicated.Replicas'] },
-  'src/control/global/global.test.ts': { 'one task per node': ['service.Mode.Global'] },
-  'src/control/jobs/global.test.ts': { 'completes once on each node': ['service.Mode.GlobalJob'] },
-  'src/control/jobs/replicated.test.ts': {
+  'src/control/services/update/start-first.test.ts': {
+    'stops the old task once the new one is running': rollout('Order'),
+  },
+  'src/control/services/update/deadline.test.ts': { 'when a new task misses the deadline': ['service.Labels'] },
+  'src/control/services/replicated/replicated.test.ts': {
+    'scales down to one task': ['service.Mode.Replicated.Replicas'],
+  },
+  'src/control/services/global/global.test.ts': { 'one task per node': ['service.Mode.Global'] },
+  'src/control/services/jobs/global.test.ts': { 'completes once on each node': ['service.Mode.GlobalJob'] },
+  'src/control/services/jobs/replicated.test.ts': {
     'runs five completions, two at a time': under('service.Mode.ReplicatedJob', 'MaxConcurrent TotalCompletions'),
   },
   'src/model/service/service-rules.test.ts': {

@@ -1,4 +1,4 @@
-import { isLive, newestOf } from '../../control/tasks/index.ts';
+import { isLive, newestOf } from '../../control/replicas/tasks/index.ts';
 import type { Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { findObject } from './objects.ts';

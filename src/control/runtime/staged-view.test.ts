@@ -4,7 +4,7 @@ import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { Task } from '../../model/index.ts';
 import { MAX_CHANGES, type Transaction } from '../../store/index.ts';
-import { createTask, replaceTask, specUnchanged, withDesiredState } from '../tasks/index.ts';
+import { createTask, replaceTask, specUnchanged, withDesiredState } from '../replicas/tasks/index.ts';
 import { StagedView } from './staged-view.ts';
 
 function fixture() {

@@ -1,7 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import type { Changed, TableName, Transaction, View } from '../../store/index.ts';
-import { desiredStateChanged } from '../tasks/index.ts';
 import { Deadlines } from './deadlines.ts';
+import { desiredStateChanged } from './desired-state.ts';
 import { revertedChanges } from './reverted-changes.ts';
 
 interface Subject {

@@ -1,4 +1,4 @@
-import { describeMissingPrimary, needsPrimary } from '../../control/tasks/index.ts';
+import { describeMissingPrimary, needsPrimary } from '../../control/replicas/tasks/index.ts';
 import { autoscalePolicy, runStates, type UpdateState } from '../../model/index.ts';
 import { summarizeService } from '../../status/index.ts';
 import type { Commit, View } from '../../store/index.ts';

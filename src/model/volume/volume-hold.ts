@@ -2,7 +2,7 @@ import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 
-/** Keeps the tasks of some slots stopped while an operation changes their volumes. See `src/control/holds`. */
+/** Keeps the tasks of some slots stopped while an operation changes their volumes. See `src/control/volumes/holds`. */
 export interface VolumeHold extends Meta {
   readonly ID: string;
   readonly Spec: {

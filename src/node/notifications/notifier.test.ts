@@ -4,8 +4,8 @@ import { StackWorld, service } from '../../../test/support/control/stack-world.t
 import { MemoryLog, settle } from '../../../test/support/replication/fixtures.ts';
 import { type ManagerPort, readFindings, type SwarmControl } from '../../api/index.ts';
 import { clusterStatus } from '../../api/v1/status/routes.ts';
+import { MAX_EVENTS, MAX_OPEN_PROBLEMS } from '../../control/cluster/notifications/check-job.ts';
 import { deliveryJob, destinationWrite, type Findings, problemCheckJob } from '../../control/index.ts';
-import { MAX_EVENTS, MAX_OPEN_PROBLEMS } from '../../control/notifications/check-job.ts';
 import { JobRunner } from '../../manager/job-runner.ts';
 import { type Destination, type Notification, Permissions, type ServiceSpec, STACK_LABEL } from '../../model/index.ts';
 import { nextTurn } from '../../replication/index.ts';

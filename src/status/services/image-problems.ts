@@ -1,6 +1,6 @@
 import { formatList, unreachable } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
-import { isDirty, isKnownToRun } from '../../control/tasks/index.ts';
+import { isDirty, isKnownToRun } from '../../control/replicas/tasks/index.ts';
 import {
   imageReferenceOf,
   isMutableReference,

@@ -1,6 +1,11 @@
 import { formatList } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
-import { claimsPrimary, describeMissingPrimary, isKnownToRun, needsPrimary } from '../../control/tasks/index.ts';
+import {
+  claimsPrimary,
+  describeMissingPrimary,
+  isKnownToRun,
+  needsPrimary,
+} from '../../control/replicas/tasks/index.ts';
 import type { Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 

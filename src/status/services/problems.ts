@@ -1,7 +1,7 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
 import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
-import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
+import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
   closedPortProblem,

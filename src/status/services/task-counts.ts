@@ -1,4 +1,4 @@
-import { isInCurrentIteration, isKnownToRun } from '../../control/tasks/index.ts';
+import { isInCurrentIteration, isKnownToRun } from '../../control/replicas/tasks/index.ts';
 import {
   activeRuns,
   desiredSlots,

@@ -2,7 +2,7 @@
  * Lets a manager stream the data of volumes from and to any node, on either engine. It knows nothing about backups.
  *
  * To replace a volume, fill a staged one with `stage` and `verify`, or from another node with `sync`, and then call `swap`.
- * `src/control/holds` keeps the tasks stopped for that. `host/archive.ts` describes what a copy preserves.
+ * `src/control/volumes/holds` keeps the tasks stopped for that. `host/archive.ts` describes what a copy preserves.
  *
  * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read.
  * - Aborting the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`.

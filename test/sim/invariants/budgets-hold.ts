@@ -1,4 +1,4 @@
-import { isLive } from '../../../src/control/tasks/index.ts';
+import { isLive } from '../../../src/control/replicas/tasks/index.ts';
 import { desiredSlots, isReady, maxUnavailable, type Service, type Task } from '../../../src/model/index.ts';
 import type { Changed, Tables, View } from '../../../src/store/index.ts';
 import type { Invariant } from './invariant.ts';

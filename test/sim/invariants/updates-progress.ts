@@ -1,4 +1,4 @@
-import { slotKeyOf } from '../../../src/control/tasks/index.ts';
+import { slotKeyOf } from '../../../src/control/replicas/tasks/index.ts';
 import {
   compareStates,
   creationTime,

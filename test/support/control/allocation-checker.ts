@@ -1,5 +1,5 @@
 import type { Instant } from '../../../src/base/index.ts';
-import { isAssigned } from '../../../src/control/tasks/index.ts';
+import { isAssigned } from '../../../src/control/replicas/tasks/index.ts';
 import {
   ADDRESS_COOLDOWN_MS,
   isTerminal,

@@ -8,8 +8,8 @@ import {
   slotKeyOf,
   slotRefOf,
   tasksInSlot,
-} from '../../../src/control/tasks/index.ts';
-import { rolloutPolicy } from '../../../src/control/update/replace-slot.ts';
+} from '../../../src/control/replicas/tasks/index.ts';
+import { rolloutPolicy } from '../../../src/control/services/update/replace-slot.ts';
 import {
   isJob,
   isTerminal,

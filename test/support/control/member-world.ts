@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { findPrimary } from '../../../src/control/tasks/index.ts';
+import { findPrimary } from '../../../src/control/replicas/tasks/index.ts';
 import type { NodeId, Service, Task } from '../../../src/model/index.ts';
 import { type RequestedService, StackWorld, service } from './stack-world.ts';
 

@@ -1,5 +1,5 @@
 import { stackRequestOf } from '../../../src/compose/index.ts';
-import { autoscaleJob } from '../../../src/control/autoscale/job.ts';
+import { autoscaleJob } from '../../../src/control/services/autoscale/job.ts';
 import { stackOf } from '../compose-model.ts';
 import { type App, composeServices, type Project } from '../ingress/random-releases.ts';
 import { RouteWorld } from './route-world.ts';

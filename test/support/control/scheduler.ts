@@ -1,7 +1,7 @@
 import { assert } from '../../../src/base/index.ts';
-import { type Candidate, FAILURE_THRESHOLD } from '../../../src/control/scheduler/candidate.ts';
-import { NodeSet } from '../../../src/control/scheduler/node-set.ts';
-import { createRequest, type Request, requestKey } from '../../../src/control/scheduler/request.ts';
+import { type Candidate, FAILURE_THRESHOLD } from '../../../src/control/placement/scheduler/candidate.ts';
+import { NodeSet } from '../../../src/control/placement/scheduler/node-set.ts';
+import { createRequest, type Request, requestKey } from '../../../src/control/placement/scheduler/request.ts';
 import type { NodeId, TaskId } from '../../../src/model/index.ts';
 import { cluster } from '../store/fixtures.ts';
 

@@ -1,11 +1,11 @@
 import { assert, messageOf } from '../../../src/base/index.ts';
-import { cooldownWrites, networkRemoval } from '../../../src/control/allocator/index.ts';
 import { createLoops } from '../../../src/control/loops.ts';
+import { cooldownWrites, networkRemoval } from '../../../src/control/network/allocator/index.ts';
+import { isLive } from '../../../src/control/replicas/tasks/index.ts';
 import type { Loop, QuarantineReport } from '../../../src/control/runtime/loop.ts';
 import { runSteps } from '../../../src/control/runtime/steps.ts';
 import { earliest } from '../../../src/control/runtime/worklist.ts';
-import { isLive } from '../../../src/control/tasks/index.ts';
-import { rollBackSpec, updateSpec } from '../../../src/control/update/index.ts';
+import { rollBackSpec, updateSpec } from '../../../src/control/services/update/index.ts';
 import {
   type Cluster,
   type ClusterId,

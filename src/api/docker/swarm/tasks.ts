@@ -1,6 +1,6 @@
 import { visibleView } from '../../../control/index.ts';
-import { mayRunGlobal } from '../../../control/restart/index.ts';
-import { isInCurrentIteration, isLive, isOutdated } from '../../../control/tasks/index.ts';
+import { mayRunGlobal } from '../../../control/replicas/restart/index.ts';
+import { isInCurrentIteration, isLive, isOutdated } from '../../../control/replicas/tasks/index.ts';
 import { type NodeId, type ServiceId, serviceModeKind, type Task, taskStateOrder } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';

@@ -9,7 +9,7 @@ import {
   stackOf,
   visibleView,
 } from '../../../control/index.ts';
-import { isReplicated } from '../../../control/tasks/index.ts';
+import { isReplicated } from '../../../control/replicas/tasks/index.ts';
 import { MAX_MOVES, nameOf, type Permissions, type Service, type TaskMove } from '../../../model/index.ts';
 import { rebalancedServices, summarizeRebalance } from '../../../status/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';

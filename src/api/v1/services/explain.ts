@@ -1,6 +1,6 @@
 import { messageOf, withTimeout } from '../../../base/index.ts';
 import type { Explanation, Problem } from '../../../contract/index.ts';
-import { isLive, needsPrimary } from '../../../control/tasks/index.ts';
+import { isLive, needsPrimary } from '../../../control/replicas/tasks/index.ts';
 import { describeProbes, type Task } from '../../../model/index.ts';
 import {
   budgetProblems,

@@ -8,7 +8,7 @@ import {
   serviceRestart,
   serviceRollback,
 } from '../../../control/index.ts';
-import { isKnownToRun, isLive, isOutdated } from '../../../control/tasks/index.ts';
+import { isKnownToRun, isLive, isOutdated } from '../../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
   endedOnItsOwn,

@@ -8,7 +8,7 @@ import {
   type ServiceOutcome,
   visibleView,
 } from '../../../control/index.ts';
-import { needsPrimary } from '../../../control/tasks/index.ts';
+import { needsPrimary } from '../../../control/replicas/tasks/index.ts';
 import {
   describeVolumes,
   desiredReplicas,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { routeLabels } from '../../../../../test/support/ingress/records.ts';
 import { clusterObject, put, serviceObject, write } from '../../../../../test/support/store/fixtures.ts';
-import { removal, storeCertificate, storeFailure } from '../../../../control/ingress/certificate-writes.ts';
+import { removal, storeCertificate, storeFailure } from '../../../../control/network/ingress/certificate-writes.ts';
 import { certificateId, STACK_LABEL } from '../../../../model/index.ts';
 import { Store } from '../../../../store/index.ts';
 import { ChangeHistory } from './history.ts';

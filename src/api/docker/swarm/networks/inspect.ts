@@ -6,7 +6,7 @@ import {
   tasksInNetwork,
   visibleView,
 } from '../../../../control/index.ts';
-import { isKnownToRun } from '../../../../control/tasks/index.ts';
+import { isKnownToRun } from '../../../../control/replicas/tasks/index.ts';
 import { type Network, present, type Service } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { Exchange } from '../../../http/exchange.ts';

@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest';
+import { cluster, write } from '../../../../test/support/store/fixtures.ts';
+import type { FormerManager, NodeId } from '../../../model/index.ts';
+import { encodeTransaction } from '../../../store/index.ts';
+import { nodeRemoval } from './removal.ts';
+
+/** Creates a worker with the given number of tasks, the first of which is complete. */
+function worker(tasks: number) {
+  const list = Array.from(
+    { length: tasks },
+    (_, index) => ({ node: 'node1', state: index === 0 ? 'complete' : 'running' }) as const,
+  );
+  const view = cluster({ nodes: [{ state: 'ready', role: 'worker' }], service: {}, tasks: list });
+  const node = view.get('node', 'node1' as NodeId);
+  if (node === undefined) throw new Error('node1 is missing from the fixture');
+  return { view, node };
+}
+
+test('remembers a former manager while its certificate may be valid', () => {
+  const removed = (ManagerCertExpiry: number, FormerManagers: readonly FormerManager[] = []) => {
+    const view = cluster({ nodes: [{ state: 'down', internal: { ManagerCertExpiry } }] });
+    const found = view.cluster() ?? expect.unreachable('no cluster');
+    write(view, [
+      { kind: 'put', table: 'cluster', object: { ...found, Internal: { ...found.Internal, FormerManagers } } },
+    ]);
+    const node = view.get('node', 'node1' as NodeId) ?? expect.unreachable('no node');
+    const transaction = nodeRemoval(view, node, false, 1_000);
+    write(view, transaction.changes);
+    return view.cluster()?.Internal.FormerManagers;
+  };
+  const [expired, other] = [
+    { ID: 'node7' as NodeId, Until: 900 },
+    { ID: 'node8' as NodeId, Until: 3_000 },
+  ];
+  expect(removed(2_000, [expired, other])).toEqual([other, { ID: 'node1', Until: 2_000 }]);
+  expect(removed(1_000, [expired])).toEqual([expired]);
+});
+
+test('removes a node that has more tasks than fit in a transaction', () => {
+  const { view, node } = worker(500);
+  expect(() => encodeTransaction(nodeRemoval(view, node, true, 1_000))).not.toThrow();
+});
+
+test("does not modify the node's tasks", () => {
+  const { view, node } = worker(2);
+  expect(nodeRemoval(view, node, true, 1_000)).toEqual({
+    preconditions: [{ kind: 'revision', table: 'node', id: 'node1', revision: node.Internal.Revision }],
+    changes: [{ kind: 'remove', table: 'node', id: 'node1' }],
+  });
+});
+
+test('removes a running worker only with force, and never removes a manager', () => {
+  const { view, node } = worker(0);
+  expect(() => nodeRemoval(view, node, false, 1_000)).toThrow('is not down');
+  const manager = { ...node, Internal: { ...node.Internal, Role: 'manager' } } as const;
+  expect(() => nodeRemoval(view, manager, true, 1_000)).toThrow('is a cluster manager');
+});

@@ -1,0 +1,58 @@
+import { formatMs, type Instant } from '../../../base/index.ts';
+import { clockOffsetMs, type Node, nameOf } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { cooldownWrites } from '../../network/allocator/index.ts';
+import { findUnstoppedWriter } from '../../replicas/tasks/index.ts';
+import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
+
+/**
+ * Returns the transaction that removes a node and starts the cooldown of its addresses.
+ *
+ * It does not touch the node's tasks, because there may be too many for one transaction. The control loops clean up
+ * tasks whose node no longer exists.
+ *
+ * @throws If the node is a manager, or, unless `isForced` is set, if it is neither down nor has left, or may run an exclusive task.
+ */
+export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Instant): Transaction {
+  if (node.ManagerStatus !== undefined || node.Internal.Role === 'manager')
+    throw controlError('node-is-manager', { id: node.ID });
+  if (!isForced && node.Internal.HasLeft !== true) {
+    if (node.Status.State !== 'down') throw controlError('node-not-down', { id: node.ID });
+    rejectUnstoppedWriter(view, node, now);
+  }
+  const cooldowns = cooldownWrites(view, node.Internal.Attachments ?? [], now);
+  const formerManager = recordFormerManager(view, node, now + clockOffsetMs(view));
+  return {
+    preconditions: [unchanged('node', node), ...cooldowns.preconditions, ...formerManager.preconditions],
+    changes: [{ kind: 'remove', table: 'node', id: node.ID }, ...cooldowns.changes, ...formerManager.changes],
+  };
+}
+
+/** The removal gives up the node's tasks, so their replacements would start at once, beside containers that may still write. */
+function rejectUnstoppedWriter(view: View, node: Node, now: Instant): void {
+  const writer = findUnstoppedWriter(view, node, now);
+  if (writer === undefined) return;
+  const { service, stoppedBy } = writer;
+  const advice = stoppedBy === undefined ? 'start its daemon' : `try again in ${formatMs(stoppedBy - now)}`;
+  throw controlError('node-may-write', { node: nameOf('node', node), service: nameOf('service', service), advice });
+}
+
+/**
+ * Records a former manager whose certificate is still valid. Without a leader, managers authenticate each other by
+ * certificate alone, and the certificate outlives the node.
+ */
+function recordFormerManager(
+  view: View,
+  { ID, Internal: { ManagerCertExpiry: Until = 0 } }: Node,
+  now: Instant,
+): Transaction {
+  const cluster = view.cluster();
+  if (cluster === undefined || Until <= now) return { preconditions: [], changes: [] };
+  const { Internal } = cluster;
+  const others = (Internal.FormerManagers ?? []).filter((former) => former.Until > now && former.ID !== ID);
+  return putIfUnchanged('cluster', {
+    ...cluster,
+    Internal: { ...Internal, FormerManagers: [...others, { ID, Until }] },
+  });
+}

@@ -1,0 +1,148 @@
+import { formatTimestamp } from '../../../base/index.ts';
+import {
+  type BackupSnapshot,
+  type ClusterRestore,
+  hasFeatureLevel,
+  isHostPath,
+  isNodeLocal,
+  LEVEL_0_4,
+  type Mount,
+  nameOf,
+  proxySettings,
+  type Service,
+  STACK_LABEL,
+  type StoredStack,
+  shortImageId,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { impossible } from '../../data/backups/index.ts';
+import { isLive } from '../../replicas/tasks/index.ts';
+import { latestRecord } from '../../stacks/deployment/index.ts';
+import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
+import { currentImages, imagesToReplicate } from '../image-catalog/index.ts';
+import { type PlannedRecovery, planRecoveries } from './data-plan.ts';
+
+export interface ClusterRestorePlan {
+  readonly spec: ClusterRestore['Spec'];
+  readonly recoveries: readonly PlannedRecovery[];
+}
+
+/**
+ * Returns the newest snapshot of a cluster's state.
+ *
+ * @param snapshots They are sorted, oldest first.
+ * @param clusterId An ID or its prefix. It is needed if several clusters use the repository.
+ * @throws {RucheError} `restore-impossible`
+ */
+export function chooseState(snapshots: readonly BackupSnapshot[], clusterId = ''): BackupSnapshot {
+  const states = snapshots.filter(({ Kind, ClusterID }) => Kind === 'cluster' && ClusterID.startsWith(clusterId));
+  const newest = [...new Map(states.map((state) => [state.ClusterID, state])).values()];
+  const [state, other] = newest;
+  if (state === undefined)
+    throw impossible(
+      'the repository has no matching backup of a cluster state; check the location, --cluster and --before',
+    );
+  if (other === undefined) return state;
+  const clusters = newest.map(({ ClusterID, Time }) => `${ClusterID} (saved at ${formatTimestamp(Time)})`);
+  throw impossible(`several clusters use the repository, so choose one with --cluster: ${clusters.join(', ')}`);
+}
+
+/**
+ * Decides what is restored together with a backup of the state.
+ *
+ * @param view The content of that backup.
+ * @param snapshots The snapshots of its cluster, oldest first.
+ * @throws {RucheError} `restore-impossible`
+ */
+export function planClusterRestore(
+  view: View,
+  request: Pick<ClusterRestore['Spec'], 'Location' | 'SavedAt' | 'IsRehearsal'>,
+  snapshots: readonly BackupSnapshot[],
+): ClusterRestorePlan {
+  if (!hasFeatureLevel(view, LEVEL_0_4))
+    throw impossible(
+      'the backup is from before version 0.4; restore it with "ruche restore", as the guide "Back up the cluster state to a file" describes',
+    );
+  const { recoveries, warnings } = planRecoveries(view, [...view.list('volumeRecord')], snapshots, (record) =>
+    isOnlyGlobalCopy(view, record),
+  );
+  const current = currentImages(view);
+  const archives = new Map(snapshots.map((snapshot) => [snapshot.Image, snapshot]));
+  const Images = [...imagesToReplicate(view)].flatMap((ID) => {
+    const archive = archives.get(ID);
+    if (archive === undefined) return [];
+    const Snapshot = { ID: archive.ID, Time: archive.Time, Path: archive.Path, SizeBytes: archive.SizeBytes };
+    return { ID, Name: current.get(ID) ?? shortImageId(ID), IsCurrent: current.has(ID), Snapshot };
+  });
+  const FormerNodes = [...view.list('node')].flatMap((node) => {
+    const { 'ruche.ssh': _address, ...Labels } = node.Spec.Labels ?? {};
+    return Object.keys(Labels).length === 0 ? [] : { Hostname: nameOf('node', node), Labels };
+  });
+  const unsavedImages = [...current].filter(([id]) => !archives.has(id));
+  const Warnings = [
+    ...warnings,
+    ...unsavedImages.map(([, name]) => `the image ${name} has no backup, so build or upload it again`),
+    ...unusedSnapshotWarnings(view, recoveries, snapshots),
+    ...stateWarnings(view, request.IsRehearsal),
+  ];
+  const times = recoveries.flatMap(({ Volumes }) => Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []));
+  const SavedAt = times.reduce((newest, time) => (time > newest ? time : newest), request.SavedAt);
+  return { spec: { ...request, SavedAt, FormerNodes, Images, Warnings }, recoveries };
+}
+
+/**
+ * A global service that runs on one node is a common way to deploy a database, so its data counts like that of a replica. Only the hold
+ * on a stack can keep such a service from starting on a new node.
+ */
+function isOnlyGlobalCopy(view: View, record: VolumeRecord): boolean {
+  if (!isOfGlobalService(record) || isHostPath(record.Name)) return false;
+  return servicesOfRecord(view, record).every(({ ID, Spec }) => {
+    const runsElsewhere = [...view.tasksOfService(ID)].some((task) => isLive(task) && task.NodeID !== record.NodeID);
+    return Spec.Labels?.[STACK_LABEL] !== undefined && !runsElsewhere;
+  });
+}
+
+/** Names the services whose backups belong to no volume record, such as global ones and those with data in a host path. */
+function unusedSnapshotWarnings(
+  view: View,
+  recoveries: readonly PlannedRecovery[],
+  snapshots: readonly BackupSnapshot[],
+): string[] {
+  const restored = recoveries.flatMap(({ Volumes }) => Volumes.filter(({ Snapshot }) => Snapshot));
+  const claims = restored.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID)?.Claims ?? []);
+  const saved = new Set(snapshots.flatMap(({ ServiceID }) => ServiceID ?? []));
+  return [...saved.difference(new Set(claims.map(({ ServiceID }) => ServiceID)))]
+    .flatMap((id) => view.get('service', id)?.Spec.Name ?? [])
+    .map((name) => `the backups of ${name} are not restored automatically; see: ruche volume snapshot ls ${name}`);
+}
+
+function* stateWarnings(view: View, isRehearsal: boolean): Generator<string> {
+  for (const service of view.list('service')) {
+    const { Name, TaskTemplate } = service.Spec;
+    if (isRehearsal && writesSharedStorage(service))
+      yield `the rehearsal leaves out ${Name}, because it would write to the network or plugin volumes of the original`;
+    const pin = TaskTemplate?.Placement?.Constraints?.find((text) => /^\s*node\.(id|hostname|ip)\s*==/i.test(text));
+    if (pin !== undefined)
+      yield `${Name} has the constraint ${pin}; if no new machine matches it, remove it with: docker service update --constraint-rm`;
+  }
+  for (const { Spec } of [...view.list('stack')].filter(isBeingDeployed))
+    yield `the stack ${Spec.Name} was being deployed, so its services may have different revisions; deploy it again, or roll it back`;
+  const floatingAddress = proxySettings(view.cluster()?.Spec)?.FloatingAddress;
+  if (floatingAddress !== undefined && !isRehearsal)
+    yield `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`;
+  if (view.cluster()?.Internal.UnlockKey !== undefined)
+    yield 'autolock is enabled; before a manager restarts, save the output of: docker swarm unlock-key';
+}
+
+export function isBeingDeployed(stack: StoredStack): boolean {
+  return ['rollout', 'removal'].includes(stack.Deployment.Phase) && latestRecord(stack).Origin !== 'removal';
+}
+
+export function writesSharedStorage({ Spec }: Service): boolean {
+  const isShared = ({ VolumeOptions }: Mount) => {
+    const { Name, Options = {} } = VolumeOptions?.DriverConfig ?? {};
+    return Options.type !== 'tmpfs' && !isNodeLocal(Name || 'local', Options);
+  };
+  return (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some((mount) => !mount.ReadOnly && isShared(mount));
+}

@@ -1,0 +1,131 @@
+import { formatBytes } from '../../../base/index.ts';
+import {
+  type BackupSnapshot,
+  describeVolumes,
+  isJob,
+  isScheduled,
+  type LostVolume,
+  parseInstant,
+  type Recovery,
+  type Service,
+  STACK_LABEL,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findVolumeSites, isLeftBehind, replicatingService, servicesOfRecord } from '../../volumes/records/index.ts';
+
+export type PlannedRecovery = Pick<Recovery, 'Stack' | 'Volumes'>;
+
+export interface DataPlan {
+  readonly recoveries: readonly PlannedRecovery[];
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Chooses the newest snapshot for each of some records whose nodes are lost, and groups them by the stack that needs them.
+ *
+ * @param snapshots The snapshots of this cluster, oldest first.
+ * @param isIrreplaceable Selects records that are restored although no replicated service needs them.
+ */
+export function planRecoveries(
+  view: View,
+  records: readonly VolumeRecord[],
+  snapshots: readonly BackupSnapshot[],
+  isIrreplaceable: (record: VolumeRecord) => boolean = () => false,
+): DataPlan {
+  const groups = new Map<string, { readonly Stack?: string; readonly Volumes: LostVolume[] }>();
+  const warnings: string[] = [];
+  for (const record of records) {
+    const { ID: RecordID, Name, NodeID: FormerNodeID, Hostname, Claims } = record;
+    const replicating = replicatingService(view, record);
+    const history = replicating ? dumpsOfMembers(view, replicating, snapshots) : snapshotsOfRecord(record, snapshots);
+    const Snapshot = history.at(-1);
+    const reason = replicating
+      ? reasonToRebuild(view, replicating, record, records, Snapshot)
+      : reasonToSkip(record, Snapshot);
+    if (reason !== undefined && !isIrreplaceable(record)) {
+      warnings.push(`${describeVolumes([Name])} of ${Hostname} is not restored, because ${reason}`);
+      continue;
+    }
+    const [user] = servicesOfRecord(view, record);
+    const Stack = user === undefined ? record.Stack : user.Spec.Labels?.[STACK_LABEL];
+    const key = Stack ?? Claims[0]?.ServiceID ?? RecordID;
+    const group = groups.get(key) ?? { ...(Stack !== undefined && { Stack }), Volumes: [] as LostVolume[] };
+    group.Volumes.push({ RecordID, Name, FormerNodeID, ...(Snapshot && { Snapshot }) });
+    groups.set(key, group);
+    warnings.push(...sizeWarnings(Name, history));
+  }
+  const recoveries = [...groups.values()];
+  return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => jobWarnings(view, recovery))] };
+}
+
+function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const { ID, Name, NodeID, Claims, Replaces } = record;
+  // The snapshots of version 0.3 have no volume IDs.
+  const matchesByName = (snapshot: BackupSnapshot) => {
+    if (snapshot.NodeID !== NodeID || Replaces !== undefined) return false;
+    if (snapshot.Kind === 'files') return snapshot.Volume === Name;
+    return Claims.some(({ ServiceID, Slot }) => ServiceID === snapshot.ServiceID && Slot === snapshot.Slot);
+  };
+  const all = snapshots.filter((snapshot) => snapshot.VolumeIDs?.includes(ID) ?? matchesByName(snapshot));
+  // A dump is tagged with all volumes of its task. One that another service saves as files, such as uploads, is not in it.
+  const isMerelyMounted = ({ Kind, VolumeIDs = [], Service }: BackupSnapshot) =>
+    Kind === 'dump' && VolumeIDs.length > 1 && all.some((other) => other.Kind === 'files' && other.Service !== Service);
+  return all.filter((snapshot) => !isMerelyMounted(snapshot));
+}
+
+/** A rebuilt member has a new record, so the service identifies the earlier dumps. The records identify those from before a rename. */
+function dumpsOfMembers(view: View, service: Service, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const ids = Array.from(view.find('volumeRecord', 'service', service.ID), ({ ID }) => ID);
+  return snapshots.filter(
+    ({ Kind, ServiceID, VolumeIDs = [] }) =>
+      Kind === 'dump' && (ServiceID === service.ID || VolumeIDs.some((id) => ids.includes(id))),
+  );
+}
+
+/** A member that survives has newer data than any backup, even if it is down. Without one, only the lowest slot gets the dump. */
+function reasonToRebuild(
+  view: View,
+  service: Service,
+  record: VolumeRecord,
+  lost: readonly VolumeRecord[],
+  dump: BackupSnapshot | undefined,
+): string | undefined {
+  const isLost = (nodeId: string) => lost.some(({ NodeID }) => NodeID === nodeId);
+  const sites = findVolumeSites(view, service.ID);
+  const remainingCopy = sites.find(({ NodeID }) => !isLost(NodeID) && view.get('node', NodeID) !== undefined);
+  if (remainingCopy !== undefined)
+    return `it is rebuilt from the newer data on ${remainingCopy.Hostname}, once that replica is ready`;
+  const loader = sites.find(({ NodeID }) => isLost(NodeID));
+  const isLoader = loader === undefined || loader.NodeID === record.NodeID;
+  return dump === undefined || isLoader ? undefined : 'it is rebuilt from the replica that loads the dump';
+}
+
+function reasonToSkip(record: VolumeRecord, snapshot: BackupSnapshot | undefined): string | undefined {
+  const { Claims, IsRequired } = record;
+  if (Claims.some(({ Slot }) => Slot !== undefined)) return undefined;
+  if (Claims.length > 0) return 'a global service has its own copy on each node';
+  if (snapshot === undefined) return 'it has no backup; no service writes to it';
+  return IsRequired && !isLeftBehind(record) && snapshot.Kind === 'files' ? undefined : 'no service writes to it';
+}
+
+function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[] {
+  const [newest, previous] = history.filter(({ Kind }) => Kind === history.at(-1)?.Kind).reverse();
+  if (newest === undefined || previous === undefined || newest.SizeBytes >= previous.SizeBytes / 2) return [];
+  return [
+    `the backup of ${name} has only ${formatBytes(newest.SizeBytes)}, and the one before it had ${formatBytes(previous.SizeBytes)}`,
+  ];
+}
+
+/** Data from before a release lacks the effects of its migrations. */
+function jobWarnings(view: View, { Stack, Volumes }: PlannedRecovery): string[] {
+  // The time of a snapshot is rounded down to a second.
+  const savedBy = Math.min(...Volumes.flatMap(({ Snapshot }) => (Snapshot ? Date.parse(Snapshot.Time) + 1_000 : [])));
+  const laterJobs = [...view.find('service', 'stack', Stack ?? '')].filter(
+    ({ Spec, UpdatedAt }) => isJob(Spec) && !isScheduled(Spec) && (parseInstant(UpdatedAt) ?? 0) > savedBy,
+  );
+  return laterJobs.map(
+    ({ Spec: { Name } }) =>
+      `the job ${Name} ran after the data was saved; if it migrates that data, repeat it afterward: docker service update --force ${Name}`,
+  );
+}

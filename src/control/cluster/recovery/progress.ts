@@ -1,0 +1,209 @@
+/** What a recovery does next for each volume. The loop acts on it, and the status shows it, so it is not stored. */
+import { formatList, RucheError } from '../../../base/index.ts';
+import {
+  type BackupSnapshot,
+  desiredReplicas,
+  errorReasonOf,
+  isHostPath,
+  isJob,
+  isRestoreFinished,
+  type LostVolume,
+  type Node,
+  nameOf,
+  type Recovery,
+  type Task,
+  type VolumeRecord,
+  type VolumeRestore,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { checkRestoreCanStart, planRestore } from '../../data/backups/index.ts';
+import { isDirty, isKnownReady, isLive, isReplicated, newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { findHold } from '../../volumes/holds/index.ts';
+import {
+  findClaim,
+  findVolumeRecord,
+  isLeftBehind,
+  isOfGlobalService,
+  recordsOfSlot,
+  satisfiesConstraints,
+  servicesOfRecord,
+  slotOfClaim,
+} from '../../volumes/records/index.ts';
+
+/** A change of leader or a node with a full disk fails a restore that can succeed at the next attempt. */
+export const MAX_ATTEMPTS = 3;
+
+export type VolumeProgress =
+  | { readonly state: 'restoring'; readonly restore: VolumeRestore }
+  | { readonly state: 'ready'; readonly spec: VolumeRestore['Spec'] }
+  /** It waits for another restore. */
+  | { readonly state: 'queued' }
+  | { readonly state: 'blocked'; readonly reason: string };
+
+export type MissingVolume = VolumeProgress & { readonly volume: LostVolume };
+
+const blocked = (reason: string): VolumeProgress => ({ state: 'blocked', reason });
+
+/** Returns the volumes that are neither back nor given up. It makes no difference whether the recovery or a user has restored one. */
+export function missingVolumes(view: View, recovery: Recovery): MissingVolume[] {
+  const active = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
+  const missing = recovery.Volumes.flatMap((volume) => {
+    const record = view.get('volumeRecord', volume.RecordID);
+    if (record === undefined) return [];
+    const restore = active.find((candidate) => isRestoreOf(candidate, record));
+    const isNeeded = record.Claims.length > 0 || (volume.Snapshot?.Kind === 'files' && !isLeftBehind(record));
+    // The record moves before a dump is loaded, and it returns if that fails.
+    const isMissing = restore !== undefined || (record.NodeID === volume.FormerNodeID && isNeeded);
+    return isMissing ? [{ volume, record, restore }] : [];
+  });
+  // A dump stops its whole stack, so the restores run one at a time.
+  let isBusy = missing.some(({ restore }) => restore !== undefined);
+  return missing.map(({ volume, record, restore }): MissingVolume => {
+    if (restore !== undefined) return { volume, state: 'restoring', restore };
+    if (isBusy && volume.Snapshot !== undefined) return { volume, state: 'queued' };
+    const progress = nextAttempt(view, recovery, volume, record);
+    isBusy ||= progress.state === 'ready';
+    return { volume, ...progress };
+  });
+}
+
+function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeRestore, record: VolumeRecord): boolean {
+  const holdsUser = record.Claims.some((claim) => HeldSlots.includes(slotOfClaim(record, claim)));
+  return Volumes.some(({ Volume, RecordID }) => RecordID === record.ID || (holdsUser && Volume.Name === record.Name));
+}
+
+function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record: VolumeRecord): VolumeProgress {
+  const { Name, Snapshot, Attempt, FormerNodeID } = volume;
+  if (Snapshot === undefined)
+    return blocked(`it has no backup; to start without its data, run: ruche volume reset ${Name}`);
+  const failed = Attempt && view.get('volumeRestore', Attempt.RestoreID);
+  if ((Attempt?.Count ?? 0) >= MAX_ATTEMPTS)
+    return blocked(
+      `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "ruche volume snapshot ls ${Name}", and run: ruche volume restore ${Name} --snapshot ID --node NODE`,
+    );
+
+  if (Snapshot.Kind === 'dump' && (isOfGlobalService(record) || isHostPath(Name)))
+    return blocked(
+      `Ruche loads a dump only into a volume of a replicated service; save it with "ruche volume restore ${Snapshot.Service} --snapshot ${Snapshot.ID.slice(0, 8)} --output FILE", and load it yourself after: ruche volume reset ${Name}`,
+    );
+  const siblings = siblingsOf(view, recovery, record);
+  const obstacle = Snapshot.Kind === 'dump' ? obstacleToDump(view, recovery, record, Snapshot) : undefined;
+  if (obstacle !== undefined) return blocked(obstacle);
+  // The data of one replica must be on one node.
+  const required = siblings.find(({ NodeID }) => NodeID !== FormerNodeID && view.get('node', NodeID))?.NodeID;
+  const node = rankNodes(view, recovery, record, failed).find(({ ID }) => ID === (required ?? ID));
+  if (node === undefined)
+    return blocked('it needs an active node without another volume of that name; add one with: ruche node add');
+  const excluded = servicesOfRecord(view, record).find(
+    ({ Spec }) => !satisfiesConstraints(view, Spec, { NodeID: node.ID }),
+  );
+  if (excluded !== undefined) {
+    const constraints = formatList(excluded.Spec.TaskTemplate?.Placement?.Constraints ?? []);
+    return blocked(
+      `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "docker node update --label-add", or run "docker service update --constraint-rm"`,
+    );
+  }
+  try {
+    const volumes = Snapshot.Kind === 'dump' ? [Name] : undefined;
+    // A snapshot of version 0.3 does not name its record.
+    const snapshots = [{ ...Snapshot, VolumeIDs: [record.ID] }];
+    const { spec } = planRestore(view, { snapshots, node, name: undefined, volumes });
+    checkRestoreCanStart(view, spec);
+    return { state: 'ready', spec };
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    const isTemporary = error.code === 'restore-too-many' || error.code === 'volume-operation-conflict';
+    return isTemporary ? { state: 'queued' } : blocked(error.message);
+  }
+}
+
+/** Returns the records of the replicas that write to a record. */
+function siblingsOf(view: View, { Volumes }: Recovery, record: VolumeRecord): VolumeRecord[] {
+  const slots = record.Claims.map((claim) => slotOfClaim(record, claim));
+  if (!isOfGlobalService(record)) return slots.flatMap((slot) => recordsOfSlot(view, slot));
+  // The slot of a global service is its node, so a restored record is in another slot.
+  return Volumes.filter(({ FormerNodeID }) => FormerNodeID === record.NodeID)
+    .flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? [])
+    .filter((other) => slots.some((slot) => findClaim(other, slot)));
+}
+
+/** The task that loads a dump cannot start without its other volumes. */
+function obstacleToDump(
+  view: View,
+  { Volumes }: Recovery,
+  record: VolumeRecord,
+  dump: BackupSnapshot,
+): string | undefined {
+  const loader = record.Claims.find(({ ServiceID }) => ServiceID === dump.ServiceID) ?? record.Claims[0];
+  const mounted = loader === undefined ? [] : recordsOfSlot(view, slotOfClaim(record, loader));
+  const lost = mounted.filter(({ ID, NodeID }) => ID !== record.ID && NodeID === record.NodeID);
+  if (lost.length === 0) return undefined;
+  const names = formatList(lost.map(({ Name }) => Name));
+  const isAmbiguous = Volumes.some(
+    ({ RecordID, Snapshot }) => Snapshot?.ID === dump.ID && lost.some(({ ID }) => ID === RecordID),
+  );
+  return isAmbiguous
+    ? `the dump of ${dump.Service} may belong in this volume or in ${names}; give up those that it does not cover with: ruche volume reset VOLUME`
+    : `its dump is loaded when the data in ${names} is back`;
+}
+
+/** Returns the nodes that can take a volume, best first. */
+function rankNodes(view: View, { Volumes }: Recovery, record: VolumeRecord, failed: VolumeRestore | undefined): Node[] {
+  // A service that only reads two volumes claims neither, but it needs them on one node.
+  const neighbors = Volumes.filter(({ FormerNodeID }) => FormerNodeID === record.NodeID).map(
+    ({ RecordID }) => view.get('volumeRecord', RecordID)?.NodeID,
+  );
+  const users = servicesOfRecord(view, record);
+  const preferences: ReadonlyArray<(node: Node) => boolean> = [
+    ({ ID: NodeID }) => users.every(({ Spec }) => satisfiesConstraints(view, Spec, { NodeID })),
+    ({ ID }) => ID !== failed?.Spec.NodeID,
+    ({ ID }) => neighbors.includes(ID),
+    (node) => nameOf('node', node) === record.Hostname,
+  ];
+  const arriving = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
+  const volumesOn = ({ ID }: Node) =>
+    [...view.find('volumeRecord', 'node', ID)].length + arriving.filter(({ Spec }) => Spec.NodeID === ID).length;
+  return [...view.list('node')]
+    .filter(({ Spec, Status }) => Status.State === 'ready' && (Spec.Availability ?? 'active') === 'active')
+    .filter(({ ID }) => findVolumeRecord(view, ID, record.Name) === undefined)
+    .sort((a, b) => {
+      const deciding = preferences.find((prefers) => prefers(a) !== prefers(b));
+      if (deciding === undefined) return volumesOn(a) - volumesOn(b);
+      return deciding(a) ? -1 : 1;
+    });
+}
+
+interface UnreadyService {
+  readonly Name: string;
+  readonly Reason: string;
+  readonly IsFetchingImage: boolean;
+}
+
+/** Returns the services that lack ready tasks, except for jobs and for those that are held. It scans all tasks. */
+export function unreadyServices(view: View): UnreadyService[] {
+  return [...view.list('service')].flatMap((service) => {
+    if (isJob(service.Spec)) return [];
+    const tasks = [...view.tasksOfService(service.ID)];
+    const latest = [...Map.groupBy(tasks, slotKeyOf).values()]
+      .flatMap((ofSlot) => newestOf(ofSlot) ?? [])
+      .filter((task) => isReplicated(service) || isNeededOnNode(view, task));
+    const desired = isReplicated(service) ? desiredReplicas(service.Spec) : latest.length;
+    const unready = latest.filter(
+      (task) =>
+        !isKnownReady(view, task) && task.Status.State !== 'complete' && findHold(view, slotKeyOf(task)) === undefined,
+    );
+    if (latest.length - unready.length >= desired) return [];
+    const fetching = unready.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
+    // The history also has the errors of releases that were rolled back.
+    const failed = tasks.filter((task) => task.Status.Err && (unready.includes(task) || !isDirty(view, service, task)));
+    const error = (fetching ?? newestOf(failed))?.Status.Err;
+    const Reason = error ?? 'its tasks are not ready';
+    return [{ Name: nameOf('service', service), Reason, IsFetchingImage: fetching !== undefined }];
+  });
+}
+
+/** A global service keeps its last task on a node that is drained, down or excluded by a constraint. Nothing replaces that task. */
+function isNeededOnNode(view: View, task: Task): boolean {
+  const hasFailed = task.Status.State === 'failed' || task.Status.State === 'rejected';
+  return view.get('node', task.NodeID ?? '')?.Status.State === 'ready' && (isLive(task) || hasFailed);
+}

@@ -1,0 +1,195 @@
+import type { Instant } from '../../../base/index.ts';
+import {
+  backupRecordId,
+  CLUSTER_BACKUP,
+  CLUSTER_RESTORE_ID,
+  isHostPath,
+  type SavedSnapshot,
+  type Service,
+  STACK_LABEL,
+} from '../../../model/index.ts';
+import type { Changed, Commit, Transaction, View } from '../../../store/index.ts';
+import { needsPrimary } from '../../replicas/tasks/index.ts';
+import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
+import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
+import { activeDumpRestores, isInRecovery } from '../../volumes/records/index.ts';
+import { storedError } from './errors.ts';
+import { backupStateOf, backupSubjects, findRepository } from './state.ts';
+import { recordUpdate } from './writes.ts';
+
+const HOUR_MS = 3_600_000;
+/** It includes the wait for other backups. */
+const BACKUP_TIMEOUT_MS = 12 * HOUR_MS;
+/** These limits keep a record small. They do not limit what is saved. */
+const MAX_RECORDED_SNAPSHOTS = 200;
+const MAX_RECORDED_VOLUMES = 16;
+/** The size of a smaller snapshot can halve by chance. */
+const MIN_COMPARED_BYTES = 1_024;
+/** Each is one change in a transaction. */
+const MAX_UPDATED_VOLUMES = 100;
+
+/** What one attempt has saved, and what it could not save. */
+export interface BackupResult {
+  /** A store time. */
+  readonly startedAt: Instant;
+  readonly snapshots: readonly SavedSnapshot[];
+  readonly errors: readonly string[];
+}
+
+/** The I/O of backups. It reads the repository's settings and the plan when it starts, and it limits its own concurrency. */
+export interface BackupIo {
+  backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult>;
+}
+
+type BackupInput =
+  | { readonly kind: 'forget' }
+  | {
+      readonly kind: 'back-up';
+      readonly subject: string;
+      /** A request, or its cancellation, ends the attempt that is running. So do new settings. */
+      readonly requestId: string;
+      readonly repositoryVersion: number;
+      readonly copiesFiles: boolean;
+    };
+
+/** Runs the scheduled and the requested backups, and deletes the records of removed services. Its keys are subjects. */
+export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | undefined> {
+  return {
+    name: 'backups',
+    timeoutMs: BACKUP_TIMEOUT_MS,
+    // The record has the time of a retry, so that it survives a change of leader.
+    backoff: { initialMs: 1_000, maxMs: 60_000 },
+    concurrency: Number.POSITIVE_INFINITY,
+    keys: backupSubjects,
+    changedKeys: changedSubjects,
+    input(view, subject) {
+      const state = backupStateOf(view, subject);
+      if (state === undefined) return view.get('backupRecord', backupRecordId(subject)) && { kind: 'forget' };
+      const repository = findRepository(view);
+      const request = state.record?.Request;
+      if (repository === undefined || (state.schedule === undefined && request === undefined)) return undefined;
+      if (state.service !== undefined && awaitsRestore(view, state.service)) return undefined;
+      // A restored state is incomplete until the new nodes have the labels of the lost ones.
+      if (view.get('clusterRestore', CLUSTER_RESTORE_ID)?.IsStarted === false) return undefined;
+      // A requested backup fails instead, and says why.
+      if (state.service && !state.pendingRequest && awaitsRecovery(view, state.service)) return undefined;
+      // `copiesFiles` is the exception to the rule that `record` does not change the input. It does so after the attempt.
+      const copiesFiles = state.pendingRequest?.CopiesFiles ?? false;
+      const repositoryVersion = repository.Version.Index;
+      return { kind: 'back-up', subject, requestId: request?.ID ?? '', repositoryVersion, copiesFiles };
+    },
+    dueAt(view, subject) {
+      const state = backupStateOf(view, subject);
+      return state === undefined || state.pendingRequest !== undefined ? 0 : state.dueAt;
+    },
+    perform: async (input, signal) =>
+      input.kind === 'forget' ? undefined : await io.backUp(input.subject, input.copiesFiles, signal),
+    record: (view, subject, outcome, { now }) => recordAttempt(view, subject, outcome, now),
+  };
+}
+
+function* changedSubjects({ changes }: Commit, view: View): Generator<string> {
+  if (findRepository(view) !== undefined && changes.some(affectsStateBackup)) yield CLUSTER_BACKUP;
+  for (const changed of changes) {
+    const isNewPhase =
+      changed.table === 'volumeRestore' && changed.before?.Status.Phase !== changed.after?.Status.Phase;
+    if (['backupRepository', 'clusterRestore', 'recovery'].includes(changed.table) || isNewPhase)
+      yield* backupSubjects(view);
+    else if (changed.table === 'backupRecord' && changed.after !== undefined) yield changed.after.Spec.Subject;
+    else if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec) yield changed.id;
+  }
+}
+
+function affectsStateBackup({ table, before, after }: Changed): boolean {
+  if (table === 'stack') return after?.Deployment.Phase === 'ended';
+  if (table === 'service' || table === 'volumeRecord') return before?.Version.Index !== after?.Version.Index;
+  return table === 'certificate' || table === 'cluster';
+}
+
+function recordAttempt(
+  view: View,
+  subject: string,
+  outcome: JobOutcome<BackupResult | undefined>,
+  now: Instant,
+): Transaction | undefined {
+  const state = backupStateOf(view, subject);
+  if (state === undefined)
+    return { preconditions: [], changes: [{ kind: 'remove', table: 'backupRecord', id: backupRecordId(subject) }] };
+  const Location = findRepository(view)?.Spec.Location;
+  const result =
+    outcome.kind === 'failed'
+      ? { startedAt: now, snapshots: [], errors: [storedError(outcome.error)] }
+      : outcome.result;
+  if (Location === undefined || result === undefined) return undefined;
+
+  const { Request, Attempt: previous, SucceededAt: lastSuccess, Snapshots: earlier = [] } = state.record ?? {};
+  const hasFailed = result.errors.length > 0;
+  const Attempt = {
+    ...(Request && { RequestID: Request.ID }),
+    StartedAt: result.startedAt,
+    FinishedAt: now,
+    ...(hasFailed && { Error: storedError(result.errors.join('; ')) }),
+    Failures: hasFailed ? (previous?.Failures ?? 0) + 1 : 0,
+  };
+  const SucceededAt = hasFailed ? lastSuccess : result.startedAt;
+  const saved = result.snapshots
+    .map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }))
+    .map((one) => withFormerSize(one, earlier, state.pendingRequest !== undefined));
+  const keyOf = ({ NodeID, Volumes }: SavedSnapshot) => `${NodeID}/${Volumes}`;
+  const superseded = new Set(saved.map(keyOf));
+  const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
+  const Snapshots = [...saved, ...kept].slice(0, MAX_RECORDED_SNAPSHOTS);
+  const optional = { ...(Request && { Request }), ...(SucceededAt !== undefined && { SucceededAt }) };
+  const update = recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now);
+  const covering = saved.map((snapshot) => withVolumesOfMembers(view, state.service, snapshot));
+  return allOf([update, ...lastBackupUpdates(view, Location, covering)]);
+}
+
+/** The dump of a primary protects the data of all members. */
+function withVolumesOfMembers(view: View, service: Service | undefined, snapshot: SavedSnapshot): SavedSnapshot {
+  if (service === undefined || snapshot.Kind !== 'dump' || !needsPrimary(service)) return snapshot;
+  const volumes = [...view.find('volumeRecord', 'service', service.ID)].filter(({ Name }) => !isHostPath(Name));
+  return { ...snapshot, VolumeIDs: volumes.map(({ ID }) => ID) };
+}
+
+/** The volumes note their backups too, because the record of a service ends when the service is renamed or removed. */
+function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSnapshot[]): Transaction[] {
+  const byVolume = new Map(
+    saved.flatMap((snapshot) => (snapshot.VolumeIDs ?? []).map((id) => [id, snapshot] as const)),
+  );
+  return [...byVolume].slice(0, MAX_UPDATED_VOLUMES).flatMap(([id, { Kind, At }]) => {
+    const volume = view.get('volumeRecord', id);
+    return volume === undefined || Kind === 'cluster'
+      ? []
+      : putIfUnchanged('volumeRecord', { ...volume, LastBackup: { Location, Kind, At } });
+  });
+}
+
+/**
+ * Notes that a snapshot is much smaller than the last one of the same data, as after a database has started empty. Scheduled backups carry
+ * the note on until the size recovers. A requested one accepts the size of its predecessor.
+ */
+function withFormerSize(
+  snapshot: SavedSnapshot,
+  earlier: readonly SavedSnapshot[],
+  isRequested: boolean,
+): SavedSnapshot {
+  const alike = earlier.filter(({ Kind, Volumes }) => Kind === snapshot.Kind && `${Volumes}` === `${snapshot.Volumes}`);
+  const previous = alike.length === 1 ? alike[0] : alike.find(({ NodeID }) => NodeID === snapshot.NodeID);
+  if (previous === undefined || snapshot.Kind === 'cluster') return snapshot;
+  const FormerSizeBytes = isRequested ? previous.SizeBytes : (previous.FormerSizeBytes ?? previous.SizeBytes);
+  const hasShrunk = FormerSizeBytes >= MIN_COMPARED_BYTES && snapshot.SizeBytes < FormerSizeBytes / 2;
+  return hasShrunk ? { ...snapshot, FormerSizeBytes } : snapshot;
+}
+
+/** A backup waits for the restore of a dump, during which the data is incomplete and the stack's other tasks are stopped. */
+function awaitsRestore(view: View, { ID, Spec: { Labels } }: Service): boolean {
+  return activeDumpRestores(view).some(({ Spec: { Stack, MovedSlots }, Status }) => {
+    const isInStack = Stack !== undefined && Stack === Labels?.[STACK_LABEL];
+    return Status.Phase !== 'staging' && (isInStack || MovedSlots.some(({ ServiceID }) => ServiceID === ID));
+  });
+}
+
+function awaitsRecovery(view: View, { ID }: Service): boolean {
+  return [...view.find('volumeRecord', 'service', ID)].some((record) => isInRecovery(view, record));
+}

@@ -1,0 +1,102 @@
+import {
+  labelValue,
+  type Node,
+  nameOf,
+  type Service,
+  type VolumeRecord,
+  type VolumeReference,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findPrimary, isOutdated, needsPrimary } from '../../replicas/tasks/index.ts';
+import { dataMountsOn, findVolumeSite, nameOfReplica, type Replica, replicasOf } from '../../volumes/records/index.ts';
+
+/** What to save of one replica. */
+export interface BackupTarget {
+  readonly node: Node;
+  /** It is 0 for a global service. */
+  readonly slot: number;
+  readonly volumes: readonly VolumeReference[];
+  /** If it is set, the command's output is saved instead of the volumes. */
+  readonly dump?: { readonly containerId: string; readonly command: string };
+  /** The volumes to which the dump belongs, if they are not those of the dumped task. */
+  readonly owners?: readonly VolumeRecord[];
+}
+
+interface BackupPlan {
+  readonly targets: readonly BackupTarget[];
+  readonly errors: readonly string[];
+}
+
+/**
+ * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
+ * There is always a target or an error.
+ *
+ * @param copiesFiles Ignores the label `ruche.backup.command`.
+ */
+export function planBackup(view: View, service: Service, copiesFiles: boolean): BackupPlan {
+  const command = copiesFiles ? undefined : labelValue(service.Spec, 'ruche.backup.command');
+  const targets: BackupTarget[] = [];
+  const errors: string[] = [];
+  /** Replicas on one node can share a volume, which is then saved once. */
+  const planned = new Set<string>();
+  const replicas = replicasOf(view, service).sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
+  if (command !== undefined && needsPrimary(service)) return planPrimaryDump(view, service, replicas, command);
+  for (const replica of replicas) {
+    const target = targetOf(view, replica, command);
+    if (typeof target === 'string') {
+      errors.push(`${nameOf('service', service)}.${replica.slot ?? replica.nodeId} ${target}`);
+      continue;
+    }
+    const keyOf = ({ Name }: VolumeReference) => `${target.node.ID}/${Name}`;
+    const volumes = target.volumes.filter((volume) => !planned.has(keyOf(volume)));
+    for (const volume of volumes) planned.add(keyOf(volume));
+    if (target.dump !== undefined) targets.push(target);
+    else if (volumes.length > 0) targets.push({ ...target, volumes });
+  }
+  if (replicas.length === 0) errors.push('the service has no task, and it has left no data on a node');
+  else if (targets.length + errors.length === 0)
+    errors.push('the service has no writable, named local volume; set the label ruche.backup.command');
+  return { targets, errors };
+}
+
+/**
+ * Dumps only the primary, because a standby may lag. The dump belongs to the lowest slot, whichever member it came from.
+ * Otherwise, each failover would leave an outdated dump as the latest one of a volume.
+ */
+function planPrimaryDump(view: View, service: Service, replicas: readonly Replica[], command: string): BackupPlan {
+  const primary = findPrimary(view, service.ID);
+  const source = primary && replicas.find(({ runningTask }) => runningTask?.ID === primary.ID);
+  if (source === undefined)
+    return { targets: [], errors: ['the service has no primary, so the backup command cannot run'] };
+  const target = targetOf(view, source, command);
+  if (typeof target === 'string') return { targets: [], errors: [`${nameOfReplica(source)} ${target}`] };
+  const [first = source] = replicas;
+  if (first === source) return { targets: [target], errors: [] };
+  const node = view.get('node', first.nodeId ?? '') ?? target.node;
+  const names = dataMountsOn(first, node).map(({ Source }) => Source);
+  const owners = [...view.find('volumeRecord', 'slot', first.key)].filter(({ Name }) => names.includes(Name));
+  return { targets: [{ ...target, slot: first.slot ?? 0, ...(owners.length > 0 && { owners }) }], errors: [] };
+}
+
+/** Returns the target for a replica, or a phrase that says why it has none. */
+function targetOf(view: View, replica: Replica, command: string | undefined): BackupTarget | string {
+  const { service, slot = 0, nodeId, runningTask } = replica;
+  if (nodeId === undefined) return 'has not run yet';
+  const node = view.get('node', nodeId);
+  if (node === undefined)
+    return `has its data on ${findVolumeSite(view, service.ID, slot)?.Hostname ?? nodeId}, which was removed`;
+  if (node.Status.State === 'down') return `has its data on ${nameOf('node', node)}, which is down`;
+  const volumes = dataMountsOn(replica, node).map(({ Source = '', VolumeOptions }) => ({
+    Name: Source,
+    Labels: VolumeOptions?.Labels ?? {},
+  }));
+  if (command === undefined) return { node, slot, volumes };
+
+  const containerId = runningTask?.Status.ContainerStatus?.ContainerID;
+  if (runningTask === undefined || !containerId) return 'is not running, so the backup command cannot run';
+  // A command is authorized together with its spec. An earlier spec may have had more privileges, so it must have had this command too.
+  const Labels = view.template(service.ID, runningTask.Internal.SpecVersion)?.ServiceLabels ?? {};
+  if (isOutdated(view, service, runningTask) && labelValue({ Labels }, 'ruche.backup.command') !== command)
+    return 'runs an earlier spec; the new backup command runs once it is updated';
+  return { node, slot, volumes, dump: { containerId, command } };
+}

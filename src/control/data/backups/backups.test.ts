@@ -1,0 +1,435 @@
+import { describe, expect, test } from 'vitest';
+import { web } from '../../../../test/support/control/specs.ts';
+import { World } from '../../../../test/support/control/world.ts';
+import {
+  type BackupSnapshot,
+  type ContainerId,
+  DEFAULT_RETENTION,
+  LEVEL_0_4,
+  type Node,
+  type NodeId,
+  type ServiceSpec,
+} from '../../../model/index.ts';
+import { backupStatuses, backupWarnings, lastBackupOf } from '../../../status/backups.ts';
+import type { Transaction } from '../../../store/index.ts';
+import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
+import {
+  backupJob,
+  backupRequest,
+  backupStateOf,
+  maintenanceJob,
+  planBackup,
+  planImport,
+  planRestore,
+  repositoryUpdate,
+  restoreCancellation,
+  restoreCreation,
+  restoreJob,
+  stagingCompletion,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
+  verificationUpdate,
+} from './index.ts';
+import { OVERDUE_GRACE_MS } from './state.ts';
+
+const HOUR_MS = 3_600_000;
+const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
+const backups = backupJob({ backUp: noIo });
+const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
+
+function database(Labels: Record<string, string> = {}, replicas = 1, Source = 'data', Name = 'db'): ServiceSpec {
+  const ContainerSpec = { Image: 'web:1', Mounts: [{ Type: 'volume', Source, Target: '/data' }] } as const;
+  return web(replicas, {
+    Name,
+    Labels: { 'ruche.volume.affinity': 'require', ...Labels },
+    TaskTemplate: { ContainerSpec },
+  });
+}
+
+function start(spec: ServiceSpec) {
+  const world = new World();
+  world.setFeatureLevel(LEVEL_0_4);
+  const nodes = world.addNodes(2);
+  const now = () => world.clock.now();
+  const apply = (transaction: Transaction | undefined) => world.apply(transaction === undefined ? [] : [transaction]);
+  const setRepository = (Location: string) =>
+    apply(
+      repositoryUpdate(
+        world.view,
+        { Spec: { Location, Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } },
+        now(),
+      ),
+    );
+  setRepository('/backups');
+  const { ID } = world.createService(spec);
+  world.run(10);
+  const record = <Input, Result>(job: LeaderJob<Input, Result>, key: string, outcome: JobOutcome<Result>) =>
+    apply(job.record(world.view, key, outcome, { now: now(), random: world.random }));
+  const home = world.node(world.assignedTask(ID).NodeID);
+  const other = nodes.find((node) => node.ID !== home.ID) as Node;
+  return { world, ID, now, apply, setRepository, record, home, other };
+}
+
+describe('the schedule', () => {
+  function startHourly() {
+    const context = start(database({ 'ruche.backup.schedule': '@hourly' }));
+    const { world, ID, now, record, home } = context;
+    const finish = (...errors: string[]) => {
+      const snapshot = { ID: 'a', Kind: 'files', NodeID: home.ID, Volumes: ['data'], SizeBytes: 1, At: now() } as const;
+      const result = { startedAt: now(), snapshots: errors.length === 0 ? [snapshot] : [], errors };
+      record(backups, ID, { kind: 'succeeded', result });
+    };
+    const dueAt = () => backups.dueAt(world.view, ID, undefined) ?? Number.NaN;
+    return { ...context, finish, dueAt, midnight: now() - 10_000 };
+  }
+
+  test('starts at the next scheduled time, and makes up for an outage with one backup', () => {
+    const { world, ID, finish, dueAt, midnight } = startHourly();
+    expect(dueAt()).toBe(midnight + HOUR_MS);
+    expect(backupStateOf(world.view, ID)?.overdueAt).toBe(midnight + HOUR_MS + OVERDUE_GRACE_MS);
+    world.run(5.5 * 3600);
+    expect(dueAt()).toBe(midnight + HOUR_MS);
+    finish();
+    expect(dueAt()).toBe(midnight + 6 * HOUR_MS);
+  });
+
+  test('retries with growing delays until the next scheduled time, and remembers the last good snapshot', () => {
+    const { world, ID, now, finish, dueAt, midnight } = startHourly();
+    finish();
+    const delaysInMinutes = [1, 2, 3].map(() => {
+      finish('broken');
+      return (dueAt() - now()) / 60_000;
+    });
+    expect(delaysInMinutes).toEqual([1, 4, 16]);
+    finish('broken');
+    expect(dueAt()).toBe(midnight + HOUR_MS);
+    expect(backupStateOf(world.view, ID)?.record).toMatchObject({ SucceededAt: now(), Snapshots: [{ ID: 'a' }] });
+  });
+
+  test('serves a request once, and uses its options only for that attempt', () => {
+    const { world, ID, now, apply, finish, dueAt } = startHourly();
+    const request = () => apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: true }, now()));
+    request();
+    expect([dueAt(), backups.input(world.view, ID)]).toMatchObject([0, { copiesFiles: true }]);
+    expect(request).toThrow('already in progress');
+    finish();
+    expect(dueAt()).toBeGreaterThan(now());
+    expect(backups.input(world.view, ID)).toMatchObject({ copiesFiles: false });
+  });
+
+  test('shows the last backup of a volume after its service was renamed, but not for another repository', () => {
+    const { world, ID, now, record, home, setRepository } = startHourly();
+    const VolumeIDs = Array.from(world.view.list('volumeRecord'), (volume) => volume.ID);
+    const snapshot = {
+      ID: 'a',
+      Kind: 'dump',
+      NodeID: home.ID,
+      Volumes: ['data'],
+      VolumeIDs,
+      SizeBytes: 1,
+      At: now(),
+    } as const;
+    record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots: [snapshot], errors: [] } });
+    world.removeService(ID);
+    record(backups, ID, { kind: 'succeeded', result: undefined });
+    world.createService(database({}, 1, 'data', 'postgres'));
+    world.run(30);
+    expect(lastBackupOf(world.view, home.ID, 'data')).toMatchObject({ Kind: 'dump' });
+    setRepository('/other');
+    expect(lastBackupOf(world.view, home.ID, 'data')).toBeUndefined();
+  });
+
+  test('does not count a backup in another repository, and deletes the record of a removed service', () => {
+    const { world, ID, finish, setRepository, record } = startHourly();
+    finish();
+    setRepository('/other');
+    expect(backupStateOf(world.view, ID)?.record).toBeUndefined();
+    world.removeService(ID);
+    expect(backups.input(world.view, ID)).toEqual({ kind: 'forget' });
+    record(backups, ID, { kind: 'succeeded', result: undefined });
+    expect(world.view.count('backupRecord')).toBe(0);
+  });
+});
+
+describe('the status', () => {
+  function begin() {
+    const context = start(database({ 'ruche.backup.schedule': '@hourly' }));
+    const { world, ID, now, record, home } = context;
+    const VolumeIDs = Array.from(world.view.list('volumeRecord'), (volume) => volume.ID);
+    const problems = () => backupWarnings(world.view, now(), undefined).problems.map(({ Message }) => Message);
+    const save = (SizeBytes: number) => {
+      const snapshot = {
+        ID: 'a',
+        Kind: 'dump',
+        NodeID: home.ID,
+        Volumes: ['data'],
+        VolumeIDs,
+        SizeBytes,
+        At: now(),
+      } as const;
+      record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots: [snapshot], errors: [] } });
+      return problems().length;
+    };
+    return { ...context, problems, save };
+  }
+
+  test('reports a backup that has shrunk until it recovers, or until a user repeats it', () => {
+    const { world, ID, now, apply, save, problems } = begin();
+    expect([9_000, 8_000, 700, 700, 8_000, 700].map(save)).toEqual([0, 0, 1, 1, 0, 1]);
+    expect(problems()).toEqual([expect.stringContaining('has shrunk')]);
+    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
+    expect(save(700)).toBe(0);
+  });
+
+  test('warns that a recovery leaves out the backups of a global service on several nodes', () => {
+    const { world, now, record, home, other } = begin();
+    const spec = database({ 'com.docker.stack.namespace': 'shop' }, 1, 'cache', 'agent');
+    const { ID } = world.createService({ ...spec, Mode: { Global: {} } });
+    const warningsAfterSaving = (...nodes: Node[]) => {
+      const snapshot = { ID: 'a', Kind: 'files', Volumes: ['cache'], SizeBytes: 1, At: now() } as const;
+      const snapshots = nodes.map((node) => ({ ...snapshot, NodeID: node.ID }));
+      record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots, errors: [] } });
+      return backupStatuses(world.view, now()).flatMap(({ Warnings = [] }) => Warnings);
+    };
+    expect(warningsAfterSaving(home)).toEqual([]);
+    expect(warningsAfterSaving(home, other)).toEqual([expect.stringContaining('the global service agent')]);
+  });
+
+  test('reports damage through new settings and failed checks, and then the backups that the repair has deleted', () => {
+    const { world, home, apply, record, setRepository, save, problems } = begin();
+    const job = maintenanceJob({ maintain: noIo, verify: noIo });
+    save(1);
+    record(job, '', { kind: 'succeeded', result: { damage: { Reason: 'broken', Snapshots: [] } } });
+    setRepository('/backups');
+    record(job, '', { kind: 'failed', error: new Error('unreachable'), failures: 1 });
+    expect(problems()).toContainEqual(expect.stringContaining('ruche backup verify --repair'));
+    apply(verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } }));
+    expect(() => verificationUpdate(world.view, { ID: 'w' })).toThrow('already being verified');
+    record(job, '', { kind: 'succeeded', result: {} });
+    expect(problems()).toEqual([expect.stringContaining('a repair has deleted it')]);
+    expect(lastBackupOf(world.view, home.ID, 'data')).toBeUndefined();
+    expect(save(1)).toBe(0);
+  });
+});
+
+describe('the plan of a backup', () => {
+  const volumesOf = ({ world, ID }: ReturnType<typeof start>) =>
+    planBackup(world.view, world.service(ID), false).targets.flatMap(({ volumes }) => volumes.map(({ Name }) => Name));
+
+  test('has the volume of each slot, and a shared volume once for each node', () => {
+    expect(volumesOf(start(database({}, 3, 'data-{{.Task.Slot}}')))).toEqual(['data-1', 'data-2', 'data-3']);
+    expect(volumesOf(start(database({}, 4)))).toEqual(['data', 'data']);
+  });
+
+  test('has the volume of a service that is scaled to zero', () => {
+    const context = start(database());
+    context.world.updateService(context.ID, () => database({}, 0));
+    context.world.run(60);
+    expect(volumesOf(context)).toEqual(['data']);
+  });
+
+  test('reports a replica whose node is down, and keeps the others', () => {
+    const { world, ID, home } = start(database({}, 2));
+    world.loseNode(home.ID);
+    world.run(30);
+    expect(planBackup(world.view, world.service(ID), false)).toMatchObject({
+      targets: [{ slot: 2 }],
+      errors: [`db.1 has its data on ${home.Description?.Hostname}, which is down`],
+    });
+  });
+
+  test('runs no new command in a task of an earlier spec, which may have more privileges', () => {
+    const { world, ID, apply } = start(database());
+    const task = world.assignedTask(ID);
+    const object = {
+      ...task,
+      Status: { ...task.Status, ContainerStatus: { ContainerID: 'c' as ContainerId, PID: 1, ExitCode: 0 } },
+    };
+    apply({ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] });
+    const labels = { 'ruche.backup.command': 'dump' };
+    world.updateService(ID, () => database(labels));
+    expect(planBackup(world.view, world.service(ID), false).targets).toMatchObject([{ dump: { command: 'dump' } }]);
+    world.updateService(ID, () => database(labels, 1, 'other'));
+    expect(planBackup(world.view, world.service(ID), false).targets).toMatchObject([{ dump: { command: 'dump' } }]);
+    world.updateService(ID, () => database({ 'ruche.backup.command': 'new' }, 1, 'other'));
+    expect(planBackup(world.view, world.service(ID), false).errors).toEqual([expect.stringContaining('earlier spec')]);
+  });
+});
+
+describe('a restore', () => {
+  const snapshotFrom = (NodeID: NodeId): BackupSnapshot => ({
+    ...{ ID: 'abc', Time: '', Kind: 'files', ClusterID: '', NodeID, Hostname: 'old' },
+    ...{ Service: 'db', Slot: 1, Volume: 'data', Path: '/data.tar', SizeBytes: 1 },
+  });
+
+  function begin(context: ReturnType<typeof start>, node: Node) {
+    const { world, now, apply, record, home } = context;
+    const { spec } = planRestore(world.view, { snapshots: [snapshotFrom(home.ID)], node, name: undefined });
+    apply(restoreCreation(world.view, 'r', spec, now()));
+    const stored = () => world.view.get('volumeRestore', 'r') ?? expect.unreachable();
+    const succeed = (result = {}) => record(restores, 'r', { kind: 'succeeded', result });
+    const reachSwap = () => {
+      succeed({ receipts: ['1-1'] });
+      world.run(30);
+      expect(restores.dueAt(world.view, 'r', undefined)).toBe(0);
+      succeed();
+    };
+    const fail = () => record(restores, 'r', { kind: 'failed', error: new Error('lost'), failures: 1 });
+    const cancel = (isForced: boolean) =>
+      apply(restoreCancellation(world.view, stored(), isForced, { now: now(), random: world.random }));
+    return { spec, stored, succeed, reachSwap, fail, cancel };
+  }
+  const nodesOf = ({ world, ID }: ReturnType<typeof start>) => world.running(ID).map(({ NodeID }) => NodeID);
+
+  test('stops the task only after staging, and swaps only after the task has stopped', () => {
+    const context = start(database());
+    const { world, home } = context;
+    const { succeed } = begin(context, home);
+    world.run(30);
+    expect(nodesOf(context)).toEqual([home.ID]);
+    succeed({ receipts: ['1-1'] });
+    expect(restores.dueAt(world.view, 'r', undefined)).toBeUndefined();
+  });
+
+  test('moves the replica, which stays with the restored data when its old node returns', () => {
+    const context = start(database());
+    const { world, ID, home, other } = context;
+    world.loseNode(home.ID);
+    world.run(30);
+    const { reachSwap, succeed } = begin(context, other);
+    reachSwap();
+    succeed({ swap: { keptVolumes: [] } });
+    world.agents.powerOn(home.ID);
+    world.setState(home.ID, 'ready');
+    world.run(90);
+    expect(nodesOf(context)).toEqual([other.ID]);
+    world.agents.exit(world.assignedTask(ID), 1);
+    world.run(30);
+    expect(nodesOf(context)).toEqual([other.ID]);
+  });
+
+  test.each(['before', 'during'])('continues the record of a service that is renamed just %s it', (when) => {
+    const context = start(database());
+    const { world, other } = context;
+    const [{ ID: recordId } = expect.unreachable()] = world.view.list('volumeRecord');
+    const early = when === 'during' ? begin(context, other) : undefined;
+    world.removeService(context.ID);
+    world.run(30);
+    if (when === 'before') world.agents.setBehavior('web:1', { startMs: 20_000 });
+    const { ID } = world.createService(database({}, 1, 'data', 'postgres'));
+    world.run(5);
+    const { reachSwap, succeed } = early ?? begin(context, other);
+    reachSwap();
+    succeed({ swap: { keptVolumes: [] } });
+    world.run(60);
+    expect(nodesOf({ ...context, ID })).toEqual([other.ID]);
+    expect([...world.view.list('volumeRecord')]).toMatchObject([{ ID: recordId, NodeID: other.ID }]);
+  });
+
+  test('returns the replica to its old data if the node refuses the swap', () => {
+    const context = start(database());
+    const { reachSwap, succeed, stored } = begin(context, context.other);
+    reachSwap();
+    succeed({ swap: { refusal: 'it is busy' } });
+    context.world.run(30);
+    expect(nodesOf(context)).toEqual([context.home.ID]);
+    expect(stored().Status).toMatchObject({
+      Phase: 'failed',
+      Error: 'it is busy; no data was changed',
+      NeedsCleanup: true,
+    });
+  });
+
+  test('holds the task while the outcome of the swap is unknown, until a user abandons it', () => {
+    const context = start(database());
+    const { reachSwap, fail, cancel, stored } = begin(context, context.home);
+    reachSwap();
+    expect(() => cancel(true)).toThrow('already replacing');
+    fail();
+    context.world.changeLeader();
+    context.world.run(3600);
+    expect([nodesOf(context), stored().Status.Phase]).toEqual([[], 'swapping']);
+    expect(() => cancel(false)).toThrow('--yes');
+    cancel(true);
+    context.world.run(30);
+    expect(nodesOf(context)).toEqual([context.home.ID]);
+  });
+
+  test('releases the task if the target node is removed', () => {
+    const context = start(database());
+    const { reachSwap, succeed } = begin(context, context.other);
+    reachSwap();
+    context.world.removeNode(context.other.ID);
+    succeed();
+    context.world.run(30);
+    expect(nodesOf(context)).toEqual([context.home.ID]);
+  });
+
+  test('rejects a second restore of the same replica', () => {
+    const context = start(database());
+    begin(context, context.home);
+    expect(() => begin(context, context.other)).toThrow('restore r is changing the same volume or service');
+  });
+
+  test('moves the services that share the volume together', () => {
+    const { world, home, other } = start(database());
+    world.createService(database({ 'ruche.volume.nodes': home.Description?.Hostname ?? '' }, 1, 'data', 'worker'));
+    world.run(10);
+    const request = { snapshots: [snapshotFrom(home.ID)], node: other };
+    expect(planRestore(world.view, { ...request, name: undefined }).moved.toSorted()).toEqual(['db.1', 'worker.1']);
+    expect(planRestore(world.view, { ...request, name: 'copy' })).toMatchObject({ moved: [], restarted: [] });
+  });
+
+  test("refuses to move a replica onto another replica's data", () => {
+    const context = start(database({}, 2));
+    expect(() => begin(context, context.other)).toThrow('db.2 has its own data in that volume');
+  });
+});
+
+describe('an import', () => {
+  function begin() {
+    const context = start(database());
+    const { world, apply, now, home, record } = context;
+    apply(repositoryUpdate(world.view, undefined, now()));
+    const { spec } = planImport(world.view, { name: 'shop_data', stack: 'shop', node: home });
+    apply(restoreCreation(world.view, 'i', spec, now()));
+    const stored = () => world.view.get('volumeRestore', 'i') ?? expect.unreachable();
+    const succeed = (result = {}) => record(restores, 'i', { kind: 'succeeded', result });
+    return { ...context, stored, succeed };
+  }
+
+  test('keeps a service that is deployed during the upload waiting for the data', () => {
+    const { world, apply, now, home, stored, succeed } = begin();
+    const { ID } = world.createService(database({}, 1, 'shop_data', 'shop_db'));
+    world.run(10);
+    expect(world.live(ID)[0]?.Status.Err).toContain('import i is in progress');
+    apply(stagingCompletion(world.view, stored(), ['1-1'], now()));
+    succeed();
+    succeed({ swap: { keptVolumes: [] } });
+    world.run(10);
+    expect(world.running(ID)).toMatchObject([{ NodeID: home.ID }]);
+  });
+
+  test('fails once its manager no longer extends the deadline', () => {
+    const { world, apply, now, stored, succeed } = begin();
+    world.run(50);
+    apply(uploadRenewal(stored(), now()));
+    expect(restores.dueAt(world.view, 'i', undefined)).toBe(now() + UPLOAD_LEASE_MS);
+    world.run(50);
+    succeed();
+    expect(stored().Status.Phase).toBe('staging');
+    world.run(11);
+    succeed();
+    expect(stored().Status).toMatchObject({ Phase: 'failed', NeedsCleanup: true });
+  });
+
+  test('goes to another node than the volume only if that node is lost', () => {
+    const { world, home, other } = start(database());
+    const plan = (node?: Node) => planImport(world.view, { name: 'data', stack: undefined, node });
+    expect(plan()).toMatchObject({ spec: { NodeID: home.ID }, restarted: ['db.1'] });
+    expect(() => plan(other)).toThrow('is in use on');
+    world.loseNode(home.ID);
+    world.run(30);
+    expect(plan(other).moved).toEqual(['db.1']);
+  });
+});

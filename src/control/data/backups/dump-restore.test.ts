@@ -1,0 +1,188 @@
+import { expect, test } from 'vitest';
+import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { type BackupSnapshot, DEFAULT_RETENTION, type Node, type VolumeRestore } from '../../../model/index.ts';
+import type { Transaction } from '../../../store/index.ts';
+import { holdCreation } from '../../volumes/holds/index.ts';
+import { volumeCheckJob } from '../../volumes/records/index.ts';
+import { START_TIMEOUT_MS } from './dump-restore.ts';
+import {
+  backupJob,
+  loadStart,
+  planRestore,
+  repositoryUpdate,
+  restoreCancellation,
+  restoreCreation,
+  restoreJob,
+} from './index.ts';
+
+const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
+const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
+const web = service('web', 'web:1');
+
+function database(key = 'db', volumes = ['shop_data']) {
+  const Labels = {
+    'ruche.volume.affinity': 'require',
+    'ruche.backup.schedule': '@daily',
+    'ruche.backup.restore-command': 'load',
+  };
+  const Mounts = volumes.map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }) as const);
+  return service(key, 'db:1', { Labels, container: { Mounts } });
+}
+
+function deploy(db = database()) {
+  const world = new StackWorld();
+  world.deploy([db, web]);
+  const context = () => ({ now: world.clock.now(), random: world.random });
+  const apply = (transaction: Transaction | undefined) => world.apply(transaction ? [transaction] : []);
+  const settings = { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } };
+  apply(repositoryUpdate(world.view, settings, world.clock.now()));
+  const records = () => [...world.view.list('volumeRecord')];
+  const home = world.node(world.assignedTask(world.named('db').ID).NodeID);
+  const snapshot: BackupSnapshot = {
+    ...{ ID: 'abc', Time: '', Kind: 'dump', ClusterID: '', NodeID: home.ID, Hostname: '', Path: '/dump', SizeBytes: 1 },
+    ...{ Stack: 'shop', Service: 'shop_db', Slot: 1, VolumeIDs: records().map(({ ID }) => ID) },
+  };
+  const plan = (node?: Node, volumes?: string[]) =>
+    planRestore(world.view, { snapshots: [snapshot], node, name: undefined, volumes });
+  const stored = () => world.view.get('volumeRestore', 'r') ?? expect.unreachable();
+  return {
+    world,
+    home,
+    other: world.addNode(),
+    apply,
+    records,
+    plan,
+    stored,
+    begin: (node?: Node) => apply(restoreCreation(world.view, 'r', plan(node).spec, world.clock.now())),
+    cancel: (isForced = false) => apply(restoreCancellation(world.view, stored(), isForced, context())),
+    fail: () =>
+      apply(restores.record(world.view, 'r', { kind: 'failed', error: new Error('broken'), failures: 1 }, context())),
+    nodesOf: (key: string) => world.running(world.named(key).ID).map(({ NodeID }) => NodeID),
+    /** Lets each step succeed when it is due, with a new leader each time. */
+    reach(phase: VolumeRestore['Status']['Phase']) {
+      const result = { receipts: ['1-1'], swap: { keptVolumes: ['kept'] } };
+      for (let round = 0; round < 20 && stored().Status.Phase !== phase; round++) {
+        const isDue = (restores.dueAt(world.view, 'r', undefined) ?? Number.NaN) <= world.clock.now();
+        if (isDue) apply(restores.record(world.view, 'r', { kind: 'succeeded', result }, context()));
+        world.run(15);
+        world.changeLeader();
+      }
+      expect(stored().Status.Phase).toBe(phase);
+    },
+  };
+}
+
+test('runs only the database until the dump is loaded, and holds jobs, backups and deployments', () => {
+  const { world, home, begin, reach, nodesOf } = deploy();
+  world.createService(
+    service('report', 'web:1', { Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } } }).Spec ?? {},
+  );
+  world.createService(job('once', 'web:1').Spec ?? {});
+  world.run(10);
+  expect(nodesOf('report')).toHaveLength(1);
+  begin();
+  reach('loading');
+  world.createService(job('migrate', 'web:1').Spec ?? {});
+  world.run(60);
+  const keys = ['db', 'web', 'report', 'migrate'];
+  expect(keys.map(nodesOf)).toEqual([[home.ID], [], [], []]);
+  expect(world.live(world.named('migrate').ID)[0]?.Status.Err).toContain('waiting for restore r');
+  const backupInput = () => backupJob({ backUp: noIo }).input(world.view, world.named('db').ID);
+  expect(backupInput()).toBeUndefined();
+  expect(() => world.start([database()])).toThrow('a dump is being restored');
+  const [loader] = world.running(world.named('db').ID);
+  reach('complete');
+  expect(keys.flatMap(nodesOf)).toHaveLength(4);
+  expect(world.running(world.named('db').ID)[0]?.ID).not.toBe(loader?.ID);
+  expect(backupInput()).toBeDefined();
+  // Its restart policy forbids a second attempt.
+  expect(nodesOf('once')).toEqual([]);
+});
+
+test('loads a dump while another operation holds the stack', () => {
+  const { world, apply, begin, reach, nodesOf } = deploy();
+  const hold = holdCreation(world.view, 'other', { Slots: [], Stack: 'shop', Reason: 'a test' }, world.clock.now());
+  apply({ preconditions: [], changes: [hold] });
+  world.run(30);
+  begin();
+  reach('complete');
+  expect(['db', 'web'].flatMap(nodesOf)).toEqual([]);
+});
+
+test('never runs the command twice', () => {
+  const { world, apply, begin, reach } = deploy();
+  begin();
+  reach('loading');
+  apply(loadStart(world.view, 'r'));
+  expect(() => loadStart(world.view, 'r')).toThrow('interrupted');
+});
+
+test.each([
+  'starting',
+  'loading',
+  'restarting',
+  'resuming',
+] as const)('returns to the previous node and its copy if it is canceled while %s', (phase) => {
+  const { world, home, other, begin, reach, cancel, nodesOf, records } = deploy();
+  const [{ ID, Generation, Claims } = expect.unreachable()] = records();
+  begin(other);
+  reach(phase);
+  expect(volumeCheckJob({ check: noIo, supersede: noIo }).input(world.view, home.ID)).toBeUndefined();
+  cancel();
+  reach('failed');
+  expect(records()).toMatchObject([{ ID, Generation, Claims, NodeID: home.ID, State: 'marked', OldCopies: [] }]);
+  expect([nodesOf('db'), nodesOf('web').length]).toEqual([[home.ID], 1]);
+});
+
+test('waits for lost data again after a failure, instead of starting empty', () => {
+  const { world, home, other, begin, reach, fail, nodesOf } = deploy();
+  world.loseNode(home.ID);
+  world.removeNode(home.ID);
+  world.run(30);
+  begin(other);
+  reach('loading');
+  fail();
+  reach('failed');
+  world.run(600);
+  expect(nodesOf('db')).toEqual([]);
+});
+
+test.each<[string, (world: StackWorld) => void]>([
+  ['the task has ended', (world) => world.agents.exit(world.assignedTask(world.named('db').ID), 1)],
+  ['was not ready within', (world) => world.run(START_TIMEOUT_MS / 1_000)],
+  ['changed or removed', (world) => world.removeService(world.named('db').ID)],
+])('reverts with the reason "%s"', (reason, disturb) => {
+  const { world, begin, reach, stored } = deploy();
+  if (reason.includes('ready')) world.agents.setBehavior('db:1', { startMs: 2 * START_TIMEOUT_MS });
+  begin();
+  reach('starting');
+  disturb(world);
+  world.run(10);
+  reach('reverting');
+  expect(stored().Status.Failure).toContain(reason);
+});
+
+test('expects a mark that the node lacks if a reversal is abandoned, so that no task uses half of a dump', () => {
+  const { world, home, begin, reach, fail, cancel, records } = deploy();
+  begin();
+  reach('loading');
+  world.loseNode(home.ID);
+  reach('reverting');
+  fail();
+  expect(cancel).toThrow('--yes');
+  cancel(true);
+  expect([records(), world.view.count('volumeHold')]).toMatchObject([[{ Generation: 3, State: 'marked' }], 0]);
+});
+
+test('reaches a service that was renamed since the backup', () => {
+  const { world, plan } = deploy();
+  world.deploy([database('postgres'), web]);
+  expect(plan().spec.Dump?.ServiceID).toBe(world.named('postgres').ID);
+});
+
+test('empties one of several volumes only if the user names it', () => {
+  const { plan } = deploy(database('db', ['shop_data', 'shop_uploads']));
+  expect(plan).toThrow('--volume');
+  expect(() => plan(undefined, ['blog_data'])).toThrow('does not write to');
+  expect(plan(undefined, ['shop_data']).spec.Volumes).toMatchObject([{ Volume: { Name: 'shop_data' } }]);
+});

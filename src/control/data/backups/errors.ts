@@ -1,0 +1,54 @@
+import { type CodeOf, defineErrors, messageOf, sanitizeLine } from '../../../base/index.ts';
+
+export const backupError = defineErrors({
+  'backup-repository-missing': {
+    kind: 'conflict',
+    message: () =>
+      'the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
+  },
+  'backup-in-rehearsal': {
+    kind: 'conflict',
+    message: () => 'this cluster is the rehearsal of a recovery, so it only reads the backup repository',
+  },
+  'backup-repository-busy': {
+    kind: 'conflict',
+    message: ({ id }: { id: string }) => `restore ${id} is reading from the repository; wait for it, or cancel it`,
+  },
+  'backup-already-requested': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) =>
+      `a backup of ${service} is already in progress; wait for it, or run: ruche volume backup --cancel ${service}`,
+  },
+  'backup-not-requested': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) => `no requested backup of ${service} is in progress`,
+  },
+  'backup-verification-busy': {
+    kind: 'conflict',
+    message: () => 'the repository is already being verified; wait for that, or run: ruche backup verify --cancel',
+  },
+  'restore-impossible': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'restore-too-many': {
+    kind: 'conflict',
+    message: ({ limit }: { limit: number }) => `${limit} restores are already in progress; wait for one of them`,
+  },
+  'restore-not-cancelable': {
+    kind: 'conflict',
+    message: ({ id, reason }: { id: string; reason: string }) => `restore ${id} cannot be canceled, because ${reason}`,
+  },
+});
+
+export const impossible = (reason: string) => backupError('restore-impossible', { reason });
+
+const MAX_ERROR_CHARACTERS = 800;
+
+/** Returns the text of a failure as it is stored. It can quote a node, a container or restic. */
+export function storedError(error: unknown): string {
+  return sanitizeLine(messageOf(error)).slice(0, MAX_ERROR_CHARACTERS);
+}
+
+declare module '../../../base/index.ts' {
+  interface ErrorCodes {
+    backup: CodeOf<typeof backupError>;
+  }
+}

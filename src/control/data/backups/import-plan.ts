@@ -1,0 +1,74 @@
+import { formatList } from '../../../base/index.ts';
+import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import {
+  findClaim,
+  hasVolumeHost,
+  hostnameOfData,
+  isLeftBehind,
+  replicasWithVolumes,
+} from '../../volumes/records/index.ts';
+import { impossible } from './errors.ts';
+import { planReplacement, type RestorePlan } from './restore-plan.ts';
+
+export interface ImportTarget {
+  readonly name: string;
+  /** By default, the node that has the volume, or the only node. */
+  readonly node: Node | undefined;
+  /** The owner of a new volume. It is never guessed from the name, because a volume of the wrong stack would be ignored. */
+  readonly stack: string | undefined;
+}
+
+/**
+ * Plans an import, which is a restore from an uploaded archive. It does not authorize. It continues the record of the volume if there is
+ * one, so that a later deployment never has to choose between the imported data and an older copy.
+ *
+ * @throws {RucheError} `restore-impossible`
+ */
+export function planImport(view: View, target: ImportTarget): RestorePlan {
+  const { name } = target;
+  if (!VOLUME_NAME.test(name))
+    throw impossible(
+      'a volume name must match [a-zA-Z0-9][a-zA-Z0-9_.-]+; to fill a host path, copy the files to its node',
+    );
+  const record = chooseRecord(view, target);
+  const stack = record === undefined ? target.stack : record.Stack;
+  if (target.stack !== undefined && target.stack !== stack)
+    throw impossible(
+      `volume ${name} already exists, and it does not belong to the stack ${target.stack}; omit --stack`,
+    );
+  if (record === undefined && stack !== undefined && !name.startsWith(`${stack}_`))
+    throw impossible(
+      `the volume ${name} of the stack ${stack} is named ${stack}_${name}; use that name, or omit --stack if the Compose file sets another one`,
+    );
+
+  const node = chooseNode(view, target, record);
+  const replicas = replicasWithVolumes(view);
+  const origin = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
+  const volumes = [{ name, ...(record && { RecordID: record.ID }) }];
+  const plan = planReplacement(replicas, { node, origin, stack, volumes });
+  if (record !== undefined || stack !== undefined) return plan;
+  const warning = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
+  return { ...plan, warnings: [...plan.warnings, warning] };
+}
+
+function chooseRecord(view: View, { name, node }: ImportTarget): VolumeRecord | undefined {
+  const copies = [...view.find('volumeRecord', 'volume', name)].filter((record) => !isLeftBehind(record));
+  if (copies.length <= 1) return copies[0];
+  const chosen = copies.find(({ NodeID }) => NodeID === node?.ID);
+  if (chosen !== undefined) return chosen;
+  const hostnames = copies.map((copy) => hostnameOfData(view, copy)).sort();
+  throw impossible(`${name} is on ${formatList(hostnames)}; choose one of them with --node`);
+}
+
+function chooseNode(view: View, { name, node }: ImportTarget, record: VolumeRecord | undefined): Node {
+  const home = record && view.get('node', record.NodeID);
+  const isInUse = home?.Status.State === 'ready' && record !== undefined && record.Claims.length > 0;
+  if (isInUse && node !== undefined && node.ID !== home.ID)
+    throw impossible(`${name} is in use on ${nameOf('node', home)}; omit --node, or first run: ruche volume move`);
+  const nodes = [...view.list('node')].filter(hasVolumeHost);
+  const chosen = node ?? home ?? (nodes.length === 1 ? nodes[0] : undefined);
+  if (chosen === undefined)
+    throw impossible(`choose the node for ${name} with --node; the services that mount it will run there`);
+  return chosen;
+}

@@ -1,0 +1,117 @@
+import type { Instant } from '../../../base/index.ts';
+import {
+  BACKUP_REPOSITORY_ID,
+  isRehearsal,
+  type RepositoryDamage,
+  type SavedSnapshot,
+  type VerificationRequest,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
+import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
+import { backupError, storedError } from './errors.ts';
+import { findRepository, requireNoRehearsal, requireRepository } from './state.ts';
+
+const HOUR_MS = 3_600_000;
+const INTERVAL_MS = 24 * HOUR_MS;
+/** Each is one change in a transaction. */
+const MAX_CORRECTED_RECORDS = 190;
+
+export interface MaintenanceResult {
+  readonly damage?: RepositoryDamage | undefined;
+}
+
+/** Both methods wait until no backup or restore uses the repository. They reject if they cannot tell whether it is damaged. */
+export interface MaintenanceIo {
+  /** Reads a share of the data, or all of it if damage is known. If it is intact, expires this cluster's snapshots. */
+  maintain(signal: AbortSignal): Promise<MaintenanceResult>;
+  /** Reads all data, after a repair if the request has one. */
+  verify(request: VerificationRequest, signal: AbortSignal): Promise<MaintenanceResult>;
+}
+
+interface MaintenanceInput {
+  readonly version: number;
+  readonly request?: VerificationRequest;
+}
+
+/** Checks the repository and applies the retention: when it is set, and then once a day. It also serves requests to verify it. */
+export function maintenanceJob(io: MaintenanceIo): LeaderJob<MaintenanceInput, MaintenanceResult> {
+  return {
+    name: 'backup-maintenance',
+    timeoutMs: 12 * HOUR_MS,
+    backoff: { initialMs: 60_000, maxMs: HOUR_MS },
+    concurrency: 1,
+    keys: () => [BACKUP_REPOSITORY_ID],
+    changedKeys: ({ changes }) =>
+      changes.some(({ table }) => table === 'backupRepository' || table === 'recovery') ? [BACKUP_REPOSITORY_ID] : [],
+    input(view) {
+      const repository = findRepository(view);
+      const request = repository?.Internal.Verification;
+      // Even a check writes a lock, and the retention could expire a snapshot that a recovery has chosen.
+      if (isRehearsal(view) || (request === undefined && view.count('recovery') > 0)) return undefined;
+      return repository && { version: repository.Version.Index, ...(request && { request }) };
+    },
+    dueAt(view) {
+      const { Maintenance: last, Verification, Damage } = findRepository(view)?.Internal ?? {};
+      if (last === undefined || Verification !== undefined) return 0;
+      // A verification expires nothing, so frequent ones must not keep postponing that. The client reads its result meanwhile.
+      if (last.RequestID !== undefined && Damage === undefined) return last.At + HOUR_MS;
+      return last.Error === undefined || last.RequestID !== undefined ? last.At + INTERVAL_MS : 0;
+    },
+    perform: ({ request }, signal) => (request === undefined ? io.maintain(signal) : io.verify(request, signal)),
+    record: (view, _key, outcome, { now }) => recordMaintenance(view, outcome, now),
+  };
+}
+
+function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, now: Instant): Transaction {
+  const repository = requireRepository(view);
+  const { Verification, Damage: known, Checks = 0, ...kept } = repository.Internal;
+  const hasFailed = outcome.kind === 'failed';
+  const Damage = hasFailed ? known : outcome.result.damage;
+  const Internal = {
+    ...kept,
+    Maintenance: {
+      At: now,
+      ...(hasFailed && { Error: storedError(outcome.error) }),
+      ...(Verification && { RequestID: Verification.ID }),
+    },
+    Checks: hasFailed || Verification !== undefined ? Checks : Checks + 1,
+    ...(Damage && { Damage }),
+  };
+  const corrections = withoutSnapshots(view, Verification?.Repair?.Snapshots ?? []).slice(0, MAX_CORRECTED_RECORDS);
+  return allOf([putIfUnchanged('backupRepository', { ...repository, Internal }), ...corrections]);
+}
+
+/** Makes the last backups count as failed if a repair has deleted their snapshots, so that the scheduled ones are repeated. */
+function withoutSnapshots(view: View, ids: readonly string[]): Transaction[] {
+  const isDeleted = ({ ID }: SavedSnapshot) => ids.some((id) => id.startsWith(ID));
+  const affected = [...view.list('backupRecord')].filter(({ Spec }) => Spec.Snapshots.some(isDeleted));
+  const backups = affected.flatMap((record) => {
+    const { SucceededAt: _succeeded, Attempt, Snapshots, ...kept } = record.Spec;
+    if (Attempt === undefined) return [];
+    const failed = { ...Attempt, Error: 'its snapshot was damaged, and a repair has deleted it', Failures: 1 };
+    const Spec = { ...kept, Attempt: failed, Snapshots: Snapshots.filter((snapshot) => !isDeleted(snapshot)) };
+    return putIfUnchanged('backupRecord', { ...record, Spec });
+  });
+  const deleted = affected.flatMap(({ Spec }) => Spec.Snapshots.filter(isDeleted));
+  const volumeIds = new Set(deleted.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
+  const volumes = [...volumeIds].flatMap((id) => view.get('volumeRecord', id) ?? []);
+  return [...backups, ...volumes.map(({ LastBackup: _deleted, ...volume }) => putIfUnchanged('volumeRecord', volume))];
+}
+
+/**
+ * Returns the transaction that asks the leader to verify the repository, or that cancels the pending request if `request` is undefined.
+ *
+ * @throws {RucheError} `backup-repository-missing` or `backup-verification-busy`
+ */
+export function verificationUpdate(view: View, request: VerificationRequest | undefined): Transaction {
+  requireNoRehearsal(view);
+  const repository = requireRepository(view);
+  const { Verification: pending, ...kept } = repository.Internal;
+  if (pending !== undefined && request !== undefined && pending.ID !== request.ID)
+    throw backupError('backup-verification-busy');
+  return putIfUnchanged('backupRepository', {
+    ...repository,
+    Internal: { ...kept, ...(request && { Verification: request }) },
+  });
+}

@@ -1,0 +1,267 @@
+import {
+  type BackupSnapshot,
+  describeVolumes,
+  isJob,
+  type Mount,
+  matchesConstraints,
+  type Node,
+  nameOf,
+  projectDirectories,
+  rebuildsVolumes,
+  type Service,
+  STACK_LABEL,
+  VOLUME_NAME,
+  type VolumeRecord,
+  type VolumeRestore,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { constraintsOf } from '../../replicas/tasks/index.ts';
+import {
+  dataMountsOn,
+  findClaim,
+  isLeftBehind,
+  nameOfReplica,
+  type Replica,
+  replicasWithVolumes,
+  volumeMountsOn,
+} from '../../volumes/records/index.ts';
+import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
+import { impossible } from './errors.ts';
+
+/** Each moved slot is one change in the last transaction of a restore. */
+const MAX_HELD_SLOTS = 100;
+
+export interface RestoreRequest {
+  readonly snapshots: readonly BackupSnapshot[];
+  /** By default, the node on which the snapshot's replica has its data now, or else the one that the snapshot came from. */
+  readonly node: Node | undefined;
+  /** Another name for the volume of a single snapshot. */
+  readonly name: string | undefined;
+  /** The volumes that a dump replaces. It is needed only if the replica has other data on the node too. */
+  readonly volumes?: readonly string[] | undefined;
+}
+
+export interface RestorePlan {
+  readonly spec: VolumeRestore['Spec'];
+  readonly node: Node;
+  /** The services that use the volumes, now or afterward. For a dump, the one that loads it is first, and its whole stack follows. */
+  readonly services: readonly Service[];
+  /** The names of the replicas that restart where they are, and of those that come from another node. */
+  readonly restarted: readonly string[];
+  readonly moved: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => Source);
+
+/**
+ * Decides where snapshots are restored, and which tasks that affects. It does not authorize.
+ *
+ * Every task that mounts a volume on the node stops for the swap. The replica that a snapshot came from follows its data to the node,
+ * if it mounts the restored volume, and so do the replicas that share the volume with it.
+ *
+ * @throws {RucheError} `restore-impossible`
+ */
+export function planRestore(view: View, request: RestoreRequest): RestorePlan {
+  const { snapshots } = request;
+  const [first] = snapshots;
+  if (first === undefined) throw impossible('name at least one snapshot');
+  if (
+    snapshots.some(
+      ({ Stack, Service, Slot }) => Stack !== first.Stack || Service !== first.Service || Slot !== first.Slot,
+    )
+  )
+    throw impossible('the snapshots must come from the same replica of one service');
+
+  const replicas = replicasWithVolumes(view);
+  if (first.Kind === 'dump') return planDump(view, replicas, first, request);
+  const names = targetNames(request);
+  const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
+  // The service may have been renamed since the backup.
+  const claimant = original && replicas.find(({ key, slot }) => slot !== undefined && findClaim(original, key));
+  const namesake = findNamesake(replicas, first);
+  const origin = original?.ID === first.VolumeIDs?.[0] ? (claimant ?? namesake) : (namesake ?? claimant);
+  const node = request.node ?? defaultNode(view, origin, original ?? first);
+  const volumes = snapshots.map(({ ID, Path, SizeBytes, Volume, VolumeIDs: [RecordID] = [] }, at) => ({
+    name: names[at] ?? '',
+    ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
+    Snapshot: { ID, Path, SizeBytes },
+  }));
+  return planReplacement(replicas, { node, origin, stack: first.Stack, volumes });
+}
+
+function planDump(
+  view: View,
+  replicas: readonly Replica[],
+  snapshot: BackupSnapshot,
+  request: RestoreRequest,
+): RestorePlan {
+  if (request.snapshots.length > 1) throw impossible('a dump must be restored on its own');
+  if (request.name !== undefined) throw impossible('--as does not work with a dump; save it to a file with --output');
+  const { replica, Dump } = findLoader(view, replicas, snapshot, request.node);
+  const node = request.node ?? defaultNode(view, replica, snapshot);
+  const names = chooseEmptiedVolumes(replica, node, request.volumes);
+  const { Stack: stack } = snapshot;
+  const plan = planSwap(replicas, { node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
+  // The task must be able to start even if it stays on its node.
+  checkMove(replica, node, []);
+  const ofStack = stack === undefined ? [] : [...view.find('service', 'stack', stack)];
+  const HeldSlots = [...new Set([...plan.spec.HeldSlots, ...membersOf(replicas, replica).map(({ key }) => key)])];
+  return {
+    ...plan,
+    spec: { ...plan.spec, HeldSlots, Dump },
+    services: [...new Set([replica.service, ...plan.services, ...ofStack])],
+    warnings: [...plan.warnings, ...dumpWarnings(replica)],
+  };
+}
+
+interface Replacement {
+  readonly node: Node;
+  /** The replica that the data belongs to. */
+  readonly origin: Replica | undefined;
+  readonly stack: string | undefined;
+  readonly volumes: ReadonlyArray<Omit<VolumeRestore['Spec']['Volumes'][number], 'Volume'> & { readonly name: string }>;
+}
+
+/**
+ * Decides which of the cluster's replicas stop or move when a restore or an import puts data on a node.
+ *
+ * @throws {RucheError} `restore-impossible`
+ */
+export function planReplacement(replicas: readonly Replica[], replacement: Replacement): RestorePlan {
+  const plan = planSwap(replicas, replacement);
+  const isWriter = ({ ID }: Service) => plan.spec.MovedSlots.some(({ ServiceID }) => ServiceID === ID);
+  const replicating = plan.services.find((service) => isWriter(service) && rebuildsVolumes(service.Spec));
+  // A member that returns to older files has forgotten writes that it has confirmed to the others.
+  if (replicating !== undefined)
+    throw impossible(
+      `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name`,
+    );
+  return plan;
+}
+
+function planSwap(replicas: readonly Replica[], { node, origin, stack, volumes }: Replacement): RestorePlan {
+  const names = volumes.map(({ name }) => name);
+  if (node.Status.State !== 'ready')
+    throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
+
+  const isRestored = ({ Source = '' }: Mount) => names.includes(Source);
+  const local = replicas.filter(
+    (replica) => replica.nodeId === node.ID && volumeMountsOn(replica, node).some(isRestored),
+  );
+  const writes = (replica: Replica) => replica.slot !== undefined && dataMountsOn(replica, node).some(isRestored);
+  const sharesData = (replica: Replica) => replica.nodeId !== undefined && replica.nodeId === origin?.nodeId;
+  const mustMove = origin !== undefined && origin.nodeId !== node.ID && writes(origin);
+  const moved = mustMove
+    ? replicas.filter((replica) => replica === origin || (sharesData(replica) && writes(replica)))
+    : [];
+  for (const replica of moved) checkMove(replica, node, local);
+
+  const users = [...local, ...moved];
+  if (users.length > MAX_HELD_SLOTS)
+    throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
+  const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
+  const Volumes = volumes.map(({ name, ...source }) => ({ ...source, Volume: referenceOf(name, stack, mounts) }));
+  const spec = {
+    NodeID: node.ID,
+    Hostname: nameOf('node', node),
+    ...(stack !== undefined && { Stack: stack }),
+    Volumes,
+    HeldSlots: users.filter(({ service }) => !isJob(service.Spec)).map(({ key }) => key),
+    // A replica that has not run yet has no record, so even one that stays needs it in order to start with the data.
+    MovedSlots: users.filter(writes).map(({ service, slot = 0 }) => ({ ServiceID: service.ID, Slot: slot })),
+  };
+  return {
+    spec,
+    node,
+    services: [...new Set(users.map(({ service }) => service))],
+    restarted: local.filter(({ service }) => !isJob(service.Spec)).map(nameOfReplica),
+    moved: moved.map(nameOfReplica),
+    warnings: users.filter(writes).flatMap((replica) => warningsFor(replica, node, names)),
+  };
+}
+
+/** Finds the record of a snapshot by its ID, or else by its name if there is only one such volume. */
+export function findOriginal(
+  view: View,
+  name: string,
+  id: string | undefined,
+  stack: string | undefined,
+): VolumeRecord | undefined {
+  const isCurrent = (record: VolumeRecord) => !isLeftBehind(record) && (record.Stack ?? stack) === stack;
+  const copies = [...view.find('volumeRecord', 'volume', name)].filter(isCurrent);
+  return copies.length === 1 ? copies[0] : copies.find(({ ID }) => ID === id);
+}
+
+function targetNames({ snapshots, name, volumes }: RestoreRequest): string[] {
+  if (volumes !== undefined) throw impossible('--volume applies only to a dump');
+  const other = snapshots.find(({ Kind }) => Kind !== 'files');
+  if (other !== undefined)
+    throw impossible(
+      `snapshot ${other.ID.slice(0, 8)} is not the archive of a volume; save it to a file with --output`,
+    );
+  if (name !== undefined && snapshots.length > 1) throw impossible('--as needs exactly one snapshot');
+  const names = snapshots.map(({ Volume = '' }) => name ?? Volume);
+  if (!names.every((target) => VOLUME_NAME.test(target)))
+    throw impossible('a volume name must match [a-zA-Z0-9][a-zA-Z0-9_.-]+');
+  if (new Set(names).size < names.length) throw impossible('two of the snapshots are of the same volume');
+  return names;
+}
+
+function defaultNode(
+  view: View,
+  origin: Replica | undefined,
+  { NodeID, Hostname }: Pick<BackupSnapshot, 'NodeID' | 'Hostname'>,
+): Node {
+  const node = view.get('node', origin?.nodeId ?? NodeID);
+  if (node !== undefined) return node;
+  const which = origin?.nodeId === undefined ? Hostname : 'the node that had the data';
+  throw impossible(`${which} is not in this swarm; choose a node with --node`);
+}
+
+/** Throws if the scheduler would not start the replica with its data. */
+function checkMove(replica: Replica, node: Node, local: readonly Replica[]): void {
+  const { service } = replica;
+  const refuse = (reason: string) =>
+    impossible(`${nameOfReplica(replica)} cannot follow its data to ${nameOf('node', node)}, because ${reason}`);
+  const { Availability = 'active' } = node.Spec;
+  if (Availability !== 'active') throw refuse(`the node's availability is ${Availability}`);
+  if (!matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node))
+    throw refuse('the node does not satisfy its constraints');
+  if (volumeAffinityOf(service.Spec) === 'none') throw refuse('it has the label ruche.volume.affinity=none');
+  const sibling = local.find((other) => other.service === service);
+  if (sibling !== undefined) throw refuse(`${nameOfReplica(sibling)} has its own data in that volume`);
+}
+
+/** A new volume gets the labels that a task would have given it. */
+function referenceOf(Name: string, stack: string | undefined, mounts: readonly Mount[]) {
+  const own = mounts.filter(({ Source }) => Source === Name);
+  const hasDriver = ({ VolumeOptions: { DriverConfig: driver = {} } = {} }: Mount) =>
+    (driver.Name || 'local') !== 'local' || Object.keys(driver.Options ?? {}).length > 0;
+  if (own.some(hasDriver))
+    throw impossible(
+      `volume ${Name} has a driver or driver options; put the data in a volume with another name (in a restore, with --as)`,
+    );
+  const ofStack = own.find(({ VolumeOptions }) => VolumeOptions?.Labels?.[STACK_LABEL] === stack);
+  const byName = stack !== undefined && Name.startsWith(`${stack}_`) ? { [STACK_LABEL]: stack } : {};
+  return { Name, Labels: ofStack === undefined ? byName : (ofStack.VolumeOptions?.Labels ?? {}) };
+}
+
+function warningsFor(replica: Replica, node: Node, names: readonly string[]): string[] {
+  const name = nameOfReplica(replica);
+  const others = sourcesOf(dataMountsOn(replica, node)).filter((source) => !names.includes(source));
+  const warnings: string[] = [];
+  if (others.length > 0) {
+    const effect = replica.nodeId === node.ID ? 'keeps the current data in' : 'moves without the data in';
+    warnings.push(`${name} ${effect} ${describeVolumes(others)}`);
+  }
+  for (const { Path, Volume, Image } of projectDirectories(replica.service.Spec.TaskTemplate))
+    if (Image !== undefined && names.includes(Volume))
+      warnings.push(
+        `this also replaces the project's files in ${Path} of ${name}, and a deployment sends such a file again only after you change it`,
+      );
+  if (volumeAffinityOf(replica.service.Spec) === 'none')
+    warnings.push(`${name} has the label ruche.volume.affinity=none, so it may restart on another node`);
+  return warnings;
+}

@@ -1,0 +1,147 @@
+import type { Instant } from '../../../base/index.ts';
+import {
+  BACKUP_REPOSITORY_ID,
+  type BackupRecord,
+  type BackupRepository,
+  backupRecordId,
+  CLUSTER_BACKUP,
+  type CronSchedule,
+  clockOffsetMs,
+  cronType,
+  hasFeatureLevel,
+  isRehearsal,
+  LEVEL_0_4,
+  labelValue,
+  type Meta,
+  nextOccurrence,
+  parseInstant,
+  type RepositoryCredentials,
+  type Service,
+  STACK_LABEL,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { backupError } from './errors.ts';
+
+/** A failed backup is repeated after this time. The delay grows quickly, because each attempt may pause tasks. */
+const FIRST_RETRY_MS = 60_000;
+const RETRY_FACTOR = 4;
+/** A backup is overdue if it has not ended this long after its time, plus twice the duration of the last one. */
+export const OVERDUE_GRACE_MS = 30 * 60_000;
+
+/** Changes cause at most one backup of the cluster state in this time. */
+const MIN_STATE_INTERVAL_MS = 60_000;
+
+export function findRepository(view: View): BackupRepository | undefined {
+  return view.get('backupRepository', BACKUP_REPOSITORY_ID);
+}
+
+/** @throws {RucheError} `backup-repository-missing` */
+export function requireRepository(view: View): BackupRepository {
+  const repository = findRepository(view);
+  if (repository === undefined) throw backupError('backup-repository-missing');
+  return repository;
+}
+
+/** @throws {RucheError} `backup-in-rehearsal`, because the repository belongs to the original cluster. */
+export function requireNoRehearsal(view: View): void {
+  if (isRehearsal(view)) throw backupError('backup-in-rehearsal');
+}
+
+/** Returns the cron expression for backups of the cluster state, unless they are off. A leader of version 0.3 has no default. */
+export function clusterScheduleOf(view: View): string | undefined {
+  const repository = findRepository(view);
+  if (repository === undefined || isRehearsal(view)) return undefined;
+  const { ClusterSchedule = hasFeatureLevel(view, LEVEL_0_4) ? '@daily' : '' } = repository.Spec;
+  return ClusterSchedule || undefined;
+}
+
+/** Returns the subjects that have a schedule or a record. The service of a record may have been removed. */
+export function backupSubjects(view: View): Set<string> {
+  const subjects = new Set<string>(Array.from(view.find('service', 'has', 'backup'), ({ ID }) => ID));
+  for (const { Spec } of view.list('backupRecord')) subjects.add(Spec.Subject);
+  if (clusterScheduleOf(view) !== undefined) subjects.add(CLUSTER_BACKUP);
+  return subjects;
+}
+
+/** What the store says about the backups of a service or of the cluster state. Times are store times. */
+export interface BackupState {
+  readonly subject: string;
+  /** Undefined for the cluster state. */
+  readonly service: Service | undefined;
+  readonly schedule: CronSchedule | undefined;
+  /** Undefined unless the record describes the current repository. */
+  readonly record: BackupRecord['Spec'] | undefined;
+  readonly pendingRequest: BackupRecord['Spec']['Request'];
+  /** When the next scheduled attempt or retry starts. It is in the past while that attempt runs. */
+  readonly dueAt: Instant | undefined;
+  readonly overdueAt: Instant | undefined;
+}
+
+/** Returns `undefined` if the subject is a service that does not exist. */
+export function backupStateOf(view: View, subject: string): BackupState | undefined {
+  const service = view.get('service', subject);
+  if (service === undefined && subject !== CLUSTER_BACKUP) return undefined;
+  const repository = findRepository(view);
+  const stored = view.get('backupRecord', backupRecordId(subject))?.Spec;
+  const record = stored?.Location === repository?.Spec.Location ? stored : undefined;
+  const { Request, Attempt } = record ?? {};
+  const pendingRequest = Request?.ID === Attempt?.RequestID ? undefined : Request;
+  const configured =
+    service === undefined
+      ? cronType.parse(clusterScheduleOf(view) ?? '')
+      : labelValue(service.Spec, 'ruche.backup.schedule');
+  const schedule = isRehearsal(view) ? undefined : configured;
+  const state = { subject, service, schedule, record, pendingRequest };
+  if (schedule === undefined || repository === undefined) return { ...state, dueAt: undefined, overdueAt: undefined };
+
+  // After an outage, the first occurrence since the last attempt is in the past, which results in one late backup.
+  const offsetMs = clockOffsetMs(view);
+  const serviceUpdatedAt = (parseInstant(service?.UpdatedAt ?? '') ?? 0) - offsetMs;
+  const since = Attempt?.FinishedAt ?? Math.max(repository.Internal.SetAt, serviceUpdatedAt);
+  const scheduledAt = (nextOccurrence(schedule, since + offsetMs) ?? Number.POSITIVE_INFINITY) - offsetMs;
+  const retryAt =
+    Attempt?.Error === undefined
+      ? Number.POSITIVE_INFINITY
+      : Attempt.FinishedAt + FIRST_RETRY_MS * RETRY_FACTOR ** (Attempt.Failures - 1);
+  const dueAt = Math.min(scheduledAt, retryAt);
+  if (!Number.isFinite(dueAt)) return { ...state, dueAt: undefined, overdueAt: undefined };
+  const lastDurationMs = Attempt === undefined ? 0 : Attempt.FinishedAt - Attempt.StartedAt;
+  const overdueAt = dueAt + OVERDUE_GRACE_MS + 2 * lastDurationMs;
+  if (service !== undefined || Attempt?.Error !== undefined) return { ...state, dueAt, overdueAt };
+  if (Attempt === undefined) return { ...state, dueAt: repository.Internal.SetAt, overdueAt };
+  const changedAt = lastChangeAt(view);
+  if (changedAt <= Attempt.StartedAt) return { ...state, dueAt, overdueAt };
+  const afterChange = Math.max(changedAt, Attempt.FinishedAt + MIN_STATE_INTERVAL_MS);
+  return { ...state, dueAt: Math.min(dueAt, afterChange), overdueAt };
+}
+
+/**
+ * Returns the store time of the last change that a recovery must not miss: a deployment, or a new service spec, volume or certificate. The
+ * changes of a deployment count when it ends. It scans those objects.
+ */
+function lastChangeAt(view: View): Instant {
+  const stacks = [...view.list('stack')];
+  const deploying = new Set(
+    stacks.filter(({ Deployment }) => Deployment.Phase !== 'ended').map(({ Spec }) => Spec.Name),
+  );
+  let newest: Meta | undefined;
+  const consider = (object: Meta, stack = '') => {
+    if (object.Version.Index > (newest?.Version.Index ?? 0) && !deploying.has(stack)) newest = object;
+  };
+  for (const service of view.list('service')) consider(service, service.Spec.Labels?.[STACK_LABEL]);
+  for (const volume of view.list('volumeRecord')) consider(volume, volume.Stack);
+  for (const certificate of view.list('certificate')) consider(certificate);
+  const times = [newest?.UpdatedAt, ...stacks.map(({ History }) => History.at(-1)?.EndedAt)];
+  return Math.max(...times.map((time = '') => parseInstant(time) ?? 0)) - clockOffsetMs(view);
+}
+
+export interface RepositoryAccess {
+  readonly Location: string;
+  readonly Credentials: RepositoryCredentials;
+}
+
+/** @throws {RucheError} `backup-repository-missing` */
+export function repositoryAccess(view: View): RepositoryAccess {
+  const { Spec, Internal } = requireRepository(view);
+  return { Location: Spec.Location, Credentials: Internal.Credentials };
+}

@@ -1,0 +1,35 @@
+import type { Instant } from '../../../base/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { AvailabilityBudget } from '../../replicas/budget/index.ts';
+import { replaceTask } from '../../replicas/tasks/index.ts';
+import { allOf } from '../../runtime/writes.ts';
+import type { Replica } from '../../volumes/records/index.ts';
+
+function budgetsOf(view: View, replicas: readonly Replica[], now?: Instant) {
+  return [...Map.groupBy(replicas, ({ service }) => service)].flatMap(([service, own]) => {
+    const budget = AvailabilityBudget.of(view, service, now);
+    return budget === undefined ? [] : { service, budget, slots: own.map(({ slot = 0 }) => slot) };
+  });
+}
+
+/** Returns why the availability budgets do not let a move stop these replicas. Without `now`, brief waits do not count. */
+export function budgetRejection(view: View, replicas: readonly Replica[], now?: Instant): string | undefined {
+  for (const { service, budget, slots } of budgetsOf(view, replicas, now)) {
+    const obstacle = budget.obstacle(slots);
+    if (obstacle !== undefined)
+      return `${obstacle}; try again later, or give ${service.Spec.Name} the label ruche.max-unavailable=unlimited`;
+  }
+  return undefined;
+}
+
+/**
+ * Returns what the transaction that holds the replicas must include. It rewrites their tasks unchanged, so that a concurrent
+ * decision that still counts them as available fails.
+ */
+export function budgetGuard(view: View, replicas: readonly Replica[]): Transaction {
+  const guards = budgetsOf(view, replicas).map(({ budget, slots }) => {
+    const tasks = slots.flatMap((slot) => budget.member(slot)?.task ?? []);
+    return budget.guard(allOf(tasks.map((task) => replaceTask(task, task))));
+  });
+  return allOf(guards);
+}

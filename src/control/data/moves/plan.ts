@@ -1,0 +1,275 @@
+import { formatList } from '../../../base/index.ts';
+import {
+  dataMounts,
+  dataNameOf,
+  describeVolumes,
+  isHostPath,
+  isJob,
+  type Mount,
+  type Node,
+  nameOf,
+  projectDirectories,
+  type Service,
+  STACK_LABEL,
+  specVersionOfSlot,
+  type TaskTemplate,
+  VOLUME_NAME,
+  type VolumeMove,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findRejection } from '../../placement/scheduler/index.ts';
+import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
+import {
+  dataMountsOn,
+  nameOfReplica,
+  type Replica,
+  replicasOf,
+  replicasWithVolumes,
+} from '../../volumes/records/index.ts';
+import { budgetRejection } from './budget.ts';
+import { impossible } from './errors.ts';
+
+/** Each replica is one change in the transaction that ties the tasks to the target. */
+const MAX_REPLICAS = 100;
+const MAX_VOLUMES = 32;
+
+export interface MoveRequest {
+  readonly service: Service;
+  /** It may be omitted if the data that is not yet on the target forms one group. */
+  readonly slot: number | undefined;
+  readonly target: Node;
+  /** The move that is planned again. A replica that only reads has no node while that move holds it. */
+  readonly previous?: VolumeMove['Spec'];
+}
+
+export interface MovePlan {
+  readonly spec: VolumeMove['Spec'];
+  /** The replicas that move. */
+  readonly replicas: readonly Replica[];
+  /** The services that the move affects, or that prevent it. */
+  readonly services: readonly Service[];
+  readonly warnings: readonly string[];
+  /** Why the move cannot be done. Like the warnings, it can name any of `services`, so authorize the user before showing it. */
+  readonly rejection: string | undefined;
+}
+
+/** The replicas on one node that are connected by the volumes that they share. */
+interface Group {
+  readonly replicas: readonly Replica[];
+  /** A mount of each volume that one of them writes to, by the volume's name. */
+  readonly written: ReadonlyMap<string, Mount>;
+}
+
+const sourceOf = ({ Source = '' }: Mount) => Source;
+const hasOptions = ({ VolumeOptions }: Mount) => Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0;
+const isGlobalReplica = ({ slot }: Replica) => slot === undefined;
+
+/** Like `dataMountsOn`, but it includes the volumes that the replica only reads. */
+function localMountsOn({ service, slot }: Replica, node: Node): readonly Mount[] {
+  const { TaskTemplate } = service.Spec;
+  // Each node fetches the read-only directories of a project for itself.
+  const fetched = projectDirectories(TaskTemplate).flatMap(({ Kind, Volume }) => (Kind === 'content' ? Volume : []));
+  const Mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => !fetched.includes(sourceOf(mount)))
+    .map((mount) => ({ ...mount, ReadOnly: false }));
+  const Spec = { ...service.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { Mounts } } };
+  return dataMountsOn({ service: { ...service, Spec }, slot }, node);
+}
+
+/** Returns the replicas that would lose their data without a node. It scans the services. */
+export function replicasWithDataOn(view: View, node: Node): Array<Replica & { readonly volumes: string[] }> {
+  return replicasWithVolumes(view)
+    .filter((replica) => replica.nodeId === node.ID && !isGlobalReplica(replica))
+    .filter(({ service }) => volumeAffinityOf(service.Spec) !== 'none' && service.Internal.Run === undefined)
+    .map((replica) => ({ ...replica, volumes: dataMountsOn(replica, node).map(sourceOf) }))
+    .filter(({ volumes }) => volumes.length > 0);
+}
+
+/** Returns the templates of the tasks that a move would start on its target now. A service that is scaled to zero has none. */
+export function templatesOfMove(view: View, { Spec }: Pick<VolumeMove, 'Spec'>): TaskTemplate[] {
+  const templates = new Set<TaskTemplate>();
+  for (const key of Spec.HeldSlots) {
+    const { serviceId, slotRef } = parseSlotKey(key as SlotKey); // `planMove` has made the keys.
+    const service = view.get('service', serviceId);
+    const task = tasksInSlot(view, serviceId, slotRef).find(isLive);
+    const template = service && task && view.template(serviceId, specVersionOfSlot(service, task.Slot ?? 0));
+    if (template !== undefined) templates.add(template);
+  }
+  return [...templates];
+}
+
+/**
+ * Decides which volumes and replicas move with a service. It does not authorize.
+ *
+ * @throws {RucheError} `move-impossible` if the request does not name data that could move. Other problems are in `rejection`.
+ */
+export function planMove(view: View, request: MoveRequest): MovePlan {
+  const { service, target, previous } = request;
+  const candidates = findCandidates(view, request);
+  const [named] = candidates;
+  const source = view.get('node', named.nodeId ?? '');
+  const all = replicasWithVolumes(view);
+  const isHeld = ({ key, nodeId }: Replica) => nodeId === undefined && previous?.HeldSlots.includes(key);
+  const neighbors = all.filter((replica) => replica.nodeId === named.nodeId || isHeld(replica));
+  const group = source && findGroup(named, neighbors, source);
+  if (candidates.length > 1 && !candidates.every(({ key }) => group?.replicas.some((replica) => replica.key === key)))
+    throw impossible(
+      `${service.Spec.Name} has several replicas with their own data; name one, such as ${nameOfReplica(named)}`,
+    );
+  if (source === undefined || group === undefined)
+    throw impossible(`the node with the data of ${nameOfReplica(named)} was removed; see: ruche volume snapshot ls`);
+
+  const usersOf = (replicas: readonly Replica[], node: Node, matches: (name: string) => boolean) =>
+    replicas.filter((replica) => localMountsOn(replica, node).map(sourceOf).some(matches));
+  const isWritten = (name: string) => group.written.has(name);
+  const onTarget = all.filter(({ nodeId }) => nodeId === target.ID);
+  const occupants = usersOf(onTarget, target, isWritten);
+  const globalUsers = usersOf(neighbors.filter(isGlobalReplica), source, isWritten);
+
+  // A volume that the group only reads goes along, unless the target has its own copy in use.
+  const mounts = new Map(group.written);
+  const warnings: string[] = [];
+  const allMounts = group.replicas.flatMap((replica) => localMountsOn(replica, source));
+  for (const mount of allMounts) {
+    const name = sourceOf(mount);
+    if (mounts.has(name) || hasOptions(mount)) continue;
+    if (usersOf(onTarget, target, (other) => other === name).length === 0) mounts.set(name, mount);
+    else warnings.push(`the read-only volume ${name} is not copied, because ${nameOf('node', target)} uses its own`);
+  }
+  for (const { service: reader } of globalUsers)
+    warnings.push(`the global service ${reader.Spec.Name} keeps reading the old copy on ${nameOf('node', source)}`);
+  for (const replica of group.replicas) {
+    const own = replica.service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+    const paths = own.filter(({ Type = 'bind', ReadOnly }) => Type === 'bind' && !ReadOnly).map(sourceOf);
+    if (paths.length > 0)
+      warnings.push(`${nameOfReplica(replica)} also writes to ${formatList(paths)}, and bind mounts are not copied`);
+  }
+
+  const involved = [...group.replicas, ...globalUsers, ...occupants];
+  const services = [...new Map(involved.map((replica) => [replica.service.ID, replica.service])).values()];
+  const Stack = service.Spec.Labels?.[STACK_LABEL];
+  const held = group.replicas.filter((replica) => !isJob(replica.service.Spec));
+  const spec = {
+    ServiceID: service.ID,
+    Slot: named.slot ?? 0,
+    Replica: nameOfReplica(named),
+    ...(Stack !== undefined && { Stack }),
+    Source: { NodeID: source.ID, Hostname: nameOf('node', source) },
+    Target: { NodeID: target.ID, Hostname: nameOf('node', target) },
+    Volumes: [...mounts.keys()].sort().map((Name) => ({ Name, Labels: labelsOf(Name, allMounts) })),
+    ServiceIDs: services.map(({ ID }) => ID).sort(),
+    HeldSlots: held.map(({ key }) => key).sort(),
+  };
+  const rejection =
+    volumeRejection(mounts) ??
+    neighborRejection(group, { globalUsers, occupants }, source, target) ??
+    group.replicas.map((replica) => replicaRejection(view, replica, source, target)).find(Boolean) ??
+    placementRejection(view, group, target) ??
+    budgetRejection(view, held);
+  return { spec, replicas: group.replicas, services, warnings: [...new Set(warnings)], rejection };
+}
+
+/**
+ * Returns the labels for the copy of a volume. The mount of the stack that owns it has precedence, because the target would reject that
+ * stack's tasks if the copy belonged to another stack or to none.
+ */
+function labelsOf(name: string, mounts: readonly Mount[]): Readonly<Record<string, string>> {
+  const declared = mounts.filter((mount) => sourceOf(mount) === name).map((mount) => mount.VolumeOptions?.Labels ?? {});
+  const ofStacks = declared.filter((labels) => labels[STACK_LABEL] !== undefined);
+  const ofOwner = ofStacks.find((labels) => name.startsWith(`${labels[STACK_LABEL]}_`));
+  return ofOwner ?? ofStacks[0] ?? Object.assign({}, ...declared);
+}
+
+/** Returns the replicas that a request may refer to, in the order of their slots. */
+function findCandidates(view: View, { service, slot, target }: MoveRequest): [Replica, ...Replica[]] {
+  const name = slot === undefined ? nameOf('service', service) : `${nameOf('service', service)}.${slot}`;
+  const replicas = replicasOf(view, service).filter((replica) => slot === undefined || replica.slot === slot);
+  if (replicas.some(isGlobalReplica)) throw impossible(`${name} is a global service, so its tasks never move`);
+  if (dataMountsOn({ service, slot: slot ?? 1 }, target).length === 0)
+    throw impossible(`${name} writes to no named local volume, so it has no data to move`);
+  if (slot !== undefined && replicas.length === 0) throw impossible(`there is no replica ${name}`);
+  const placed = replicas.filter(({ nodeId }) => nodeId !== undefined);
+  if (placed.length === 0) throw impossible(`${name} has not run yet, so it has no data to move`);
+  const [first, ...others] = placed
+    .filter(({ nodeId }) => nodeId !== target.ID)
+    .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
+  if (first === undefined) throw impossible(`the data of ${name} is already on ${nameOf('node', target)}`);
+  return [first, ...others];
+}
+
+/** Two replicas belong together if they mount the same volume, and some replica on the node writes to it. */
+function findGroup(first: Replica, neighbors: readonly Replica[], node: Node): Group {
+  const movable = neighbors.filter((replica) => !isGlobalReplica(replica));
+  const writableMounts = movable.flatMap((replica) => dataMountsOn(replica, node));
+  const writable = new Map(writableMounts.map((mount) => [sourceOf(mount), mount]));
+  const volumesOf = new Map(movable.map((replica) => [replica.key, localMountsOn(replica, node).map(sourceOf)]));
+  const replicas = new Map([[first.key, first]]);
+  const written = new Map<string, Mount>();
+  // The iteration also visits the replicas that it adds.
+  for (const key of replicas.keys()) {
+    for (const name of volumesOf.get(key) ?? []) {
+      const mount = writable.get(name);
+      if (mount === undefined || written.has(name)) continue;
+      written.set(name, mount);
+      for (const other of movable) if (volumesOf.get(other.key)?.includes(name)) replicas.set(other.key, other);
+    }
+  }
+  return { replicas: [...replicas.values()], written };
+}
+
+function volumeRejection(mounts: ReadonlyMap<string, Mount>): string | undefined {
+  if (mounts.size > MAX_VOLUMES) return `a move can have at most ${MAX_VOLUMES} volumes`;
+  for (const [name, mount] of mounts) {
+    if (!VOLUME_NAME.test(name)) return `${JSON.stringify(name)} is not the name of a volume`;
+    if (hasOptions(mount)) return `volume ${name} has driver options, and only plain local volumes can be moved`;
+  }
+  return undefined;
+}
+
+function neighborRejection(
+  group: Group,
+  { globalUsers, occupants }: Record<'globalUsers' | 'occupants', readonly Replica[]>,
+  source: Node,
+  target: Node,
+): string | undefined {
+  if (group.replicas.length > MAX_REPLICAS) return `more than ${MAX_REPLICAS} tasks use the data; scale them down`;
+  const shared = (mounts: readonly Mount[]) => mounts.map(sourceOf).filter((name) => group.written.has(name));
+  for (const replica of globalUsers) {
+    const names = shared(dataMountsOn(replica, source));
+    if (names.length > 0)
+      return `the global service ${replica.service.Spec.Name} also writes to ${describeVolumes(names)}, and it cannot move`;
+  }
+  const [occupant] = occupants;
+  if (occupant === undefined) return undefined;
+  const volumes = describeVolumes(shared(localMountsOn(occupant, target)));
+  return `${nameOfReplica(occupant)} has its own data in ${volumes} on ${nameOf('node', target)}; choose another node`;
+}
+
+function replicaRejection(view: View, replica: Replica, source: Node, target: Node): string | undefined {
+  const { service } = replica;
+  const name = nameOfReplica(replica);
+  const namesOn = (node: Node) => localMountsOn(replica, node).map(sourceOf).join();
+  if (namesOn(source) !== namesOn(target)) return `the volumes of ${name} have different names on each node`;
+  if (volumeAffinityOf(service.Spec) === 'none' && dataMountsOn(replica, source).length > 0)
+    return `${name} would not stay with its data; remove its label ruche.volume.affinity=none`;
+  const path = dataMounts(service.Spec).map(dataNameOf).find(isHostPath);
+  if (path !== undefined)
+    return `${name} also has data in the host path ${path}, which cannot be moved; if it needs no copy, list it in the label ruche.volume.ignore`;
+  // A hold cannot stop the task of a job.
+  const isActiveJob =
+    isJob(service.Spec) &&
+    [...view.tasksOfService(service.ID)].some((task) => task.NodeID === source.ID && !isFinished(task));
+  return isActiveJob ? `the job ${service.Spec.Name} is using the data; try again when it has ended` : undefined;
+}
+
+/** With the default affinity, a task that does not fit on the target would start elsewhere, without its data. */
+function placementRejection(view: View, group: Group, target: Node): string | undefined {
+  const services = group.replicas.map(({ service }) => service);
+  const rejection = findRejection(view, target, services);
+  if (rejection === undefined) return undefined;
+  const reasons = rejection.reasons.map(({ text }) => text).join('; ');
+  const isConstrained = rejection.reasons.some(({ filter }) => filter === 'constraint');
+  const advice = isConstrained ? '; first change its constraints, so that both nodes satisfy them' : '';
+  return `${rejection.service.Spec.Name} cannot run on ${nameOf('node', target)} (${reasons})${advice}`;
+}

@@ -1,0 +1,74 @@
+import type { RucheError } from '../../../base/index.ts';
+import {
+  hasHttpRoutes,
+  httpRoutes,
+  portKey,
+  proxySettings,
+  type ServiceSpec,
+  type SwarmSpec,
+} from '../../../model/index.ts';
+import type { Precondition, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { unchanged } from '../../runtime/writes.ts';
+
+function proxyPorts(spec: SwarmSpec | undefined): readonly number[] {
+  const settings = proxySettings(spec);
+  return settings === undefined ? [] : [settings.HttpPort, settings.HttpsPort];
+}
+
+function publishedTcpPorts({ EndpointSpec }: ServiceSpec): readonly number[] {
+  return (EndpointSpec?.Ports ?? []).flatMap(({ Protocol = 'tcp', PublishedPort = 0 }) =>
+    Protocol === 'tcp' && PublishedPort !== 0 ? [PublishedPort] : [],
+  );
+}
+
+/** Returns an error if a service would publish a port on which the proxy listens. */
+export function findProxyPortConflict(view: View, spec: ServiceSpec): RucheError | undefined {
+  const reserved = proxyPorts(view.cluster()?.Spec);
+  const port = publishedTcpPorts(spec).find((published) => reserved.includes(published));
+  return port === undefined ? undefined : controlError('port-used-by-ingress', { port });
+}
+
+/**
+ * Returns the preconditions that keep the result of `findProxyPortConflict` valid until the commit. The ports of the current
+ * spec need none, because `checkProxyPortsFree` sees them.
+ */
+export function proxyPortPreconditions(
+  view: View,
+  spec: ServiceSpec,
+  current: ServiceSpec = {},
+): readonly Precondition[] {
+  const cluster = view.cluster();
+  const published = new Set(publishedTcpPorts(current));
+  const addsPort = publishedTcpPorts(spec).some((port) => !published.has(port));
+  return cluster !== undefined && addsPort ? [unchanged('cluster', cluster)] : [];
+}
+
+/**
+ * Checks the ports that a new swarm spec adds for the proxy. Returns the preconditions that keep them free.
+ *
+ * @throws {RucheError} `ingress-port-published` if a service publishes one of them.
+ */
+export function checkProxyPortsFree(view: View, spec: SwarmSpec): readonly Precondition[] {
+  const current = proxyPorts(view.cluster()?.Spec);
+  const added = proxyPorts(spec).filter((port) => !current.includes(port));
+  return added.map((port) => {
+    const key = portKey({ PublishedPort: port });
+    const [service] = view.find('service', 'port', key);
+    if (service !== undefined) throw controlError('ingress-port-published', { port, service: service.Spec.Name ?? '' });
+    return { kind: 'portFree', table: 'service', port: key, mode: 'ingress' };
+  });
+}
+
+/** Returns a warning if no proxy serves the routes of a spec, or if clients would send passwords unencrypted. */
+export function routeWarnings(view: View, spec: ServiceSpec): readonly string[] {
+  if (!hasHttpRoutes(spec.Labels)) return [];
+  const settings = proxySettings(view.cluster()?.Spec);
+  if (settings === undefined)
+    return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
+  // A trusted proxy may terminate TLS.
+  if (settings.TrustedProxies.length > 0) return [];
+  return httpRoutes(spec.Labels)
+    .filter(({ BasicAuth, Tls }) => BasicAuth !== undefined && Tls === 'off')
+    .map(({ Hosts }) => `the passwords for ${Hosts[0]} travel unencrypted, because ruche.http.tls is off`);
+}

@@ -1,0 +1,73 @@
+/**
+ * Task helpers shared by the service control loops: slots, task creation, shutdown and start delays.
+ *
+ * The helpers are pure functions. A write to an existing task is conditional on the revision that was read, and a task
+ * creation is conditional on the service's version.
+ */
+export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './attachment.ts';
+export {
+  blockingConditions,
+  type ConditionNeeds,
+  cachedToleratedConditions,
+  toleratedConditions,
+} from './conditions.ts';
+export { isDirty, isOutdated } from './dirty.ts';
+export { describeLostTask } from './lost.ts';
+export { canMigrateStartFirst, isMigrating } from './migration.ts';
+export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
+export { constraintsOf, placementChanged } from './placement.ts';
+export { awaitsPreStop } from './pre-stop.ts';
+export { claimsPrimary, describeMissingPrimary, findPrimary, isPrimary, needsPrimary, roleOf } from './primary.ts';
+export {
+  isGlobal,
+  isGlobalJob,
+  isInCurrentIteration,
+  isLarge,
+  isPaused,
+  isReplicated,
+  isReplicatedJob,
+  isRolling,
+  LARGE_SERVICE_REPLICAS,
+} from './service.ts';
+export { ServiceSurvey } from './service-survey.ts';
+export {
+  isAssigned,
+  isCreatedForCurrentSpec,
+  isFinished,
+  isKnownReady,
+  isKnownToRun,
+  isLive,
+  isNewer,
+  isShutdownReverted,
+  isTerminationReverted,
+  newestOf,
+  parseSlotKey,
+  type SlotKey,
+  type SlotRef,
+  slotKey,
+  slotKeyOf,
+  slotRefOf,
+  tasksInSlot,
+} from './slot.ts';
+export {
+  allowedStopMs,
+  checkStartDelay,
+  mayStillRun,
+  STOP_WAIT_MS,
+  startDelayFor,
+  startDelayForSlot,
+  stopWaitMs,
+} from './start-delay.ts';
+export { findUnstoppedWriter, needsStopReport, takeoverObstacles } from './takeover.ts';
+export {
+  PENDING_MESSAGE,
+  put,
+  replaceTask,
+  specUnchanged,
+  stopTask,
+  taskUnchanged,
+  timestampOf,
+  withDesiredState,
+  withObservedStatus,
+  withPrecondition,
+} from './write.ts';

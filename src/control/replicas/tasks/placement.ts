@@ -1,0 +1,28 @@
+import { type Constraint, type Node, parseConstraints, type TaskSpec } from '../../../model/index.ts';
+
+const NO_CONSTRAINTS: readonly Constraint[] = [];
+
+/** Caches parsed constraints. Specs are immutable, so each list is parsed only once. */
+const constraintCache = new WeakMap<readonly string[], readonly Constraint[]>();
+
+export function constraintsOf(spec: TaskSpec | undefined): readonly Constraint[] {
+  const expressions = spec?.Placement?.Constraints;
+  if (expressions === undefined || expressions.length === 0) return NO_CONSTRAINTS;
+  const cached = constraintCache.get(expressions);
+  if (cached !== undefined) return cached;
+  const constraints = parseConstraints(expressions);
+  constraintCache.set(expressions, constraints);
+  return constraints;
+}
+
+/** Reports whether a node changed in a way that affects which tasks may run on it. A new session does not count. */
+export function placementChanged(before: Node | undefined, after: Node | undefined): boolean {
+  return (
+    before?.Spec !== after?.Spec ||
+    before?.Description !== after?.Description ||
+    before?.Status.State !== after?.Status.State ||
+    before?.Status.Addr !== after?.Status.Addr ||
+    before?.Internal.IsIsolated !== after?.Internal.IsIsolated ||
+    before?.Internal.Role !== after?.Internal.Role
+  );
+}

@@ -1,0 +1,67 @@
+import type { Instant } from '../../../base/index.ts';
+import {
+  isExclusive,
+  isTerminal,
+  type Node,
+  type Service,
+  TAKEOVER_DELAY_MS,
+  type Task,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isAssigned } from './slot.ts';
+
+/** An earlier task that keeps an exclusive task from starting. */
+export interface TakeoverObstacle {
+  readonly node: Node | undefined;
+  /** The store time from which its node must have killed it. If this is absent, only a report or a person can tell. */
+  readonly stoppedBy?: Instant;
+}
+
+/**
+ * Returns the earlier tasks of a slot that have not been reported as stopped, if the service is exclusive. A task that is
+ * itself waiting to start does not count.
+ */
+export function takeoverObstacles(view: View, service: Service, task: Task): TakeoverObstacle[] {
+  if (!isExclusive(service.Spec.Labels)) return [];
+  return [...view.tasksOfSlot(service.ID, task.Slot)].flatMap((other) =>
+    other.ID === task.ID ? [] : (obstacleOf(view, other) ?? []),
+  );
+}
+
+/**
+ * Reports whether only its node may declare that a task has ended. A terminal state lets the next task of an exclusive slot start, so
+ * a control loop must request a shutdown instead of writing such a state.
+ */
+export function needsStopReport(service: Service, task: Task): boolean {
+  return isExclusive(service.Spec.Labels) && mayHaveStarted(task);
+}
+
+function mayHaveStarted(task: Task): boolean {
+  return isAssigned(task) && !isTerminal(task.Status.State) && task.DesiredState !== 'ready';
+}
+
+/** Returns a task of an exclusive service that may still run on a node, with its service. Scans the tasks of the node. */
+export function findUnstoppedWriter(
+  view: View,
+  node: Node,
+  now: Instant,
+): (TakeoverObstacle & { readonly service: Service }) | undefined {
+  for (const task of view.tasksOfNode(node.ID)) {
+    const service = view.get('service', task.ServiceID);
+    if (service === undefined || !isExclusive(service.Spec.Labels)) continue;
+    const obstacle = obstacleOf(view, task);
+    if (obstacle !== undefined && now < (obstacle.stoppedBy ?? Number.POSITIVE_INFINITY))
+      return { ...obstacle, service };
+  }
+  return undefined;
+}
+
+function obstacleOf(view: View, task: Task): TakeoverObstacle | undefined {
+  if (!mayHaveStarted(task)) return undefined;
+  const node = view.get('node', task.NodeID ?? '');
+  const { DownSince, MarkedDown } = node?.Internal ?? {};
+  // Only a running daemon enforces the lease, and only for a task that had the label when it was created.
+  const hasLease = isExclusive(view.template(task.ServiceID, task.Internal.SpecVersion)?.ServiceLabels);
+  const isEnforced = hasLease && node?.Status.State === 'down' && MarkedDown?.HasLostDaemon !== true;
+  return isEnforced && DownSince !== undefined ? { node, stoppedBy: DownSince + TAKEOVER_DELAY_MS } : { node };
+}

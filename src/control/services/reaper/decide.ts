@@ -1,0 +1,95 @@
+import { isJob, isTerminal, restartPolicy, type Service, type Task, taskHistoryLimit } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { countedAttempts, findCompletion, lastTask, retryLimit } from '../../replicas/restart/index.ts';
+import {
+  isAssigned,
+  isCreatedForCurrentSpec,
+  isLive,
+  isNewer,
+  isRolling,
+  newestOf,
+  type SlotRef,
+  tasksInSlot,
+  taskUnchanged,
+} from '../../replicas/tasks/index.ts';
+import { monitoredTask } from '../update/index.ts';
+
+/** Returns whether a task should be deleted now: it is not running, and either it or its service was removed. */
+export function shouldDelete(view: View, task: Task): boolean {
+  if (!isTerminal(task.Status.State) && isAssigned(task)) return false;
+  if (task.DesiredState === 'remove') return true;
+  return isTerminal(task.Status.State) && view.get('service', task.ServiceID) === undefined;
+}
+
+/**
+ * Returns the history of a slot that exceeds the retention limit, oldest first. The limit counts all tasks of the slot,
+ * including live ones.
+ *
+ * If `MaxAttempts` is set, the limit is one more than that, because the restart policy counts attempts from the
+ * history. Tasks are then ordered by creation, because a task of the previous spec may have terminated after attempts
+ * of the current one. Counted attempts are kept in preference to tasks that the cluster moved.
+ */
+export function surplusHistory(view: View, service: Service, slot: SlotRef): readonly Task[] {
+  const tasks = tasksInSlot(view, service.ID, slot);
+  const maxAttempts = retryLimit(service, restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts);
+  const limit = historyLimit(view, service, maxAttempts, tasks);
+  if (limit < 0) return [];
+  const surplus = tasks.length - limit;
+  if (surplus <= 0) return [];
+  const marker = finalStateMarker(view, service, tasks);
+  const monitored = tasksMonitoredByUpdate(view, service, tasks);
+  const counted = maxAttempts > 0 ? countedAttempts(service, tasks, maxAttempts) : undefined;
+  return tasks
+    .filter((task) => task !== marker && !monitored.includes(task) && isHistory(task) && counted?.has(task) !== true)
+    .sort((a, b) => (maxAttempts > 0 ? 0 : a.Internal.AppliedAt - b.Internal.AppliedAt) || (isNewer(a, b) ? 1 : -1))
+    .slice(0, surplus);
+}
+
+/**
+ * Returns the task that is kept regardless of the limit, because it records that the slot needs no new task. This is a
+ * job's completion, the last task of a finished slot, or a failed update attempt next to the old task that is still
+ * running.
+ */
+function finalStateMarker(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
+  const completion = isJob(service.Spec) ? findCompletion(service, tasks) : undefined;
+  if (completion !== undefined) return completion;
+  const live = tasks.filter(isLive);
+  if (live.length === 0) return lastTask(view, service, tasks);
+  const attempt = latestUpdateAttempt(service, tasks);
+  return attempt !== undefined && live.some((task) => isNewer(attempt, task)) ? attempt : undefined;
+}
+
+/** Returns the tasks that an active rolling update uses to evaluate the slot. They are kept until the update ends. */
+function tasksMonitoredByUpdate(view: View, service: Service, tasks: readonly Task[]): readonly Task[] {
+  const attempt = isRolling(service) ? latestUpdateAttempt(service, tasks) : undefined;
+  if (attempt === undefined) return [];
+  const currentTasks = tasks.filter((task) => isCreatedForCurrentSpec(service, task));
+  return [attempt, monitoredTask(attempt, currentTasks, view)];
+}
+
+function latestUpdateAttempt(service: Service, tasks: readonly Task[]): Task | undefined {
+  return newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isCreatedForCurrentSpec(service, task)));
+}
+
+export function deleteTask(task: Task): Transaction {
+  return { preconditions: [taskUnchanged(task)], changes: [{ kind: 'remove', table: 'task', id: task.ID }] };
+}
+
+/** Returns whether a task is history. A terminated task stays live until the restart policy has handled it. */
+function isHistory(task: Task): boolean {
+  return !isLive(task) && (isTerminal(task.Status.State) || !isAssigned(task));
+}
+
+/** Returns how many tasks a slot keeps, or a negative number for all. */
+function historyLimit(view: View, service: Service, maxAttempts: number, tasks: readonly Task[]): number {
+  const clusterLimit = taskHistoryLimit(view.cluster()?.Spec ?? {});
+  if (maxAttempts === 0) return clusterLimit;
+  if (service.Internal.Cron === undefined) return attemptsLimit(maxAttempts, tasks);
+  // The history of a scheduled job also holds the logs of its earlier runs.
+  return clusterLimit < 0 ? clusterLimit : Math.max(clusterLimit, attemptsLimit(maxAttempts, tasks));
+}
+
+/** Unfinished tasks, such as the old task in a start-first update, must not push a restart out of the history. */
+function attemptsLimit(maxAttempts: number, tasks: readonly Task[]): number {
+  return maxAttempts + Math.max(1, tasks.filter((task) => !isHistory(task)).length);
+}

@@ -1,0 +1,148 @@
+import type { Instant } from '../../../base/index.ts';
+import type { Service } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { AvailabilityBudget, BUDGET_POLL_MS } from '../../replicas/budget/index.ts';
+import { isDirty, isLive, isRolling, parseSlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
+import type { LoopContext } from '../../runtime/loop.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
+import { chooseNextSlot, recordObstacle } from './budget.ts';
+import { awaitsStableReplica, decideCanary } from './canary.ts';
+import {
+  collectFailures,
+  handleFailures,
+  handleOverdueTasks,
+  isFailureRecorded,
+  toleratesAllFailures,
+} from './failure.ts';
+import { finishSlot, replaceSlot, rolloutPolicy } from './replace-slot.ts';
+import type { Rollout } from './rollout.ts';
+import { completeRollout, isSpecProcessed, skipRollout, startRollout } from './status.ts';
+import { hasStartingTasks, mayPassSurplus } from './surplus.ts';
+
+/**
+ * If the update delay is at least as long as the monitor period, the last task is monitored for the delay plus this
+ * many milliseconds, as in Docker Swarm.
+ */
+const MONITOR_MARGIN_MS = 1_000;
+
+/** The interval at which a slowed update checks whether the managers have caught up, in milliseconds. */
+const SLOWDOWN_POLL_MS = 5_000;
+
+/**
+ * Decides the next step of a rolling update. It handles failures, resolves slots with overlapping tasks, and replaces
+ * as many slots as the parallelism allows. The update completes after the last new task has been monitored for the
+ * monitor period.
+ */
+export function decideUpdate(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
+  const failureResponse = isRolling(service)
+    ? handleFailures(view, service, collectFailures(view, service, rollout), context)
+    : undefined;
+  rollout.refresh(view, service, context.committed ?? view);
+  if (failureResponse !== undefined) return { transactions: [failureResponse], more: true };
+  const dirty = rollout.waiting.size + rollout.overlapping.size;
+  const hasStarted = isRolling(service) && isSpecProcessed(service);
+  const hasEnded = !isRolling(service) && isSpecProcessed(service) && service.UpdateStatus !== undefined;
+  if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
+  const { Canary } = service.Internal;
+  const budget = AvailabilityBudget.of(view, service, context.now);
+  // A canary must reach its wait again after a write that replaces no task.
+  if (!hasStarted && (dirty > 0 || Canary !== undefined)) {
+    const slots = [
+      ...finishSlots(view, service, rollout),
+      ...replaceSlots(view, service, rollout, { slots: dirty, budget }, context),
+    ];
+    return { transactions: [startRollout(service, dirty, rollout.unassigned.size, context), ...slots] };
+  }
+  if (!isRolling(service))
+    return rollout.outdated.size > 0 && !isSpecProcessed(service) ? { transactions: [skipRollout(service)] } : settled;
+  const { progress } = rollout;
+  const deadlineResponse = handleOverdueTasks(
+    view,
+    service,
+    progress.overdueTasks(context.now, (task) => isFailureRecorded(service, task)),
+    context,
+  );
+  if (deadlineResponse !== undefined) return { transactions: [deadlineResponse], more: true };
+  const nextReleaseAt = progress.release(context.now);
+  const explanation = recordObstacle(service, budget && chooseNextSlot(view, service, rollout, budget).obstacle);
+  if (explanation !== undefined) return { transactions: [explanation], more: true };
+  const pollAt = earliest(budget && context.now + BUDGET_POLL_MS, slowdownPollAt(context));
+  const slots = service.Internal.Rollout?.Slots ?? dirty;
+  const transactions = [
+    ...finishSlots(view, service, rollout),
+    ...replaceSlots(view, service, rollout, { slots, budget }, context),
+  ];
+  const unfinished = rollout.waiting.size + (toleratesAllFailures(service) ? 0 : rollout.unmonitored.size);
+  if (transactions.length > 0 || unfinished > 0)
+    return { transactions, recheckAt: earliest(nextReleaseAt, progress.nextDeadline, pollAt) };
+  const completeAt = monitorEndTime(service, rollout);
+  if (completeAt === undefined || context.now < completeAt)
+    return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
+  if (Canary !== undefined) return decideCanary(view, service, Canary, context.now);
+  return { transactions: [completeRollout(view, service, context)] };
+}
+
+/**
+ * Resolves slots with overlapping tasks while an update is paused. A new task that eventually runs takes over its slot.
+ * Otherwise both tasks would be restarted indefinitely.
+ */
+export function resolveOverlaps(view: View, service: Service, rollout: Rollout, committed: View): Decision {
+  rollout.refresh(view, service, committed);
+  return { transactions: finishSlots(view, service, rollout) };
+}
+
+function slowdownPollAt({ now, rolloutSlowdown = 1 }: LoopContext): Instant | undefined {
+  return rolloutSlowdown > 1 ? now + SLOWDOWN_POLL_MS : undefined;
+}
+
+function finishSlots(view: View, service: Service, rollout: Rollout): Transaction[] {
+  const transactions: Transaction[] = [];
+  for (const key of rollout.takeChangedOverlaps()) {
+    const { slotRef } = parseSlotKey(key);
+    const live = tasksInSlot(view, service.ID, slotRef).filter(isLive);
+    transactions.push(...finishSlot(service, live, (task) => !isDirty(view, service, task)));
+  }
+  return transactions;
+}
+
+function replaceSlots(
+  view: View,
+  service: Service,
+  rollout: Rollout,
+  { slots, budget }: { readonly slots: number; readonly budget: AvailabilityBudget | undefined },
+  context: LoopContext,
+): Transaction[] {
+  if (awaitsStableReplica(view, service)) return [];
+  const { parallelism, order } = rolloutPolicy(service);
+  // An update with unlimited parallelism is never slowed, because its versions may be unable to run side by side.
+  const slowed = parallelism >= slots ? parallelism : Math.ceil(parallelism / (context.rolloutSlowdown ?? 1));
+  const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : slowed;
+  const transactions: Transaction[] = [];
+  let changes = 0;
+  const keys = budget === undefined ? rollout.waiting : [chooseNextSlot(view, service, rollout, budget).key];
+  for (const key of keys) {
+    if (key === undefined || changes >= MAX_CHANGES_PER_PASS) break;
+    if (rollout.progress.active >= allowed && !mayPassSurplus(view, service, rollout, key, allowed)) break;
+    const { slotRef } = parseSlotKey(key);
+    const tasks = tasksInSlot(view, service.ID, slotRef);
+    // An old task without a node serves no traffic, and it would compete with its replacement for a place.
+    const slotOrder = rollout.unassigned.has(key) ? 'stop-first' : order;
+    const transaction = replaceSlot(view, { service, slotRef, tasks, order: slotOrder }, context);
+    transactions.push(budget?.guard(transaction) ?? transaction);
+    changes += transaction.changes.length;
+    // The slot counts against the parallelism until the next pass sees the new task and reads the slot again.
+    rollout.progress.activate(key);
+    rollout.markDirty(key);
+  }
+  return transactions;
+}
+
+/** Returns the time at which the update can complete, or `undefined` while a new task has not started yet. */
+function monitorEndTime(service: Service, rollout: Rollout): Instant | undefined {
+  if (hasStartingTasks(service, rollout)) return undefined;
+  const { lastSettledAt } = rollout.progress;
+  const { delayMs, monitorMs, failureAction } = rolloutPolicy(service);
+  if (lastSettledAt === undefined) return Number.NEGATIVE_INFINITY;
+  if (failureAction === 'continue') return lastSettledAt;
+  return lastSettledAt + (delayMs >= monitorMs ? delayMs + MONITOR_MARGIN_MS : monitorMs);
+}

@@ -1,0 +1,101 @@
+import { isReady, isTerminal, rollbackPolicy, type Service, type Task, updatePolicy } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import {
+  createTask,
+  isLive,
+  newestOf,
+  put,
+  type SlotRef,
+  specUnchanged,
+  startDelayForSlot,
+  stopTask,
+  taskUnchanged,
+  withDesiredState,
+} from '../../replicas/tasks/index.ts';
+import type { LoopContext } from '../../runtime/loop.ts';
+
+/**
+ * Returns the policy of the service's current update. Once a rollback has started, the rollback policy applies,
+ * including to slots that still have overlapping tasks after it ends.
+ */
+export function rolloutPolicy(service: Service) {
+  return service.UpdateStatus?.State.startsWith('rollback_') === true
+    ? rollbackPolicy(service.Spec)
+    : updatePolicy(service.Spec);
+}
+
+export interface Replacement {
+  readonly service: Service;
+  readonly slotRef: SlotRef;
+  /** All tasks of the slot, including historical ones. */
+  readonly tasks: readonly Task[];
+  readonly order: 'stop-first' | 'start-first';
+}
+
+/**
+ * Creates a task with the current spec in a slot.
+ *
+ * With stop-first, the same transaction shuts down the old tasks, and the new task waits in the `ready` state until
+ * they stop. With start-first, the new task starts immediately and one old task keeps running until `finishSlot` stops
+ * it.
+ */
+export function replaceSlot(
+  view: View,
+  { service, slotRef, tasks, order }: Replacement,
+  context: LoopContext,
+): Transaction {
+  const live = tasks.filter(isLive);
+  if (order === 'start-first') {
+    // The slot may already have two tasks, for example during a migration. Keep one, so that it never has three.
+    const viable = live.filter((task) => !isTerminal(task.Status.State));
+    const retained = newestReady(viable) ?? newestOf(viable.filter(isRunning)) ?? newestOf(viable);
+    const others = viable.filter((task) => task !== retained);
+    return {
+      preconditions: [specUnchanged(service), ...others.map(taskUnchanged)],
+      changes: [
+        ...others.map((task) => put(withDesiredState(task, 'shutdown'))),
+        createTask(service, { slotRef, byUpdate: true }, context),
+      ],
+    };
+  }
+  const startDelay = startDelayForSlot(view, live.length > 0 ? live : tasks, context.now);
+  return {
+    preconditions: [specUnchanged(service), ...live.map(taskUnchanged)],
+    changes: [
+      ...live.map((task) => put(withDesiredState(task, 'shutdown'))),
+      createTask(service, { slotRef, startDelay, byUpdate: true }, context),
+    ],
+  };
+}
+
+/**
+ * Resolves a slot with several live tasks by keeping one and shutting down the others.
+ *
+ * An up-to-date task is preferred. With start-first, it takes over only once it is ready, so that the old task
+ * survives if the new one never starts. If the spec changed again and no task is up to date, a running task stays until
+ * the update reaches the slot.
+ */
+export function finishSlot(
+  service: Service,
+  live: readonly Task[],
+  isUpToDate: (task: Task) => boolean,
+): readonly Transaction[] {
+  const viable = live.filter((task) => !isTerminal(task.Status.State));
+  const upToDate = viable.filter(isUpToDate);
+  // The up-to-date task has terminated but will be restarted. Keep the old task until the restarted one runs.
+  if (upToDate.length === 0 && live.some(isUpToDate)) return [];
+  const mustWaitForReady = rolloutPolicy(service).order === 'start-first' && upToDate.length > 0;
+  const candidates = upToDate.length > 0 ? upToDate : viable;
+  const fallback = mustWaitForReady ? undefined : (newestOf(candidates.filter(isRunning)) ?? newestOf(candidates));
+  const retained = newestReady(candidates) ?? fallback;
+  if (retained === undefined) return [];
+  return live.filter((task) => task !== retained).flatMap((task) => stopTask(task, 'shutdown'));
+}
+
+function newestReady(tasks: readonly Task[]): Task | undefined {
+  return newestOf(tasks.filter(({ Status }) => isReady(Status)));
+}
+
+function isRunning({ Status }: Task): boolean {
+  return Status.State === 'running';
+}

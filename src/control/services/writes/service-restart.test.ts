@@ -1,0 +1,42 @@
+import { expect, test } from 'vitest';
+import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { serviceRestart } from './service-restart.ts';
+
+const web = (image: string) =>
+  service('web', image, { Labels: { 'ruche.update.canary': '1' }, Mode: { Replicated: { Replicas: 3 } } });
+
+function restart(world: StackWorld, key: string): void {
+  const context = { now: world.clock.now(), random: world.random };
+  world.apply([serviceRestart(world.view, world.named(key), context).transaction]);
+}
+
+test('replaces all tasks without a canary, keeps the pin, and leaves nothing to deploy', () => {
+  const world = new StackWorld();
+  world.deploy([web('web:1')]);
+  const { Image } = world.named('web').Internal;
+  const before = world.taskIds('web');
+  restart(world, 'web');
+  expect(world.named('web').Internal.Image).toEqual({ ...Image, State: 'pinned' });
+  world.run(60);
+  expect(world.named('web').UpdateStatus?.State).toBe('completed');
+  expect(world.taskIds('web').filter((id) => !before.includes(id))).toHaveLength(3);
+  expect(world.start([web('web:1')]).transaction).toBeUndefined();
+});
+
+test('neither runs a job again nor promotes a canary', () => {
+  const world = new StackWorld();
+  world.deploy([web('web:1'), job('migrate', 'job:1')]);
+  expect(() => restart(world, 'migrate')).toThrow('it is a job');
+  world.start([web('web:2')]);
+  world.run(20);
+  expect(() => restart(world, 'web')).toThrow('it has a canary');
+});
+
+test('does not spread an update that has failed', () => {
+  const world = new StackWorld();
+  world.deploy([service('web', 'web:1', { Mode: { Replicated: { Replicas: 3 } } })]);
+  world.agents.setBehavior('web:1', { missing: true });
+  restart(world, 'web');
+  world.run(60);
+  expect(() => restart(world, 'web')).toThrow('would spread a failed update');
+});

@@ -1,0 +1,40 @@
+import { isJob, nameOf, pinOf, type Service } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { isDirty, isLive, isPaused, isRolling } from '../../replicas/tasks/index.ts';
+import type { Write, WriteContext } from '../../runtime/write-context.ts';
+import { serviceUpdate } from './service.ts';
+
+/**
+ * Decides the replacement of all tasks of a service. Unlike a forced update, it keeps the pinned image and has no canary:
+ * restarting a database must not upgrade it.
+ *
+ * @throws {RucheError} `restart-impossible`, or as `serviceUpdate` does.
+ */
+export function serviceRestart(view: View, service: Service, context: WriteContext): Write {
+  const { Spec, Internal } = service;
+  const reason = findObstacle(view, service);
+  if (reason !== undefined) throw controlError('restart-impossible', { name: nameOf('service', service), reason });
+  const ForceUpdate = (Number(Spec.TaskTemplate?.ForceUpdate ?? 0) + 1) % 2 ** 32;
+  const request = {
+    spec: { ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ForceUpdate } },
+    pin: pinOf(Internal.Image),
+    credentials: Internal.Credentials,
+    permissions: undefined,
+    isAccepted: true,
+    skipsCanary: true,
+  } as const;
+  return serviceUpdate(view, service, request, context);
+}
+
+function findObstacle(view: View, service: Service): string | undefined {
+  const { Spec, Internal } = service;
+  if (isJob(Spec)) return 'it is a job';
+  if (Internal.Canary !== undefined) return 'it has a canary; promote or cancel that first';
+  if (isRolling(service) || Internal.Image?.State === 'resolving')
+    return `it is being updated; see: ruche rollout status ${Spec.Name}`;
+  const hasOldTasks = [...view.tasksOfService(service.ID)].some((task) => isLive(task) && isDirty(view, service, task));
+  if (isPaused(service) && hasOldTasks)
+    return `that would spread a failed update; deploy it again, or run: docker service rollback ${Spec.Name}`;
+  return undefined;
+}

@@ -1,0 +1,178 @@
+import { formatBytes, formatList } from '../../../base/index.ts';
+import {
+  classifyContainerLabels,
+  dataNameOf,
+  describeVolumes,
+  desiredReplicas,
+  hasRequiredData,
+  haveSameTaskEffects,
+  isEquivalentSpec,
+  isJob,
+  isPredefinedNetwork,
+  limits,
+  localVolumeMounts,
+  potentialDataMounts,
+  recordedMounts,
+  reservations,
+  rollbackPolicy,
+  type ServiceSpec,
+  serviceModeKind,
+  taskNetworks,
+  taskSpecOf,
+  updatePolicy,
+  volumeAffinityOf,
+  writtenDataNames,
+} from '../../../model/index.ts';
+import { implicitMounts } from '../../volumes/records/index.ts';
+
+/** Returns the warnings that depend only on the spec. */
+export function serviceWarnings(spec: ServiceSpec): readonly string[] {
+  const { TaskTemplate = {} } = spec;
+  const limit = limits(TaskTemplate);
+  const reserved = reservations(TaskTemplate);
+  const warnings: string[] = [];
+  if (limit.nanoCpus > 0 && reserved.nanoCpus > limit.nanoCpus)
+    warnings.push(
+      `--reserve-cpu (${reserved.nanoCpus / 1e9}) is above --limit-cpu (${limit.nanoCpus / 1e9}): nodes will reserve CPU that the task cannot use`,
+    );
+  if (limit.memoryBytes > 0 && reserved.memoryBytes > limit.memoryBytes)
+    warnings.push(
+      `--reserve-memory (${formatBytes(reserved.memoryBytes)}) is above --limit-memory (${formatBytes(limit.memoryBytes)}): nodes will reserve memory that the task cannot use`,
+    );
+  return [
+    ...warnings,
+    ...volumeWarnings(spec),
+    ...volumeAffinityWarnings(spec),
+    ...backupWarnings(spec),
+    ...restoreWarnings(spec),
+    ...attachmentWarnings(spec),
+    ...logWarnings(spec),
+  ];
+}
+
+/**
+ * Returns the warnings that the previous spec did not already have. The warning about shared volumes is repeated for
+ * each change that replaces tasks, because that is when the data is at risk.
+ */
+export function updateWarnings(
+  before: ServiceSpec,
+  after: ServiceSpec,
+  kind: 'update' | 'rollback',
+): readonly string[] {
+  const existing = new Set(serviceWarnings(before));
+  const added = serviceWarnings(after).filter((warning) => !existing.has(warning));
+  const tasksOf = (spec: ServiceSpec) => ({ TaskTemplate: taskSpecOf(spec), EndpointSpec: spec.EndpointSpec ?? {} });
+  if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && haveSameTaskEffects(before.Labels, after.Labels))
+    return added;
+  return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
+}
+
+/** Names the implicit volumes that a service keeps although the requested spec lacks them. */
+export function keptVolumeWarnings(requested: ServiceSpec, stored: ServiceSpec): readonly string[] {
+  const requestedNames = implicitMounts(requested).map(dataNameOf);
+  return implicitMounts(stored)
+    .filter((mount) => !requestedNames.includes(dataNameOf(mount)))
+    .map(
+      ({ Source, Target }) =>
+        `the service keeps the volume ${Source}, which has the data in ${Target}: to run without it, list that path in the label ruche.volume.ignore`,
+    );
+}
+
+/** Warns about the risks to required data in an update that has no plan, such as one from the docker CLI. */
+export function manualUpdateWarnings(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const names = hasRequiredData(before) ? potentialDataMounts(after).map(dataNameOf) : [];
+  if (names.length === 0) return [];
+  const warnings: string[] = [];
+  if (after.Labels?.['ruche.volume.affinity'] === undefined)
+    warnings.push(
+      `without the label ruche.volume.affinity=require, a task can move away from the data in ${describeVolumes(names)}: add the label, or use "ruche deploy"`,
+    );
+  const common = names.filter((name) => !name.includes('{{'));
+  const isOnePerNode = after.TaskTemplate?.Placement?.MaxReplicas === 1;
+  if (desiredReplicas(before) === 1 && desiredReplicas(after) > 1 && common.length > 0 && !isOnePerNode)
+    warnings.push(
+      `each node has its own copy of ${describeVolumes(common)}, and replicas on one node write to the same files, which can corrupt a database`,
+    );
+  return warnings;
+}
+
+/** These warnings are repeated on every update, because the client may have sent the label in order to use it. */
+export function ignoredLabelWarnings(spec: ServiceSpec): readonly string[] {
+  return classifyContainerLabels(spec, spec).ignored.map(
+    (label) =>
+      `the container label ${label} has no effect, because it was stored when Ruche ignored it: remove it with --container-label-rm, and add it again if you need it`,
+  );
+}
+
+/** These limits are not errors, because they apply on nodes with a Docker Engine. */
+function logWarnings({ TaskTemplate }: ServiceSpec): readonly string[] {
+  const names = Object.keys(TaskTemplate?.LogDriver?.Options ?? {});
+  return names
+    .filter((name) =>
+      /^(fluentd-(buffer-limit|max-retries|async-reconnect-interval)|gelf-tcp-max-reconnect)$/.test(name),
+    )
+    .map(
+      (name) =>
+        `the log option ${name} has no effect on the embedded engine, which buffers on disk and always reconnects: cache-max-size and cache-max-file limit its buffer`,
+    );
+}
+
+/** Docker accepts and ignores these settings, and existing stack files contain them, so they are not errors. */
+function attachmentWarnings(spec: ServiceSpec): readonly string[] {
+  const warnings = new Set<string>();
+  for (const { Target = '', Aliases = [], DriverOpts = {} } of taskNetworks(spec)) {
+    if (isPredefinedNetwork(Target) && Aliases.length > 0)
+      warnings.add(`aliases have no effect on the ${Target} network: use an overlay network for service discovery`);
+    for (const name of Object.keys(DriverOpts))
+      warnings.add(`the network attachment option ${name} has no effect: remove it from driver-opt`);
+  }
+  return [...warnings];
+}
+
+function volumeAffinityWarnings(spec: ServiceSpec): readonly string[] {
+  const hasSlotData = recordedMounts(spec).length > 0 && serviceModeKind(spec).startsWith('replicated');
+  if (spec.Labels?.['ruche.volume.nodes'] !== undefined && !hasSlotData)
+    return [
+      'ruche.volume.nodes has no effect, because it needs a replicated service with a writable, named local volume',
+    ];
+  if (volumeAffinityOf(spec) !== 'require' || recordedMounts(spec).length > 0) return [];
+  // Global tasks never move.
+  if (serviceModeKind(spec).startsWith('global')) return [];
+  return [
+    'ruche.volume.affinity=require has no effect, because the service has no named local volume and no host path with data',
+  ];
+}
+
+/** By default, psql exits with 0 even if every statement has failed. */
+function restoreWarnings({ Labels = {} }: ServiceSpec): readonly string[] {
+  const command = Labels['ruche.backup.restore-command'] ?? '';
+  if (!/\bpsql\b/.test(command) || command.includes('ON_ERROR_STOP')) return [];
+  return ['ruche.backup.restore-command can report success after an error: add "-v ON_ERROR_STOP=1" to psql'];
+}
+
+/** Names the writable mounts that a scheduled copy of the files leaves out. */
+function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly string[] {
+  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return [];
+  const copied = localVolumeMounts(TaskTemplate);
+  const omitted = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => mount.Type !== 'tmpfs' && mount.ReadOnly !== true && !copied.includes(mount))
+    .map(({ Target = '' }) => Target);
+  if (omitted.length === 0) return [];
+  return [
+    `backups do not include ${formatList(omitted)}, because they copy only named local volumes: use ruche.backup.command for other data`,
+  ];
+}
+
+function volumeWarnings(spec: ServiceSpec): readonly string[] {
+  return [...sharedVolumeWarnings(spec, 'update'), ...sharedVolumeWarnings(spec, 'rollback')];
+}
+
+/** Warns if the old and the new task write to the same data during an update or a rollback. */
+function sharedVolumeWarnings(spec: ServiceSpec, kind: 'update' | 'rollback'): readonly string[] {
+  const names = writtenDataNames(spec);
+  const { order } = kind === 'update' ? updatePolicy(spec) : rollbackPolicy(spec);
+  if (names.length === 0 || isJob(spec) || order !== 'start-first') return [];
+  return [
+    `with --${kind}-order start-first, the old and the new task write to ${describeVolumes(names)} at the same time, which can corrupt a database: use --${kind}-order stop-first unless the application supports this`,
+  ];
+}

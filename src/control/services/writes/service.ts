@@ -1,0 +1,314 @@
+import { baseError, type Instant } from '../../../base/index.ts';
+import {
+  acceptContainerLabels,
+  acceptServiceSpec,
+  checkDataLabels,
+  checkReferencesExist,
+  configReferences,
+  desiredReplicas,
+  equalCanonical,
+  findUnsupportedField,
+  hasHttpRoutes,
+  isEquivalentSpec,
+  isScheduled,
+  markVolumeClaims,
+  newId,
+  type Permissions,
+  type PullCredentials,
+  randomName,
+  type Service,
+  type ServiceId,
+  type ServiceSpec,
+  secretReferences,
+  serviceModeKind,
+  taskNetworks,
+  withAutoscaledReplicas,
+  withNextJobIteration,
+} from '../../../model/index.ts';
+import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { cooldownWrites, serviceAddressWarnings } from '../../network/allocator/index.ts';
+import {
+  certificateWarnings,
+  checkAcmeWildcards,
+  findHostConflict,
+  findProxyPortConflict,
+  hostPreconditions,
+  proxyPortPreconditions,
+  type RouteOwners,
+  routeSecretPreconditions,
+  routeWarnings,
+  startTransfer,
+} from '../../network/ingress/index.ts';
+import { affinityWarnings } from '../../placement/affinity/index.ts';
+import { initialMeta, timeOfDay, type Write, type WriteContext } from '../../runtime/write-context.ts';
+import { unchanged } from '../../runtime/writes.ts';
+import { keepDeclaredSites, keepImplicitVolumes } from '../../volumes/records/index.ts';
+import { requestedReplicas } from '../autoscale/index.ts';
+import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
+import { driverWarnings } from './driver-warnings.ts';
+import { findNetworkExact } from './network.ts';
+import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
+import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
+import {
+  ignoredLabelWarnings,
+  keptVolumeWarnings,
+  manualUpdateWarnings,
+  serviceWarnings,
+  updateWarnings,
+} from './service-warnings.ts';
+
+export interface ServiceRequest extends KnownImage {
+  /** The complete spec. It need not have been validated, and it may be a changed copy of a stored spec. */
+  readonly spec: ServiceSpec;
+  /** The registry credentials to store. To keep those of a service, pass its `Internal.Credentials`. */
+  readonly credentials: PullCredentials | undefined;
+  /**
+   * The permissions of the user who wrote the spec, or undefined for full access. They only determine which volume
+   * claims the nodes must verify. The caller must have authorized the spec.
+   */
+  readonly permissions: Permissions | undefined;
+  /** Updates all replicas although the spec has a canary label. A rollback must not wait for a promotion. */
+  readonly skipsCanary?: boolean;
+  /** Resolves the spec's networks. By default, only a full ID or an exact name matches. */
+  readonly findNetwork?: NetworkLookup;
+  /**
+   * Set if `spec` is in its stored form and must be written as it is. Accepting it again could enable container labels
+   * that were ignored when it was authorized.
+   */
+  readonly isAccepted?: true;
+  /** Set by a deployment, which may move routes between the services of its stack. */
+  readonly routeOwners?: RouteOwners | undefined;
+}
+
+export const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
+const SITES_KEPT_WARNING =
+  'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
+const ROTATION_KEPT_WARNING =
+  'the service keeps its rotated secrets and configs: to return to an earlier content, rotate to it';
+
+/**
+ * Decides the creation of a service. A spec without a name gets a random one.
+ *
+ * @throws {RucheError} If the spec is invalid, its name or a port is taken, or an object that it references is missing.
+ */
+export function serviceCreation(view: View, request: ServiceRequest, context: WriteContext): Write {
+  const id = newId(context.random) as ServiceId; // The cast only brands the new ID.
+  const isTaken = (candidate: string) => view.byName('service', candidate).length > 0;
+  const name = request.spec.Name || randomName(context.random, isTaken);
+  const accepted = request.isAccepted
+    ? request.spec
+    : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
+  if (isTaken(name)) throw controlError('service-name-taken', { name });
+  const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request);
+  const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
+  const { credentials } = request;
+  const image = chooseImage(view, undefined, spec, request, context.random);
+  const service: Service = {
+    ID: id,
+    ...initialMeta(view, context.now),
+    Spec: spec,
+    Internal: {
+      Revision: 0,
+      SpecVersion: 0,
+      ...(credentials && { Credentials: credentials }),
+      ...(image && { Image: image }),
+    },
+  };
+  const object = withNextJobIteration(startTransfer(view, service), undefined, service.CreatedAt);
+  const transaction: Transaction = {
+    preconditions: [
+      { kind: 'absent', table: 'service', id },
+      { kind: 'nameFree', table: 'service', name },
+      ...specPreconditions(view, spec),
+    ],
+    changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
+  };
+  const warnings = [
+    ...serviceWarnings(accepted),
+    ...driverWarnings(view, accepted),
+    ...serviceAddressWarnings(view, spec),
+    ...routeWarnings(view, spec),
+    ...affinityWarnings(view, spec),
+    ...certificateWarnings(view, spec, id),
+  ];
+  return { id, name, transaction, warnings };
+}
+
+/**
+ * Decides the replacement of a service's spec. The transaction fails if the service changes before it is applied.
+ *
+ * @throws {RucheError} As `serviceCreation` does, and if the spec has another name or mode than the service.
+ */
+export function serviceUpdate(view: View, service: Service, request: ServiceRequest, context: WriteContext): Write {
+  if (service.Internal.Run !== undefined) throw controlError('run-immutable', { name: service.Spec.Name ?? '' });
+  if (request.spec.Name !== service.Spec.Name) throw controlError('service-rename');
+  const validated = request.isAccepted ? request.spec : acceptServiceSpec(request.spec, context.apiMinor);
+  if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
+  const accepted = request.isAccepted
+    ? validated
+    : acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
+  const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);
+  if (withData !== accepted) checkDataLabels(withData);
+  const resolved = resolveSpec(view, withData, service.ID, request);
+  const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
+  const image = chooseImage(view, service, spec, request, context.random);
+  const now = timeOfDay(view, context.now);
+  const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec, spec, Date.parse(now));
+  const { credentials, skipsCanary } = request;
+  const update = { spec, credentials, image, skipsCanary, replicas: scaling?.replicas };
+  const change = updateSpec(view, service, update, now);
+  const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
+  warnings.push(...(scaling?.warnings ?? []));
+  if (!request.isAccepted)
+    warnings.push(...keptVolumeWarnings(accepted, spec), ...manualUpdateWarnings(service.Spec, spec));
+  if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
+  const transaction = specTransaction(view, service, spec, change, request.routeOwners);
+  const { PreviousSpec: stable, Internal } = change.object;
+  if (Internal.Canary === undefined || stable === undefined)
+    return { id: service.ID, name: service.Spec.Name ?? '', transaction, warnings };
+  const preconditions = [...transaction.preconditions, ...checkStableSpec(view, stable, spec)];
+  return { id: service.ID, name: service.Spec.Name ?? '', transaction: { ...transaction, preconditions }, warnings };
+}
+
+/** Throws unless tasks of `stable` can still be created beside a canary. Returns the preconditions that keep it so. */
+function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): readonly Precondition[] {
+  // The service has one set of virtual IPs and ports, which follows its current spec.
+  const endpointOf = (spec: ServiceSpec) => ({
+    TaskTemplate: { Networks: taskNetworks(spec) },
+    EndpointSpec: spec.EndpointSpec ?? {},
+  });
+  if (
+    !isEquivalentSpec(endpointOf(stable), endpointOf(canary)) ||
+    hasHttpRoutes(stable.Labels) !== hasHttpRoutes(canary.Labels)
+  )
+    throw controlError('canary-impossible', {
+      reason: 'it changes the networks or the published ports, or whether the service has routes',
+    });
+  return referencesOf(stable).flatMap(([table, references]) =>
+    references.map(({ id, name }): Precondition => {
+      if (view.get(table, id) !== undefined) return { kind: 'exists', table, id };
+      throw controlError('canary-impossible', { reason: `the ${table} ${name} of the stable version was removed` });
+    }),
+  );
+}
+
+/**
+ * Decides the return of a service to its previous spec, image and credentials. That spec was accepted when it was stored, so
+ * the same container labels take effect as before.
+ *
+ * @throws {RucheError} If there is no previous spec, one of its ports is taken, or an object that it references is gone.
+ */
+export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
+  const previous = specToRestore(view, service);
+  if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
+  const spec = resolveSpec(view, previous, service.ID, findNetwork ? { findNetwork } : {});
+  const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
+  const warnings = changeWarnings(view, service, spec, 'rollback');
+  const { PreviousSpec = previous } = service;
+  warnings.push(...keptVolumeWarnings(PreviousSpec, previous));
+  const keepsRotation = !equalCanonical(previous, keepImplicitVolumes(view, PreviousSpec, service.Spec));
+  if (keepsRotation) warnings.push(ROTATION_KEPT_WARNING);
+  return {
+    id: service.ID,
+    name: service.Spec.Name ?? '',
+    transaction: specTransaction(view, service, spec, change),
+    warnings,
+  };
+}
+
+/** Returns the transaction that removes a service. The control loops then stop its tasks. */
+export function serviceRemoval(view: View, service: Service, now: Instant): Transaction {
+  const { ID: id, Endpoint } = service;
+  const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
+  const cooldown = cooldownWrites(view, ips, now);
+  return {
+    // The VIPs read here enter their reuse cooldown, so the service must not change before the commit.
+    preconditions: [
+      Endpoint === undefined ? { kind: 'exists', table: 'service', id } : unchanged('service', service),
+      ...cooldown.preconditions,
+    ],
+    changes: [{ kind: 'remove', table: 'service', id }, ...cooldown.changes],
+  };
+}
+
+type ServicePut = Extract<Change, { kind: 'put'; table: 'service' }>;
+
+function specTransaction(
+  view: View,
+  service: Service,
+  spec: ServiceSpec,
+  change: ServicePut,
+  owners?: RouteOwners,
+): Transaction {
+  return {
+    preconditions: [
+      // The version comes first, so that the caller can tell another spec from a mere change of the status.
+      { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index },
+      unchanged('service', service),
+      ...specPreconditions(view, spec, service),
+    ],
+    changes: [{ ...change, object: startTransfer(view, change.object, owners) }],
+  };
+}
+
+function changeWarnings(view: View, service: Service, after: ServiceSpec, kind: 'update' | 'rollback'): string[] {
+  const before = service.Spec;
+  return [
+    ...updateWarnings(before, after, kind),
+    ...ignoredLabelWarnings(after),
+    ...driverWarnings(view, after, before),
+    ...serviceAddressWarnings(view, after, before),
+    ...routeWarnings(view, after),
+    ...affinityWarnings(view, after),
+    ...certificateWarnings(view, after, service.ID),
+    ...(isScheduled(before) && !isScheduled(after) ? [UNSCHEDULED_WARNING] : []),
+  ];
+}
+
+/**
+ * Validates a spec against the store and returns it with network names resolved to IDs.
+ *
+ * Throws if a network, secret or config is missing, or if a port or a host name is in use. Unsupported fields are checked last, so
+ * that an invalid spec is reported as invalid.
+ */
+function resolveSpec(
+  view: View,
+  requested: ServiceSpec,
+  serviceId: ServiceId | undefined,
+  { findNetwork = findNetworkExact, routeOwners }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners'>,
+): ServiceSpec {
+  const spec = withNetworkIds(view, requested, findNetwork);
+  for (const [table, references] of referencesOf(spec))
+    checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
+  checkPorts(view, spec, serviceId);
+  const ingressConflict =
+    findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
+  if (ingressConflict !== undefined) throw ingressConflict;
+  checkAcmeWildcards(view, spec);
+  const field = findUnsupportedField(spec);
+  if (field !== undefined) throw baseError('not-implemented', { what: field });
+  return spec;
+}
+
+/** Returns preconditions that keep the checks of `resolveSpec` valid until the commit. Throws if the secret of a route is missing. */
+function specPreconditions(view: View, spec: ServiceSpec, service?: Service): readonly Precondition[] {
+  const exist = referencesOf(spec).flatMap(([table, references]) =>
+    references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
+  );
+  return [
+    ...networkPreconditions(view, spec, service?.ID),
+    ...proxyPortPreconditions(view, spec, service?.Spec),
+    ...hostPreconditions(view, spec, service?.ID),
+    ...routeSecretPreconditions(view, spec),
+    ...exist,
+  ];
+}
+
+function referencesOf({ TaskTemplate }: ServiceSpec) {
+  const container = TaskTemplate?.ContainerSpec ?? {};
+  return [
+    ['secret', secretReferences(container)],
+    ['config', configReferences(container)],
+  ] as const;
+}

@@ -1,0 +1,266 @@
+/** What the changes of a deployment mean for tasks, for data, and for changes that others have made. */
+import { formatList } from '../../../base/index.ts';
+import {
+  dataMounts,
+  dataNameOf,
+  describeVolumes,
+  desiredReplicas,
+  hasRequiredData,
+  imageReferenceOf,
+  isAutoscaled,
+  isJob,
+  isOverlappingData,
+  isWithinPath,
+  type Mount,
+  matchesConstraints,
+  parseConstraints,
+  pinOf,
+  projectDirectories,
+  type RevisionService,
+  repositoryOfImage,
+  type Service,
+  type ServiceSpec,
+  type StackVolumeSite,
+  type StoredStack,
+  serviceModeKind,
+  type Task,
+  type VolumeRecord,
+  withAutoscaledReplicas,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { mayRunGlobal } from '../../replicas/restart/index.ts';
+import { isLive, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { StagedView } from '../../runtime/staged-view.ts';
+import {
+  hasVolumeRecords,
+  implicitMounts,
+  locateReplica,
+  servicesOfRecord,
+  targetOf,
+} from '../../volumes/records/index.ts';
+import { matches, type ServiceChange } from './compare.ts';
+import { checkedSlots } from './existing-data.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
+import { gainedVolumes, predecessorsOf, writtenVolumes } from './handover.ts';
+import { stackVolumeSites } from './volumes.ts';
+
+/** The numbers of replicas that are added, that get a new task, and that are removed. A job only starts tasks. */
+export interface TaskEffects {
+  readonly started: number;
+  readonly replaced: number;
+  readonly stopped: number;
+}
+
+export function taskEffects(view: View, { action, startsTasks, live, desired }: ServiceChange): TaskEffects {
+  if (action === 'none') return { started: 0, replaced: 0, stopped: 0 };
+  const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)].filter(isLive);
+  const replicas = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
+  if (desired === undefined) return { started: 0, replaced: 0, stopped: replicas.length };
+  const target = replicasAfter(view, live, desired);
+  if (isJob(desired.Spec)) {
+    const stopped = live === undefined || isJob(live.Spec) ? 0 : replicas.length;
+    return { started: startsTasks ? target : 0, replaced: 0, stopped };
+  }
+  if (action === 'replace') return { started: target, replaced: 0, stopped: replicas.length };
+  const kept = Math.min(replicas.length, target);
+  // A global task cannot move, so a node that is no longer eligible only loses its task.
+  const misplaced = desired.Spec.Mode?.Global ? 0 : countMisplaced(view, replicas, desired.Spec);
+  const replaced = startsTasks ? kept : Math.min(kept, misplaced);
+  return { started: target - kept, replaced, stopped: replicas.length - kept };
+}
+
+/** Returns the number of replicas that a service has after its deployment. */
+export function replicasAfter(view: View, live: Service | undefined, desired: RevisionService): number {
+  const Spec = withAutoscaledReplicas(desired.Spec, desiredReplicas((live ?? desired).Spec));
+  if (!serviceModeKind(Spec).startsWith('global')) return desiredReplicas(Spec);
+  const service = { Spec } as Service; // Only the spec decides on which nodes a global service runs.
+  return [...view.list('node')].filter((node) => mayRunGlobal(service, node)).length;
+}
+
+function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): number {
+  const constraints = parseConstraints(spec.TaskTemplate?.Placement?.Constraints ?? []);
+  const nodes = tasks.flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? []);
+  return nodes.filter((node) => !matchesConstraints(constraints, node)).length;
+}
+
+/** Describes the data that the services use now and will no longer see. A deployment deletes none of it. */
+export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+  const sites = stackVolumeSites(view, stack);
+  const stillMounted = new Set(changes.flatMap(({ desired }) => writableMounts(desired?.Spec).map(sourceOf)));
+  const unmounted = changes.flatMap(({ name, live, desired }) => {
+    if (live === undefined) return [];
+    const next = desired?.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+    return writableMounts(live.Spec).flatMap((mount) => {
+      const copies = sites.filter(({ Name }) => Name === dataNameOf(mount));
+      const data = sourceOf(mount) + onNodes(copies);
+      const successor = next.find(({ Target }) => Target === mount.Target);
+      if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
+        return `${name}: ${mount.Target} changes from ${data} to ${sourceOf(successor)}, and the data is not copied`;
+      if (successor !== undefined && successor.VolumeOptions?.Subpath !== mount.VolumeOptions?.Subpath)
+        return `${name}: ${mount.Target} changes to another directory of ${data}, and the data is not copied`;
+      const isAbandoned =
+        (mount.Type === 'volume' || copies.length > 0) &&
+        (!stillMounted.has(sourceOf(mount)) || (desired === undefined && isNamedAfterService(mount)));
+      return isAbandoned ? `${name}: ${data} keeps its data, but the stack no longer uses it` : [];
+    });
+  });
+  return [...unmounted, ...changes.flatMap((change) => scaledDownData(view, change, changes, sites))];
+}
+
+/** A service may have fewer replicas than there are copies of its data, including the copies that it takes over. */
+function scaledDownData(
+  view: View,
+  change: ServiceChange,
+  changes: readonly ServiceChange[],
+  sites: readonly StackVolumeSite[],
+): string[] {
+  const spec = change.desired?.Spec;
+  if (spec === undefined || serviceModeKind(spec) !== 'replicated' || isAutoscaled(spec)) return [];
+  const after = desiredReplicas(spec);
+  if (after === 0 || writtenVolumes(spec).size === 0) return [];
+  return [change, ...predecessorsOf(change, changes)].flatMap(({ name, action, live }) => {
+    if (live === undefined) return [];
+    const before = desiredReplicas(live.Spec);
+    if (name === change.name && action !== 'replace' && before > 0 && after >= before) return [];
+    // Without records, a stack also remembers the slots that it has given up.
+    const own = sites.filter(({ Service, Slot }) => Service === name && (hasVolumeRecords(view) || Slot <= before));
+    const copies = new Set(own.map(({ Name, NodeID }) => `${Name} ${NodeID}`));
+    // The scheduler chooses which replicas stop, so only the number of copies is known.
+    if (copies.size <= after * writtenVolumes(live.Spec).size) return [];
+    const names = formatList([...new Set(own.map(({ Name }) => Name))].sort());
+    return `${spec.Name}: with fewer replicas, some of its volumes${onNodes(own)} are no longer used (${names})`;
+  });
+}
+
+/**
+ * Describes the data that stays mounted, but is hidden or gets a second writer.
+ *
+ * @param view The store after the preparations, which has the records of adopted volumes.
+ */
+export function dataAtRisk(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+  return changes.flatMap((change) => [...hiddenData(view, change), ...secondWriters(view, stack, change)]);
+}
+
+/** A new version of an image can declare a `VOLUME` at a path that has been part of another volume. */
+function hiddenData(view: View, change: ServiceChange): string[] {
+  const { name, live, desired } = change;
+  return implicitMounts(desired?.Spec).flatMap((mount) => {
+    const path = targetOf(mount);
+    const [record] = view.find('volumeRecord', 'volume', dataNameOf(mount));
+    const before = writableMounts(live?.Spec);
+    if (record !== undefined || before.some((other) => targetOf(other) === path)) return [];
+    const parent = before.find((other) => isWithinPath(path, targetOf(other)));
+    if (parent === undefined) return [];
+    return `${name}: ${path} becomes a volume of its own, which hides the files that ${sourceOf(parent)} has there; to keep using them, mount that directory at exactly this path`;
+  });
+}
+
+/** A project that is deployed under a second name would start its database in the directory of the running one. */
+function secondWriters(view: View, stack: string, change: ServiceChange): string[] {
+  const gained = gainedVolumes(change);
+  if (gained.size === 0) return [];
+  const repositoryOf = (spec: ServiceSpec | undefined) => repositoryOfImage(imageReferenceOf(spec));
+  const isDuplicate = ({ Spec }: Service) =>
+    stackOfSpec(Spec) !== stack && repositoryOf(Spec) === repositoryOf(change.desired?.Spec);
+  const shared = plannedRecords(view, change).filter(
+    (record) => gained.has(record.Name) && servicesOfRecord(view, record).some(isDuplicate),
+  );
+  if (shared.length === 0) return [];
+  const data = describeVolumes([...new Set(shared.map(({ Name }) => Name))]) + onNodes(shared);
+  // The user may not be allowed to see that service.
+  return [
+    `${change.name}: a service with the same image outside this stack uses the ${data}, and two writers can corrupt a database; if you have renamed the project, remove the old stack first`,
+  ];
+}
+
+/** Returns the existing data that the replicas of a service will get. */
+function plannedRecords(view: View, { action, live, desired }: ServiceChange): VolumeRecord[] {
+  if (desired === undefined) return [];
+  const service = { ID: action === 'replace' ? undefined : live?.ID, Spec: desired.Spec };
+  const located = checkedSlots(desired.Spec).map((slot) => locateReplica(view, service, slot));
+  return located.flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
+}
+
+function writableMounts(spec: ServiceSpec | undefined): Mount[] {
+  const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  return mounts.filter(({ Type, Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly);
+}
+
+function sourceOf(mount: Mount): string {
+  const { Type, Source } = mount;
+  if (Type === 'bind') return `the host path ${dataNameOf(mount)}`;
+  if (Type !== 'volume') return `a ${Type} mount`;
+  return Source ? `the volume ${Source}` : 'an anonymous volume';
+}
+
+/** Another service gets another volume from the same template. */
+function isNamedAfterService({ Source = '' }: Mount): boolean {
+  return /\{\{[^{}]*\.Service\./.test(Source);
+}
+
+function onNodes(sites: ReadonlyArray<Pick<StackVolumeSite, 'Hostname'>>): string {
+  const hostnames = [...new Set(sites.map(({ Hostname }) => Hostname))].sort();
+  return hostnames.length === 0 ? '' : ` on ${formatList(hostnames)}`;
+}
+
+/** Describes the data of each service that a deployment changes: where it is, and whether it is backed up. */
+export function describePlannedData(view: View, changes: readonly ServiceChange[]): string[] {
+  const afterRemovals = new StagedView(view);
+  for (const { action, live } of changes)
+    if (live !== undefined && (action === 'remove' || action === 'replace'))
+      afterRemovals.add({ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: live.ID }] });
+  return changes.flatMap((change) => {
+    const { name, action, desired } = change;
+    if (desired === undefined || action === 'none' || !hasVolumeRecords(view) || !hasRequiredData(desired.Spec))
+      return [];
+    const { Spec } = desired;
+    const records = plannedRecords(afterRemovals, change);
+    return dataMounts(Spec).map((mount) => {
+      const copies = records.filter(
+        ({ Name }) => isOverlappingData(Name, dataNameOf(mount)) || mount.Source?.includes('{{'),
+      );
+      const place = checkedSlots(Spec).length === 0 ? ' on each node' : onNodes(copies) || ' (new)';
+      const isCovered = mount.Type === 'volume' || Spec.Labels?.['ruche.backup.command'] !== undefined;
+      const isBackedUp =
+        isCovered && Spec.Labels?.['ruche.backup.schedule'] !== undefined && view.count('backupRepository') > 0;
+      const line = `${name}: ${mount.Target} is ${sourceOf(mount)}${place}, ${isBackedUp ? 'with' : 'without'} scheduled backups`;
+      const isDirectory = projectDirectories(Spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source);
+      if (mount.Type === 'volume' && !isDirectory && !implicitMounts(Spec).includes(mount)) return line;
+      return `${line}; it ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
+    });
+  });
+}
+
+/** A service that something other than a deployment has created, changed or removed. */
+export interface ManualChange {
+  readonly name: string;
+  readonly recorded: RevisionService | undefined;
+  readonly live: Service | undefined;
+}
+
+/** Compares the live services with what the deployments have left. A failed one may have left parts of two revisions. */
+export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
+  const { Number: latest, State } = latestRecord(stack);
+  const hasFailed = State === 'failed' || State === 'rollback-failed';
+  const numbers = [stack.Current, hasFailed ? latest : undefined].filter((number) => number !== undefined);
+  const revisions = numbers.map(
+    (number) => new Map(contentOf(view, stack, number).Services.map((each) => [nameOfSpec(each.Spec), each])),
+  );
+  if (revisions.length === 0) return [];
+  const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const names = new Set([...revisions.flatMap((services) => [...services.keys()]), ...liveServices.keys()]);
+  return [...names].flatMap((name) => {
+    const live = liveServices.get(name);
+    const versions = revisions.map((services) => services.get(name));
+    // A first deployment that failed may not have reached this service.
+    const mayBeAbsent = stack.Current === undefined || versions.includes(undefined);
+    const isExpected = live === undefined ? mayBeAbsent : versions.some((each) => each && matches(live, each));
+    return isExpected ? [] : { name, live, recorded: versions.find((each) => each !== undefined) };
+  });
+}
+
+/** Returns a live service in the form of a revision's. */
+export function asRevisionService({ Spec, Internal }: Service): RevisionService {
+  const Pin = pinOf(Internal.Image);
+  return { Spec, DependsOn: [], ...(Pin && { Pin }) };
+}

@@ -1,0 +1,106 @@
+import { formatList, type Instant } from '../../../base/index.ts';
+import {
+  type DeploymentFailure,
+  type DeploymentState,
+  isJob,
+  isScheduled,
+  type StoredStack,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
+import { compareStack, matches } from './compare.ts';
+import { contentOf, latestRecord, withLatestRecord } from './find.ts';
+import { initialProgress, withDeployment } from './progress.ts';
+import { mayHaveConvertedData } from './volumes.ts';
+
+/** A revision has at most this many notes, because a stack of many jobs could have one for each. */
+const MAX_NOTES = 10;
+
+/** Starts the rollback of a failed deployment, or ends the deployment where a rollback is impossible or unsafe. */
+export function failDeployment(view: View, stack: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
+  const { RollbackTo, State, Origin } = latestRecord(stack);
+  const { Name } = stack.Spec;
+  if (Origin === 'rollback')
+    return stopDeployment(stack, failure, 'A manual rollback is not undone, so the services stay as they are.');
+  if (State === 'rolling-back' || RollbackTo === undefined)
+    return stopDeployment(stack, failure, 'There is no revision to return to, so the services stay for inspection.');
+
+  const started = new Map(stack.Deployment.Services.map((entry) => [entry.Name, entry]));
+  const wasWritten = (name: string) => {
+    const entry = started.get(name);
+    return entry !== undefined && entry.State !== 'waiting' && entry.Action !== 'none';
+  };
+  // A service that the deployment has not touched is left alone even if it is broken.
+  const changes = compareStack(view, Name, contentOf(view, stack, RollbackTo), { now, runsJobs: false }).filter(
+    ({ name, live, desired, hasOtherFiles }) =>
+      wasWritten(name) || hasOtherFiles || desired === undefined || !matches(live, desired),
+  );
+  const unsafe = changes.filter(
+    ({ name, live, desired }) =>
+      started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
+  );
+  if (unsafe.length > 0) {
+    const names = formatList(unsafe.map(({ name }) => name));
+    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or return anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
+    return stopDeployment(stack, failure, note);
+  }
+
+  const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
+  const Rollback = changes.map((change) => {
+    // Writing a job ends its run, which must not continue beside the old services.
+    const endsRun = change.action === 'none' && jobs.includes(change);
+    return initialProgress(endsRun ? { ...change, action: 'update' } : change, started.get(change.name)?.FailingBefore);
+  });
+  const rollingBack = withLatestRecord(stack, { State: 'rolling-back', Failure: failure });
+  // A deployment starts no run of a scheduled job.
+  const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
+  const noted = startedJobs.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(startedJobs));
+  return withDeployment(noted, { Rollback, ProgressAt: now });
+}
+
+/**
+ * Ends a deployment or its rollback, and leaves the services as they are.
+ *
+ * @param note Tells the user why the stack is not rolled back.
+ */
+export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, note: string): StoredStack {
+  if (latestRecord(stack).State !== 'rolling-back')
+    return withResult(withNote(withLatestRecord(stack, { Failure: failure }), note), 'failed');
+  return withResult(withNote(stack, `The rollback failed: ${describeFailure(failure)}.`), 'rollback-failed');
+}
+
+/**
+ * Decides a user's request to end a deployment. It rolls back as if it had failed. A rollback stops where it is.
+ *
+ * @throws {RucheError} `stack-conflict` if the result of the deployment is already decided.
+ */
+export function cancelDeployment(view: View, stack: StoredStack, user: string | undefined, now: Instant): Transaction {
+  const { Phase } = stack.Deployment;
+  if (Phase !== 'rollout') {
+    const state = Phase === 'ended' ? 'has already ended' : 'is only cleaning up';
+    const reason = `revision ${latestRecord(stack).Number} of stack ${stack.Spec.Name} ${state}, so it cannot be canceled`;
+    throw controlError('stack-conflict', { reason });
+  }
+  const Message = user === undefined ? 'it was canceled' : `it was canceled by ${user}`;
+  return putIfUnchanged('stack', failDeployment(view, stack, { Message }, now));
+}
+
+export function describeJobs(names: readonly string[]): string {
+  return `A rollback does not run jobs, so it does not undo the work of ${formatList(names)}.`;
+}
+
+export function withNote(stack: StoredStack, note: string): StoredStack {
+  const { Notes = [] } = latestRecord(stack);
+  if (Notes.includes(note)) return stack;
+  // The last note explains the result, so it replaces another one if necessary.
+  return withLatestRecord(stack, { Notes: [...Notes.slice(0, MAX_NOTES - 1), note] });
+}
+
+export function withResult(stack: StoredStack, Result: DeploymentState): StoredStack {
+  return withDeployment(stack, { Phase: 'cleanup', Result });
+}
+
+function describeFailure({ Service, Message }: DeploymentFailure): string {
+  return Service === undefined ? Message : `${Service}: ${Message}`;
+}

@@ -1,0 +1,139 @@
+import { formatList } from '../../../base/index.ts';
+import {
+  describeVolumes,
+  isJob,
+  type RevisionService,
+  type Service,
+  type ServiceSpec,
+  type StackVolumeSite,
+  stackId,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import type { RouteOwners } from '../../network/ingress/index.ts';
+import { isAssigned, isLive, isPaused } from '../../replicas/tasks/index.ts';
+import type { Forecast, Prediction, Scenario } from '../../services/forecast/index.ts';
+import { hasFallenBack } from '../../services/update/index.ts';
+import { serviceRemoval } from '../../services/writes/index.ts';
+import type { Candidate } from './candidate.ts';
+import type { ServiceChange } from './compare.ts';
+import { nameOfSpec, servicesOfStack } from './find.ts';
+import { removedFirst } from './handover.ts';
+import { portReleases } from './port-handover.ts';
+import { plannedRouteOwners } from './route-order.ts';
+import { writeService } from './write-service.ts';
+
+type Write = NonNullable<Scenario['writes']>[number];
+
+export interface Fit {
+  /** The services whose tasks find no node, with the scheduler's reason. */
+  readonly unplaced: ReadonlyMap<string, string>;
+  /** The services whose `start-first` update would fall back to `stop-first`. */
+  readonly stopsFirst: readonly string[];
+  /** The services that would start on another node without the data of their volumes, as sentences. */
+  readonly lostData: readonly string[];
+  /** Where the stack's volumes would be. */
+  readonly sites: ReadonlyArray<Pick<VolumeRecord, 'Name' | 'NodeID'>>;
+}
+
+const NO_WRITE: Transaction = { preconditions: [], changes: [] };
+
+/**
+ * Predicts whether the tasks of a deployment find nodes, including the extra tasks of `start-first` updates. The services
+ * to remove keep their resources, because a deployment removes them last, unless they hand over a volume.
+ *
+ * @throws {RucheError} If a write fails on the copy, for example because services exchange a port.
+ */
+export function* predictFit(
+  forecast: Forecast,
+  { stack, preparations }: Pick<Candidate, 'stack' | 'preparations'>,
+  changes: readonly ServiceChange[],
+): Generator<undefined, Fit> {
+  const volumes = forecast.view.get('stack', stackId(stack))?.Volumes ?? [];
+  const routeOwners = plannedRouteOwners(
+    forecast.view,
+    changes.flatMap(({ desired }) => desired ?? []),
+  );
+  const prepared = preparations.map((transaction) => () => transaction);
+  const unplaced = new Map<string, string>();
+  const stopsFirst: string[] = [];
+  const records = new Map<string, VolumeRecord[]>();
+  const updated = new Set(changes.filter(({ startsTasks }) => startsTasks).map(({ name }) => name));
+  const predict = (writes: readonly Write[], names: readonly string[]) =>
+    forecast.predict({
+      writes: [...prepared, ...writes],
+      inspect(view) {
+        for (const [name, copies] of Map.groupBy(view.find('volumeRecord', 'stack', stack), ({ Name }) => Name))
+          records.set(name, copies);
+        for (const [name, service] of servicesOfStack(view, stack)) {
+          if (!names.includes(name)) continue;
+          const reason = unplacedReason(view, service);
+          if (reason !== undefined) unplaced.set(name, reason);
+          else if (updated.has(name) && service.UpdateStatus && hasFallenBack(service)) stopsFirst.push(name);
+        }
+      },
+    });
+
+  const serviceWrites = removedFirst(changes).map(({ name }) => removal(name));
+  for (const { desired } of portReleases(forecast.view, changes))
+    if (desired !== undefined) serviceWrites.push(write(desired, false, volumes, routeOwners));
+  const services: string[] = [];
+  for (const { name, action, startsTasks, desired } of changes) {
+    if (desired === undefined) continue;
+    if (!isJob(desired.Spec)) {
+      services.push(name);
+      if (action === 'replace') serviceWrites.push(removal(name));
+      if (action !== 'none') serviceWrites.push(write(desired, action === 'restart', volumes, routeOwners));
+    } else if (startsTasks) {
+      // A job frees its resources when it ends, so it must fit only beside the services that come before it.
+      const standIn = write({ ...desired, Spec: asService(desired.Spec) }, false, volumes, routeOwners);
+      yield* predict([...serviceWrites, removal(name), standIn], [name]);
+    }
+  }
+  const prediction = yield* predict(serviceWrites, services);
+  const sites = [...records.values()].flat().map(({ Name, NodeID }) => ({ Name, NodeID }));
+  return { unplaced, stopsFirst, sites, lostData: describeLostData(prediction, services) };
+}
+
+/** The write is that of a rollback, which does not stop at a canary. */
+function write(
+  desired: RevisionService,
+  restarts: boolean,
+  volumes: readonly StackVolumeSite[],
+  routeOwners: RouteOwners | undefined,
+): Write {
+  return (view, context) => {
+    const [live] = view.byName('service', nameOfSpec(desired.Spec));
+    return writeService(view, { live, desired, restarts, isRollback: true, routeOwners, volumes }, context).transaction;
+  };
+}
+
+function removal(name: string): Write {
+  return (view, { now }) => {
+    const [live] = view.byName('service', name);
+    return live === undefined ? NO_WRITE : serviceRemoval(view, live, now);
+  };
+}
+
+/** A forecast runs no jobs. One replica stands for a replicated job, because its tasks can run one after another. */
+function asService(job: ServiceSpec): ServiceSpec {
+  return { ...job, Mode: job.Mode?.GlobalJob ? { Global: {} } : { Replicated: { Replicas: 1 } } };
+}
+
+function unplacedReason(view: View, service: Service): string | undefined {
+  const waiting = [...view.tasksOfService(service.ID)].find((task) => isLive(task) && !isAssigned(task));
+  if (waiting !== undefined) return waiting.Status.Err ?? waiting.Status.Message;
+  // Every task that gets a node starts in a forecast, so only `ruche.update.deadline` can have ended the update.
+  return isPaused(service) ? service.UpdateStatus?.Message : undefined;
+}
+
+function describeLostData({ services }: Prediction, names: readonly string[]): string[] {
+  return services.flatMap(({ service, replicas }) => {
+    const name = nameOfSpec(service.Spec);
+    const sites = replicas.flatMap(({ kind, lostData }) => (kind === 'moves' && lostData) || []);
+    if (sites.length === 0 || !names.includes(name)) return [];
+    const volumes = describeVolumes([...new Set(sites.flatMap(({ Volumes }) => Volumes))]);
+    const nodes = formatList([...new Set(sites.map(({ Hostname }) => Hostname))]);
+    return `${name}: it moves to another node, without the data in ${volumes} on ${nodes}`;
+  });
+}

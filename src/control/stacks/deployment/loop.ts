@@ -1,0 +1,115 @@
+import { messageOf, unreachable } from '../../../base/index.ts';
+import { equalCanonical, type ServiceId, type StoredStack, stackId } from '../../../model/index.ts';
+import type { Changed, Transaction, View } from '../../../store/index.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps } from '../../runtime/steps.ts';
+import { type Decision, earliest, QUARANTINE_MS, settled, Worklist } from '../../runtime/worklist.ts';
+import { Batch } from './batch.ts';
+import { failDeployment } from './failure.ts';
+import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
+import { stackOfSpec } from './find.ts';
+import { cleanUp, removeServices } from './finish.ts';
+import { RolloutStep } from './rollout.ts';
+import { rememberVolumes } from './volumes.ts';
+
+/**
+ * How often a deployment in progress is examined, in milliseconds. Each step reads all tasks of the stack, so reacting to
+ * every change of a task would take quadratic time.
+ */
+const STEP_INTERVAL_MS = 100;
+
+/** The interval grows by this much for each task that was read, which keeps a large stack below 2% of the leader's time. */
+const INTERVAL_PER_TASK_MS = 0.1;
+
+/**
+ * Creates the loop that advances deployments, and that records where the volumes of stacks are. It keeps nothing that a
+ * new leader would need. It runs outside the service pipeline, because the loops there expect stored services.
+ */
+export function stackLoop(): Loop {
+  const stacks = new Worklist<string>('stack');
+  /** The services whose volumes have a new location. */
+  const relocated = new Worklist<ServiceId>('stack');
+  /** Why the Raft log rejected the last step of a stack. */
+  const rejections = new Map<string, string>();
+
+  const markChanged = (changed: Changed) => {
+    if (changed.table === 'stack') stacks.mark(changed.id);
+    if (changed.table === 'volumeLocation' && changed.after !== undefined) relocated.mark(changed.after.ServiceID);
+  };
+
+  const markStackOf = (view: View, id: ServiceId): Decision => {
+    const name = stackOfSpec(view.get('service', id)?.Spec ?? {});
+    if (name !== undefined) stacks.mark(stackId(name));
+    return settled;
+  };
+
+  const decide = (view: View, id: string, context: LoopContext): Decision => {
+    const stored = view.get('stack', id);
+    const rejection = rejections.get(id);
+    rejections.delete(id);
+    if (stored === undefined) return settled;
+    // Only a rollout can fail. Any other rejection has been reported, and the step is tried again later.
+    if (rejection !== undefined && stored.Deployment.Phase !== 'rollout')
+      return { transactions: [], recheckAt: context.now + QUARANTINE_MS };
+    const stack = { ...stored, Volumes: rememberVolumes(view, stored.Spec.Name, stored.Volumes) };
+    const batch = new Batch(view);
+    const { next: advanced, scanned = 0 } =
+      rejection === undefined
+        ? advance(view, stack, batch, context)
+        : { next: failDeployment(view, stack, { Message: rejection }, context.now) };
+    const next = advanced && requestFailureLog(view, advanced, context.now);
+    const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
+    const isIdle = isUnchanged && stored.Deployment.Phase === 'ended';
+    return {
+      transactions: isUnchanged ? [] : [batch.commit(stored, next)],
+      scanned,
+      recheckAt: isIdle ? undefined : context.now + STEP_INTERVAL_MS + Math.ceil(scanned * INTERVAL_PER_TASK_MS),
+    };
+  };
+
+  return {
+    name: 'stack',
+    start(view) {
+      for (const state of [stacks, relocated, rejections]) state.clear();
+      return eachInSteps(view.list('stack'), ({ ID }) => stacks.mark(ID));
+    },
+    dependsOn: ({ table }) => table === 'stack' || table === 'volumeLocation',
+    mark: (commit) => commit.changes.forEach(markChanged),
+    reconcile(view, context) {
+      const out: Transaction[] = [];
+      relocated.decide(context, out, (id) => markStackOf(view, id));
+      stacks.decide(context, out, (id) => decide(view, id, context));
+      return out;
+    },
+    onRejected({ preconditions: [first] }, error, context) {
+      if (first?.kind !== 'revision') return;
+      rejections.set(first.id, `the cluster cannot store the services: ${messageOf(error)}`);
+      context.onQuarantined?.({ loop: 'stack', key: first.id, error, until: context.now + QUARANTINE_MS });
+    },
+    nextDeadline: () => earliest(stacks.nextDeadline(), relocated.nextDeadline()),
+  };
+}
+
+function advance(
+  view: View,
+  stack: StoredStack,
+  batch: Batch,
+  context: LoopContext,
+): { readonly next: StoredStack | undefined; readonly scanned?: number } {
+  const { Phase } = stack.Deployment;
+  if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
+  switch (Phase) {
+    case 'rollout': {
+      const step = new RolloutStep(view, stack, batch, context);
+      return { next: step.run(), scanned: step.scanned };
+    }
+    case 'removal':
+      return { next: removeServices(view, stack, batch, context.now) };
+    case 'cleanup':
+      return { next: cleanUp(view, stack, batch, context.now) };
+    case 'ended':
+      return { next: stack };
+    default:
+      return unreachable(Phase);
+  }
+}

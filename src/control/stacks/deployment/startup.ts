@@ -1,0 +1,111 @@
+/** Makes the services of a deployment start as under Compose. See docs/decisions/85-startup-and-hooks.md. */
+import type { Instant } from '../../../base/index.ts';
+import {
+  hasComposeStartup,
+  hasFeatureLevel,
+  hasHttpRoutes,
+  hasRequiredData,
+  isJob,
+  LEVEL_0_4,
+  probesOf,
+  type RevisionService,
+  type Service,
+  type ServiceProgress,
+  type ServiceSpec,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
+import type { Candidate } from './candidate.ts';
+import { matches } from './compare.ts';
+import { nameOfSpec, servicesOfStack } from './find.ts';
+import { meetsCondition, type Readiness } from './readiness.ts';
+
+/** How long an application may keep exiting if it is unknown whether its dependencies are up, in milliseconds. */
+const RETRY_PERIOD_MS = 120_000;
+
+/** Adds the labels that select Compose's behavior. A service from before them gets them with its next change. */
+export function withComposeStartup(candidate: Candidate): Candidate {
+  const { view, stack, content } = candidate;
+  if (!hasFeatureLevel(view, LEVEL_0_4)) return candidate;
+  const liveServices = servicesOfStack(view, stack);
+  const Services = content.Services.map((service) => {
+    const { Spec } = service;
+    if (matches(liveServices.get(nameOfSpec(Spec)), service)) return service;
+    const Labels = {
+      'ruche.startup': 'compose',
+      ...(mayComplete(Spec) && { 'ruche.may-complete': 'true' }),
+      ...Spec.Labels,
+    };
+    return { ...service, Spec: { ...Spec, Labels } };
+  });
+  return { ...candidate, content: { ...content, Services } };
+}
+
+function mayComplete(spec: ServiceSpec): boolean {
+  const isServer = hasHttpRoutes(spec.Labels) || (spec.EndpointSpec?.Ports ?? []).length > 0;
+  return !isServer && !isJob(spec) && spec.TaskTemplate?.RestartPolicy === undefined;
+}
+
+/** What a step of a deployment knows about its services, by name. */
+export interface DeployedServices {
+  readonly desired: ReadonlyMap<string, RevisionService>;
+  readonly live: ReadonlyMap<string, Service>;
+  readonly entries: ReadonlyMap<string, ServiceProgress>;
+  readonly readiness: ReadonlyMap<string, Readiness>;
+}
+
+/** Returns the next value of `ServiceProgress.RetriesUntil` for a service that has been started. */
+export function retryDeadline(
+  view: View,
+  services: DeployedServices,
+  { Name, RetriesUntil }: ServiceProgress,
+  now: Instant,
+): Instant | undefined {
+  if (!hasComposeStartup(services.desired.get(Name)?.Spec ?? {})) return undefined;
+  if (RetriesUntil !== undefined && now >= RetriesUntil) return RetriesUntil;
+  const declared = dependenciesOf(services, Name);
+  // Many files omit `depends_on`, and rely on restarts until the database is up.
+  const dependencies = declared.length > 0 ? declared : servicesWithData(services).filter((other) => other !== Name);
+  if (dependencies.every((other) => isKnownToBeUp(view, services, other)))
+    return RetriesUntil === undefined ? undefined : now;
+  if (RetriesUntil === undefined) return now + RETRY_PERIOD_MS;
+  // Each renewal is a write. Declared dependencies have no cycles, so two services cannot renew each other's period.
+  const isRenewalDue = now > RetriesUntil - RETRY_PERIOD_MS / 2;
+  const awaitsCheck = declared.some((other) => services.readiness.get(other)?.state === 'started');
+  return isRenewalDue && awaitsCheck ? now + RETRY_PERIOD_MS : RetriesUntil;
+}
+
+/** Includes the indirect dependencies. */
+function dependenciesOf({ desired }: DeployedServices, name: string): string[] {
+  const reached = new Set([name]);
+  for (const each of reached) for (const { Service } of desired.get(each)?.DependsOn ?? []) reached.add(Service);
+  return [...reached].slice(1);
+}
+
+function servicesWithData({ desired }: DeployedServices): string[] {
+  return [...desired].filter(([, { Spec }]) => hasRequiredData(Spec)).map(([name]) => name);
+}
+
+function isKnownToBeUp(view: View, services: DeployedServices, name: string): boolean {
+  const { Action = 'none', StartedAt = 0 } = services.entries.get(name) ?? {};
+  if (Action === 'none' || isJob(services.desired.get(name)?.Spec ?? {})) return true;
+  const live = services.live.get(name);
+  const readiness = services.readiness.get(name);
+  if (live === undefined || readiness === undefined || !meetsCondition(readiness, 'healthy')) return false;
+  if (hasCheck(live.Spec) || isAwaitedAsHealthy(services, name)) return true;
+  const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
+  return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
+}
+
+/** Reports whether the spec has a check that a new task must pass before it is ready. */
+export function hasCheck({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  const container = TaskTemplate?.ContainerSpec;
+  const [test = 'NONE'] = container?.Healthcheck?.Test ?? [];
+  return test !== 'NONE' || hasHttpRoutes(Labels) || probesOf(container).some(({ kind }) => kind === 'Readiness');
+}
+
+/** This reveals a health check in the image, which the managers do not know. */
+function isAwaitedAsHealthy({ desired }: DeployedServices, name: string): boolean {
+  const dependencies = [...desired.values()].flatMap(({ DependsOn }) => DependsOn);
+  return dependencies.some(({ Service, Condition }) => Service === name && Condition === 'healthy');
+}

@@ -1,0 +1,375 @@
+import { RucheError } from '../../../base/index.ts';
+import {
+  isJob,
+  isScheduled,
+  KEPT_REVISIONS,
+  LEVEL_0_3,
+  type RevisionContent,
+  type RevisionRecord,
+  type StackRevision,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+} from '../../../model/index.ts';
+import { type Change, type Precondition, requireFeature, type Transaction, type View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { affinityWarnings } from '../../placement/affinity/index.ts';
+import { StagedView } from '../../runtime/staged-view.ts';
+import { initialMeta, timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
+import { unchanged } from '../../runtime/writes.ts';
+import { UNSCHEDULED_WARNING } from '../../services/writes/index.ts';
+import { hasVolumeRecords, keepImplicitVolumes } from '../../volumes/records/index.ts';
+import { baselineWarnings, takeBaseline } from './baseline.ts';
+import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
+import { type Candidate, liveContent } from './candidate.ts';
+import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
+import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
+import { describeJobs } from './failure.ts';
+import { contentOf, latestRecord, servicesOfStack } from './find.ts';
+import { removedFirst } from './handover.ts';
+import { outageWarnings } from './outages.ts';
+import { portReleases } from './port-handover.ts';
+import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
+import { assessService } from './readiness.ts';
+import { about } from './request.ts';
+import { CLAIM_CONFLICTS } from './rollout.ts';
+import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
+import { servicesWithUntrackedData } from './untracked-data.ts';
+import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
+import { writeService } from './write-service.ts';
+
+/** A port can pass through this many services in one deployment. The limit bounds the cost of a request. */
+const MAX_REHEARSAL_ROUNDS = 3;
+
+export interface SubmitOptions extends WriteContext {
+  readonly user: string | undefined;
+  /** How long the deployment may make no progress, in milliseconds. */
+  readonly timeoutMs?: number | undefined;
+  /** Makes a removal forget where the volumes are. */
+  readonly forgetsVolumes?: boolean;
+  /**
+   * Throws unless the user may cause everything that the deployment can do, because the loop has no caller to ask.
+   *
+   * @param fallback The revision that an automatic rollback would restore.
+   */
+  readonly authorize: (fallback: RevisionContent | undefined) => void;
+}
+
+export interface Submission {
+  readonly changes: readonly ServiceChange[];
+  readonly warnings: readonly string[];
+  /** The number of replicas in the canary of each service that starts with one. */
+  readonly canaries?: ReadonlyMap<string, number>;
+  /** The number of the new revision, or that of the current one if there is nothing to do. */
+  readonly revision: number;
+  /** The number under which the live services are recorded first, if they match no revision. */
+  readonly adopted?: number | undefined;
+  /**
+   * Stores the revision and starts its deployment. It is valid only once the candidate has no preparations left, and it
+   * is absent if the stack already runs the candidate.
+   */
+  readonly transaction?: Transaction;
+}
+
+/**
+ * Decides the start of a deployment. A plan is the same decision without the commit.
+ *
+ * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, or that of a service whose write
+ *   would fail.
+ */
+export function decideSubmission(candidate: Candidate, options: SubmitOptions): Submission {
+  const { view, stack: name, content, origin } = candidate;
+  const { now } = options;
+  requireFeature(view, { name: 'deploying a stack', level: LEVEL_0_3 });
+  const stored = view.get('stack', stackId(name));
+  const earlier = endBlockedDeployment(view, stored, now);
+  checkNoDumpRestore(view, name);
+  if (candidate.origin !== 'removal') checkNoRecovery(view, name);
+  const fallback =
+    origin === 'removal' ? undefined : withAdoptedData(candidate, chooseFallback(candidate, stored, now));
+  options.authorize(fallback?.content);
+
+  if (origin === 'removal') checkNoRuns(view, name);
+
+  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: candidate.kept });
+  const tracksData = origin === 'deploy' && !candidate.kept?.size && hasVolumeRecords(view);
+  // Such a deployment gets a revision even if it changes nothing, because that ends the warning in the status.
+  const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
+  if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
+    const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
+    // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
+    if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
+  }
+  checkDistinctRoutes(content.Services);
+  checkDataIsUsable(candidate, changes);
+  const rehearsal = rehearse(candidate, changes, options);
+  const { canaries } = rehearsal;
+  // A rollback runs no job, not even one that loses its schedule.
+  const warnings =
+    origin === 'rollback'
+      ? [...rehearsal.warnings.filter((text) => !text.endsWith(UNSCHEDULED_WARNING)), ...dataWarnings(view, changes)]
+      : rehearsal.warnings;
+  const baseline = takeBaseline(candidate, changes, fallback?.content, now);
+  warnings.push(...earlier.warnings, ...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
+
+  const { added, revision, adopted, runningRevision } = newRevisions(candidate, stored, fallback, changes, options);
+  const records = [...earlier.history, ...added.map(({ record }) => record)];
+  const dropped = expiredRecords(records, runningRevision);
+  const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
+  const stack: StoredStack = {
+    ID: stackId(name),
+    ...initialMeta(view, now),
+    Spec: { Name: name },
+    ...(runningRevision !== undefined && { Current: runningRevision }),
+    History: records.filter((kept) => !dropped.includes(kept)),
+    Deployment: {
+      Phase: 'rollout',
+      Services: changes.map((change) => initialProgress(change, baseline.get(change.name)?.failing)),
+      TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+      ProgressAt: now,
+      ...(options.forgetsVolumes && { ForgetsVolumes: true }),
+    },
+    Volumes: rememberVolumes(view, name, stored?.Volumes ?? []),
+    ...(TracksDataSince !== undefined && { TracksDataSince }),
+    Internal: { Revision: 0 },
+  };
+  const transaction: Transaction = {
+    preconditions: [
+      stored === undefined ? { kind: 'absent', table: 'stack', id: stack.ID } : unchanged('stack', stored),
+      ...content.Networks.map(({ ID }): Precondition => ({ kind: 'exists', table: 'network', id: ID })),
+      ...content.Payloads.map(({ Kind, ID }): Precondition => ({ kind: 'exists', table: Kind, id: ID })),
+    ],
+    changes: [
+      { kind: 'put', table: 'stack', object: stack, newVersion: true },
+      ...added.map((each) => revisionCreation(view, name, each, now)),
+      ...dropped.map(
+        (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
+      ),
+    ],
+  };
+  return { changes, warnings, canaries, revision, adopted, transaction };
+}
+
+/** What a failed deployment returns to. It has no number if the live services match no stored revision. */
+interface Fallback {
+  readonly number: number | undefined;
+  readonly content: RevisionContent;
+}
+
+interface NewRevision {
+  readonly record: RevisionRecord;
+  readonly content: RevisionContent;
+}
+
+/**
+ * Numbers the revisions that a submission stores. A fallback without a number is adopted first, as the revision before the
+ * candidate's. `runningRevision` is the number of the fallback in either case.
+ */
+function newRevisions(
+  { view, content, origin, copyOf }: Candidate,
+  stored: StoredStack | undefined,
+  fallback: Fallback | undefined,
+  changes: readonly ServiceChange[],
+  { now, user }: SubmitOptions,
+) {
+  const CreatedAt = timeOfDay(view, now);
+  const latest = stored === undefined ? 0 : latestRecord(stored).Number;
+  const added: NewRevision[] = [];
+  let adopted: number | undefined;
+  if (fallback !== undefined && fallback.number === undefined) {
+    adopted = latest + 1;
+    added.push({
+      record: { Number: adopted, Origin: 'adopted', CreatedAt, State: 'succeeded' },
+      content: fallback.content,
+    });
+  }
+  const runningRevision = adopted ?? fallback?.number;
+  const revision = (adopted ?? latest) + 1;
+  const jobs = changes
+    .filter(({ desired }) => desired !== undefined && isJob(desired.Spec) && !isScheduled(desired.Spec))
+    .map(({ name }) => name);
+  const record: RevisionRecord = {
+    Number: revision,
+    Origin: origin,
+    ...(user !== undefined && { User: user }),
+    CreatedAt,
+    State: 'deploying',
+    ...(copyOf !== undefined && { CopyOf: copyOf }),
+    ...(runningRevision !== undefined && origin !== 'rollback' && { RollbackTo: runningRevision }),
+    ...(origin === 'rollback' && jobs.length > 0 && { Notes: [describeJobs(jobs)] }),
+  };
+  added.push({ record, content });
+  return { added, revision, adopted, runningRevision };
+}
+
+function revisionCreation(view: View, stack: string, { record, content }: NewRevision, now: number): Change {
+  const object: StackRevision = {
+    ID: stackRevisionId(stack, record.Number),
+    ...initialMeta(view, now),
+    Spec: { Stack: stack, Number: record.Number },
+    Internal: { Revision: 0, Content: content },
+  };
+  return { kind: 'put', table: 'stackRevision', object };
+}
+
+/**
+ * Returns the revision that a manual rollback copies. By default, that is the last one that succeeded and differs from
+ * the live services, except for those that an earlier rollback has left. A rollback that has just failed is tried again.
+ *
+ * @throws {RucheError} `stack-conflict` if there is no such revision, or if the requested one is a removal.
+ */
+export function rollbackTarget(view: View, stack: StoredStack, requested: RevisionRecord | undefined): number {
+  const { Spec } = stack;
+  const target = requested ?? defaultRollbackTarget(view, stack);
+  if (target !== undefined && target.Origin !== 'removal') return target.Number;
+  const reason = `stack ${Spec.Name} has no earlier revision to return to; see "ruche stack history ${Spec.Name}"`;
+  throw controlError('stack-conflict', { reason });
+}
+
+function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
+  const { CopyOf: attempted } = latestRecord(stack);
+  if (attempted !== undefined && hasFailed(stack)) return stack.History.find((record) => record.Number === attempted);
+  let rollback: RevisionRecord | undefined;
+  for (const record of stack.History.toReversed()) {
+    // The user has rejected the revisions between a rollback and its target.
+    if (record.Number > (rollback?.CopyOf ?? record.Number)) continue;
+    const runsAsCopy = rollback?.State === 'succeeded' && rollback.CopyOf === record.Number;
+    const isEligible = record.State === 'succeeded' && !runsAsCopy;
+    if (isEligible && !matchesRevision(view, stack.Spec.Name, contentOf(view, stack, record.Number))) return record;
+    if (record.Origin === 'rollback' && record.State !== 'rolled-back') rollback = record;
+  }
+  return undefined;
+}
+
+/**
+ * Chooses what a failed deployment returns to. That is what runs now, even if it was deployed or changed by other means.
+ * Such a state has no number yet. Only the remains of a failed deployment are not worth returning to.
+ */
+function chooseFallback(
+  { view, stack: name, origin }: Candidate,
+  stored: StoredStack | undefined,
+  now: number,
+): Fallback | undefined {
+  if (servicesOfStack(view, name).size === 0) return undefined;
+  const number = stored?.Current;
+  const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
+  if (current !== undefined && matchesRevision(view, name, current.content)) return current;
+  // After a manual rollback that failed, the current revision is the one that the user wanted to leave.
+  const isRejected = origin === 'deploy' && stored !== undefined && latestRecord(stored).Origin === 'rollback';
+  if (stored !== undefined && hasFailed(stored) && !isRejected && !isStackReady(view, name, now)) return current;
+  return { number: undefined, content: liveContent(view, name, current?.content) };
+}
+
+/** A deployment that names an anonymous volume has taken the data out of it, so its rollback must mount the named one too. */
+function withAdoptedData({ view, content }: Candidate, fallback: Fallback | undefined): Fallback | undefined {
+  if (fallback === undefined) return undefined;
+  const specs = new Map(content.Services.map(({ Spec }) => [Spec.Name, Spec]));
+  const before = fallback.content.Services;
+  const Services = before.map((service) => ({
+    ...service,
+    Spec: keepImplicitVolumes(view, service.Spec, specs.get(service.Spec.Name)),
+  }));
+  const isUnchanged = Services.every(({ Spec }, at) => Spec === before[at]?.Spec);
+  return isUnchanged ? fallback : { number: undefined, content: { ...fallback.content, Services } };
+}
+
+/** A one-off task would keep the networks and secrets of its stack from being removed. */
+function checkNoRuns(view: View, name: string): void {
+  const run = [...view.find('service', 'stack', name)].find(({ Internal }) => Internal.Run !== undefined);
+  if (run === undefined) return;
+  const reason = `stack ${name} has a one-off task; wait for it, or stop it with "docker service rm ${run.Spec.Name}"`;
+  throw controlError('stack-conflict', { reason });
+}
+
+function hasFailed(stack: StoredStack): boolean {
+  const { State } = latestRecord(stack);
+  return State === 'failed' || State === 'rollback-failed';
+}
+
+function isStackReady(view: View, name: string, now: number): boolean {
+  const services = [...servicesOfStack(view, name).values()];
+  return services.every((service) => assessService(view, service, now, now).state === 'ready');
+}
+
+/** Dependencies change no service, but a later rollback follows them. */
+function hasSameOrder(a: RevisionContent, b: RevisionContent): boolean {
+  const orderOf = ({ Services }: RevisionContent) =>
+    Services.map(({ Spec, DependsOn }) => JSON.stringify([Spec.Name, DependsOn])).sort();
+  return JSON.stringify(orderOf(a)) === JSON.stringify(orderOf(b));
+}
+
+/** The revision that runs is kept however many deployments fail after it. */
+function expiredRecords(records: readonly RevisionRecord[], running: number | undefined): readonly RevisionRecord[] {
+  const surplus = Math.max(0, records.length - KEPT_REVISIONS);
+  return records.filter((record) => record.Number !== running).slice(0, surplus);
+}
+
+/**
+ * Decides all writes of a deployment on a copy of the state, so that a conflict is found before anything has changed.
+ *
+ * @returns The warnings of the writes, and the sizes of the canaries that they start.
+ */
+function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[], context: WriteContext) {
+  const staged = new StagedView(view);
+  const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
+  for (const { live } of removedFirst(changes))
+    if (live !== undefined) stage({ kind: 'remove', table: 'service', id: live.ID });
+  const warnings = outageWarnings(view, changes);
+  const routeOwners = plannedRouteOwners(
+    view,
+    changes.flatMap(({ desired }) => desired ?? []),
+  );
+  const canaries = new Map<string, number>();
+  const releases = portReleases(view, changes);
+  const write = (change: ServiceChange) => {
+    const { name, action, live, desired } = change;
+    if (desired === undefined) return;
+    const isReplaced = action === 'replace' && live !== undefined;
+    if (isReplaced) stage({ kind: 'remove', table: 'service', id: live.ID });
+    const isRollback = origin === 'rollback' || releases.includes(change);
+    const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback, volumes: [] };
+    const written = about(`service ${name}`, () => writeService(staged, { ...request, routeOwners }, context));
+    const { Canary } = written.service.Internal;
+    if (Canary !== undefined && !isRollback) canaries.set(name, Canary.Slots.length);
+    // A rule can name a service that is written later.
+    const premature = affinityWarnings(staged, desired.Spec);
+    warnings.push(...written.warnings.filter((text) => !premature.includes(text)).map((text) => `${name}: ${text}`));
+    // The allocator will release the ports that the new spec no longer publishes.
+    const { Endpoint: _allocated, ...object } = written.service;
+    stage({ kind: 'put', table: 'service', object });
+  };
+
+  const written = changes.filter(({ action }) => action !== 'none' && action !== 'remove');
+  let remaining = [...releases, ...written];
+  // A service can claim a port or a route that a later write releases, so a conflict is tried again in the next round.
+  for (let round = 1; remaining.length > 0; round++) {
+    const blocked: ServiceChange[] = [];
+    for (const change of remaining) {
+      try {
+        write(change);
+      } catch (error) {
+        if (!(error instanceof RucheError) || !CLAIM_CONFLICTS.includes(error.code)) throw error;
+        if (round === MAX_REHEARSAL_ROUNDS) throw withRemovalAdvice(error, changes);
+        blocked.push(change);
+      }
+    }
+    remaining = blocked;
+  }
+  for (const { name, desired } of written)
+    warnings.push(...affinityWarnings(staged, desired?.Spec ?? {}).map((text) => `${name}: ${text}`));
+  return { warnings, canaries };
+}
+
+/** Below the feature level of 0.4, a renamed service conflicts with its old self, which is removed only after the new one runs. */
+function withRemovalAdvice(error: RucheError, changes: readonly ServiceChange[]): RucheError {
+  const owner = changes.find(({ name, action }) => action === 'remove' && name === error.params.service);
+  if (owner === undefined) return error;
+  const advice = `a deployment removes ${owner.name} only at its end, so remove it first with "docker service rm ${owner.name}"`;
+  return controlError('stack-conflict', { reason: `${error.message}; ${advice}` });
+}
+
+function dataWarnings(view: View, changes: readonly ServiceChange[]): string[] {
+  return changes
+    .filter(({ live, desired }) => live !== undefined && mayHaveConvertedData(view, live, desired))
+    .map(({ name }) => `${name}: another image has written to its volumes, and this one may not be able to read them`);
+}

@@ -1,0 +1,49 @@
+/** Finds the stacks that version 0.3 has deployed. Only a deployment reads their images, and it needs a restart to name a volume. */
+import { formatList } from '../../../base/index.ts';
+import {
+  dataMounts,
+  desiredReplicas,
+  type Permissions,
+  potentialDataMounts,
+  type ServiceSpec,
+  type StoredStack,
+  serviceModeKind,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { hasVolumeRecords } from '../../volumes/records/index.ts';
+import { servicesOfStack } from './find.ts';
+
+/** Returns the names of a stack's services that may have data which only the next deployment will protect. */
+export function servicesWithUntrackedData(
+  view: View,
+  { Spec, Current, History, TracksDataSince }: StoredStack,
+): string[] {
+  if (Current === undefined || !hasVolumeRecords(view)) return [];
+  const source = History.find((record) => record.Number === Current)?.CopyOf ?? Current;
+  if (TracksDataSince !== undefined && source >= TracksDataSince) return [];
+  return [...servicesOfStack(view, Spec.Name)]
+    .filter(([, service]) => mayHaveUntrackedData(service.Spec))
+    .map(([name]) => name)
+    .sort();
+}
+
+function mayHaveUntrackedData(spec: ServiceSpec): boolean {
+  if (serviceModeKind(spec) !== 'replicated' || volumeAffinityOf(spec) === 'none') return false;
+  // The image of any single replica can have a `VOLUME`.
+  return desiredReplicas(spec) === 1 || potentialDataMounts(spec).length > dataMounts(spec).length;
+}
+
+/** Returns a line of `ruche status` for each such stack. */
+export function untrackedDataWarnings(
+  view: View,
+  permissions: Permissions | undefined,
+): Array<{ Message: string; Stack: string }> {
+  return [...view.list('stack')].flatMap((stack) => {
+    const Stack = stack.Spec.Name;
+    const services = permissions?.views(Stack) === false ? [] : servicesWithUntrackedData(view, stack);
+    if (services.length === 0) return [];
+    const Message = `stack ${Stack} has not been deployed completely with version 0.4, so a new task of ${formatList(services)} can lose data in an anonymous volume, a VOLUME of its image or a host path; run "ruche deploy" once to protect it`;
+    return [{ Message, Stack }];
+  });
+}

@@ -1,0 +1,99 @@
+import { assert } from '../../../base/index.ts';
+import {
+  haveSameContainers,
+  isUploadPin,
+  pinOf,
+  type RevisionService,
+  type Service,
+  type ServiceId,
+  type StackVolumeSite,
+} from '../../../model/index.ts';
+import type { Change, View } from '../../../store/index.ts';
+import type { RouteOwners } from '../../network/ingress/index.ts';
+import { isFinished } from '../../replicas/tasks/index.ts';
+import type { Write, WriteContext } from '../../runtime/write-context.ts';
+import { withRolledBackImage } from '../../services/update/index.ts';
+import { serviceCreation, serviceUpdate } from '../../services/writes/index.ts';
+import { specFor } from './compare.ts';
+import { restoredLocations } from './volumes.ts';
+
+export interface ServiceWrite {
+  /** It is undefined if the service is to be created. */
+  readonly live: Service | undefined;
+  readonly desired: RevisionService;
+  /** Replaces the tasks even if the spec is unchanged. */
+  readonly restarts: boolean;
+  /** A rollback runs no jobs, it has no canary, and it does not resolve tags again. */
+  readonly isRollback: boolean;
+  readonly routeOwners?: RouteOwners | undefined;
+  readonly volumes: readonly StackVolumeSite[];
+}
+
+/**
+ * Decides the write that gives a service the spec of a revision.
+ *
+ * @throws {RucheError} If its name, a port or a route is taken, or if an object that it refers to is gone.
+ */
+export function writeService(
+  view: View,
+  { live, desired, restarts, isRollback, routeOwners, volumes }: ServiceWrite,
+  context: WriteContext,
+): Write & { readonly service: Service } {
+  const request = {
+    credentials: desired.Credentials,
+    pin: desired.Pin,
+    // A revision without a pin has never run the upload that the service has now, and it may have more privileges.
+    discardsUpload: true,
+    permissions: undefined,
+    isAccepted: true,
+    skipsCanary: isRollback,
+    routeOwners,
+  } as const;
+  const write =
+    live === undefined
+      ? serviceCreation(view, { ...request, spec: desired.Spec }, context)
+      : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, restarts ? 1 : 0) }, context);
+  const [put] = write.transaction.changes;
+  assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
+  const service = isRollback ? asRollback(put.object, live) : put.object;
+  const locations = live === undefined ? restoredLocations(view, service, volumes, context.now) : [];
+  const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1), ...locations];
+  return { ...write, service, transaction: { ...write.transaction, changes } };
+}
+
+/** Reports whether the tasks of a removed service have stopped. Those on a node that is down are not waited for. */
+export function hasStopped(view: View, id: ServiceId): boolean {
+  for (const task of view.tasksOfService(id)) {
+    const node = view.get('node', task.NodeID ?? '');
+    if (!isFinished(task) && node !== undefined && node.Status.State !== 'down') return false;
+  }
+  return true;
+}
+
+/** A rollback runs no job, and it keeps `ruche.image.watch` from deploying the image again that it has left. */
+function asRollback(service: Service, before: Service | undefined): Service {
+  if (before === undefined) return withoutRun(service, undefined);
+  const restored = withRolledBackImage(withPreviousImage(service, before), before);
+  return withoutRun(restored, before);
+}
+
+/**
+ * A revision has no pin if its tag could not be resolved, or if its tasks are older than pins. Resolving the tag now
+ * would replace the old tasks that have survived the failed deployment.
+ */
+function withPreviousImage(service: Service, before: Service): Service {
+  const { Image, ...internal } = service.Internal;
+  if (Image?.State !== 'resolving' || before.PreviousSpec === undefined) return service;
+  if (!haveSameContainers(before.PreviousSpec, service.Spec)) return service;
+  const { PreviousImage } = before.Internal;
+  if (isUploadPin(pinOf(PreviousImage))) return service;
+  return { ...service, Internal: { ...internal, ...(PreviousImage && { Image: PreviousImage }) } };
+}
+
+/** The new iteration of a job still stops the tasks of the previous one. */
+function withoutRun(service: Service, before: Service | undefined): Service {
+  if (service.JobStatus === undefined) return service;
+  const { JobIteration } = service.JobStatus;
+  const LastExecution = before?.JobStatus?.LastExecution;
+  return { ...service, JobStatus: { JobIteration, ...(LastExecution && { LastExecution }), IsSkipped: true } };
+}

@@ -1,0 +1,144 @@
+import { assert } from '../../../base/index.ts';
+import {
+  type ContainerSpec,
+  enabledLabels,
+  LEVEL_0_3,
+  type NodeId,
+  newId,
+  PROJECT_DIRECTORIES_LABEL,
+  RUN_LEASE_MS,
+  type Run,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  stackId,
+  taskNetworks,
+} from '../../../model/index.ts';
+import { requireFeature, type View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import type { Write, WriteContext } from '../../runtime/write-context.ts';
+import { serviceCreation } from '../../services/writes/index.ts';
+import { latestRecord } from '../deployment/index.ts';
+import { checkDataIsShareable, chooseReplica, type ReplicaChoice } from './replica.ts';
+
+const MAX_NAME_LENGTH = 63;
+const RANDOM_SUFFIX_LENGTH = 6;
+
+/**
+ * The service labels that a run keeps. Any other could attract traffic, through Ruche's ingress or through a reverse proxy.
+ * Without `ruche.api.role`, a mount of the Docker socket would give the run full access.
+ */
+const KEPT_SERVICE_LABELS = [STACK_LABEL, 'ruche.api.role', 'ruche.network.forwarding'];
+
+export interface RunRequest extends ReplicaChoice {
+  /** Replaces the arguments of the service, as the command of `docker run` does. */
+  readonly command: readonly string[];
+  /** Replaces the entrypoint and its arguments. An empty string runs `command` without one. */
+  readonly entrypoint?: string | undefined;
+  /** Entries of the form `NAME=VALUE`. The values are not templates. */
+  readonly env: readonly string[];
+  readonly user?: string | undefined;
+  readonly workingDirectory?: string | undefined;
+  readonly hasTerminal: boolean;
+  readonly hasInput: boolean;
+}
+
+/**
+ * Decides the creation of a run. Its spec is derived from the stored service, so it has no privilege that the service lacks.
+ * The transaction fails if the service changes in the meantime.
+ *
+ * @throws {RucheError} `run-refused` if the run could not reach the service's data, or could damage it.
+ */
+export function runCreation(view: View, origin: Service, request: RunRequest, context: WriteContext): Write {
+  requireFeature(view, { name: 'a one-off task', level: LEVEL_0_3 });
+  const { Name = '', Labels = {} } = origin.Spec;
+  const refused = (reason: string) => controlError('run-refused', { service: Name, reason });
+  if (origin.Internal.Run !== undefined) throw refused('it is itself a one-off task');
+  const stack = view.get('stack', stackId(Labels[STACK_LABEL] ?? ''));
+  if (stack !== undefined && stack.Deployment.Phase !== 'ended' && latestRecord(stack).Origin === 'removal')
+    throw refused('its stack is being removed');
+  if (request.entrypoint === '' && request.command.length === 0) throw refused('an empty entrypoint needs a command');
+  if (request.command.length === 0 && request.entrypoint === undefined) checkDataIsShareable(view, origin);
+  const { slot, nodeId } = chooseReplica(view, origin, request);
+
+  const suffix = `-run-${newId(context.random).slice(0, RANDOM_SUFFIX_LENGTH)}`;
+  const spec = runSpec(origin.Spec, Name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix, request, nodeId);
+  const { Credentials, Image } = origin.Internal;
+  const write = serviceCreation(view, { spec, credentials: Credentials, permissions: undefined }, context);
+  const [put] = write.transaction.changes;
+  assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
+
+  const run: Run = {
+    Origin: { ID: origin.ID, Name, Labels, ...(slot !== undefined && { Slot: slot }) },
+    ExpiresAt: context.now + RUN_LEASE_MS,
+  };
+  // Resolving the tag again could find another image than the one that the service runs.
+  const { Image: ownResolution, ...internal } = put.object.Internal;
+  const image = Image?.State === 'resolving' ? ownResolution : Image;
+  const object = { ...put.object, Internal: { ...internal, ...(image && { Image: image }), Run: run } };
+  const isSameOrigin = { kind: 'version', table: 'service', id: origin.ID, index: origin.Version.Index } as const;
+  const preconditions = [isSameOrigin, ...write.transaction.preconditions];
+  return { ...write, transaction: { preconditions, changes: [{ ...put, object }] } };
+}
+
+function runSpec(origin: ServiceSpec, Name: string, request: RunRequest, nodeId: NodeId | undefined): ServiceSpec {
+  const { ContainerSpec = {}, Resources = {}, Placement = {} } = origin.TaskTemplate ?? {};
+  const { Reservations: { GenericResources } = {}, ...limits } = Resources;
+  const { Constraints = [], Platforms } = Placement;
+  return {
+    Name,
+    Labels: pick(origin.Labels, (label) => KEPT_SERVICE_LABELS.includes(label)),
+    Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    EndpointSpec: { Mode: 'dnsrr' },
+    TaskTemplate: {
+      ContainerSpec: runContainer(ContainerSpec, request),
+      // A reservation of CPU or memory could keep the run off the only node that has the data.
+      Resources: { ...limits, ...(GenericResources && { Reservations: { GenericResources } }) },
+      RestartPolicy: { Condition: 'none' },
+      Placement: {
+        Constraints: nodeId === undefined ? Constraints : [...Constraints, `node.id==${nodeId}`],
+        ...(Platforms && { Platforms }),
+      },
+      Networks: taskNetworks(origin).map(({ Aliases: _aliases, ...attachment }) => attachment),
+      // The output can be a database dump, which belongs neither on the node's disk nor in a log that viewers read.
+      LogDriver: { Name: 'none' },
+    },
+  };
+}
+
+function runContainer(origin: ContainerSpec, request: RunRequest): ContainerSpec {
+  // On a network that is local to a node, the hostname is a DNS name too.
+  const { Hostname: _hostname, EnabledLabels: _enabled, Command = [], Args = [], ...kept } = origin;
+  const { command, entrypoint, user, workingDirectory } = request;
+  const isContainerOption = (label: string) =>
+    label.startsWith('ruche.container.') && label !== 'ruche.container.publish-addresses';
+  let program = { Command, Args: command.length > 0 ? [...command] : Args };
+  if (entrypoint === '') program = { Command: [...command], Args: [] };
+  else if (entrypoint !== undefined) program = { Command: [entrypoint], Args: [...command] };
+  return {
+    ...kept,
+    ...program,
+    // Only enabled labels are copied, because the creation enables all that it finds.
+    Labels: {
+      ...pick(origin.Labels, (label) => label === STACK_LABEL),
+      ...pick(enabledLabels(origin), (label) => isContainerOption(label) || label === PROJECT_DIRECTORIES_LABEL),
+    },
+    Env: mergeEnvironment(origin.Env ?? [], request.env),
+    ...(user && { User: user }),
+    ...(workingDirectory && { Dir: workingDirectory }),
+    TTY: request.hasTerminal,
+    OpenStdin: request.hasInput,
+    Healthcheck: { Test: ['NONE'] },
+  };
+}
+
+function mergeEnvironment(own: readonly string[], added: readonly string[]): string[] {
+  const nameOf = (entry: string) => entry.split('=', 1)[0];
+  const literal = added.map((entry) => entry.replace(/=.*/s, (value) => value.replaceAll('{{', '{{"{{"}}')));
+  const byName = new Map(literal.map((entry) => [nameOf(entry), entry]));
+  return [...own.filter((entry) => !byName.has(nameOf(entry))), ...byName.values()];
+}
+
+function pick(labels: Readonly<Record<string, string>> | undefined, isKept: (label: string) => boolean) {
+  return Object.fromEntries(Object.entries(labels ?? {}).filter(([label]) => isKept(label)));
+}

@@ -1,0 +1,108 @@
+import { isJob, isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { shouldRestart } from '../../replicas/restart/index.ts';
+import {
+  createTask,
+  isAssigned,
+  isInCurrentIteration,
+  isLive,
+  newestOf,
+  PENDING_MESSAGE,
+  parseSlotKey,
+  put,
+  replaceTask,
+  type SlotKey,
+  slotKeyOf,
+  specUnchanged,
+  startDelayFor,
+  tasksInSlot,
+  taskUnchanged,
+  withDesiredState,
+  withObservedStatus,
+} from '../../replicas/tasks/index.ts';
+import { keyedLoop } from '../../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps, runToCompletion } from '../../runtime/steps.ts';
+import { type Decision, earliest, settled, Worklist } from '../../runtime/worklist.ts';
+import { findHold, isWaiting, slotsOfHold } from './hold.ts';
+
+/** Creates the loop that replaces the tasks of held slots with tasks that wait. */
+export function holdLoop(): Loop {
+  const keys = new Worklist<SlotKey>('holds');
+  /** Its one key stands for a change of the holds. It goes first, because a slot must not be decided twice in one pass. */
+  const holds = new Worklist<'changed'>('holds');
+  /** The services that may be held. The changes of all other tasks are ignored. */
+  const tracked = new Set<string>();
+  const stacks = new Set<string>();
+
+  const track = (view: View, hold: VolumeHold) => {
+    for (const key of slotsOfHold(view, hold)) {
+      tracked.add(parseSlotKey(key).serviceId);
+      keys.mark(key);
+    }
+    const { Stack } = hold.Spec;
+    if (Stack === undefined) return;
+    stacks.add(Stack);
+    for (const { ID } of view.find('service', 'stack', Stack)) tracked.add(ID);
+  };
+  const trackAll = (view: View) => {
+    tracked.clear();
+    stacks.clear();
+    return eachInSteps(view.list('volumeHold'), (hold) => track(view, hold));
+  };
+
+  const loop = keyedLoop({
+    name: 'holds',
+    keys,
+    start: trackAll,
+    mark(changed) {
+      if (changed.table === 'volumeHold') holds.mark('changed');
+      if (changed.table === 'service' && stacks.has(changed.after?.Spec.Labels?.[STACK_LABEL] ?? ''))
+        holds.mark('changed');
+      const task = tracked.size > 0 && changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
+      if (task !== undefined && tracked.has(task.ServiceID)) keys.mark(slotKeyOf(task));
+    },
+    decide(view, key, context) {
+      const hold = findHold(view, key);
+      return hold === undefined ? settled : decideSlot(view, key, hold, context);
+    },
+  });
+  return {
+    ...loop,
+    reconcile(view, context) {
+      holds.decide(context, [], () => {
+        runToCompletion(trackAll(view));
+        return settled;
+      });
+      return loop.reconcile(view, context);
+    },
+    nextDeadline: () => earliest(holds.nextDeadline(), keys.nextDeadline()),
+  };
+}
+
+function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopContext): Decision {
+  const { serviceId, slotRef } = parseSlotKey(key);
+  const service = view.get('service', serviceId);
+  if (service === undefined) return settled;
+  // The restart policy decides about a task that has ended.
+  const live = tasksInSlot(view, serviceId, slotRef).filter((task) => isLive(task) && !isTerminal(task.Status.State));
+  const active = live.filter((task) => !isWaiting(task, hold));
+  const newest = newestOf(active);
+  if (newest === undefined) return { transactions: live.flatMap((task) => explainWait(task, hold, context)) };
+
+  const hasReplacement = live.length > active.length;
+  const mayRepeatJob = () =>
+    isInCurrentIteration(service, newest) && (!isAssigned(newest) || shouldRestart(view, service, newest));
+  const isFinal = isJob(service.Spec) && !mayRepeatJob();
+  const startDelay = startDelayFor(view, newest, context.now, 0);
+  const replacements = hasReplacement || isFinal ? [] : [createTask(service, { slotRef, startDelay }, context)];
+  const shutdowns = active.map((task) => put(withDesiredState(task, 'shutdown')));
+  const preconditions = [specUnchanged(service), ...live.map(taskUnchanged)];
+  return { transactions: [{ preconditions, changes: [...shutdowns, ...replacements] }] };
+}
+
+function explainWait(task: Task, hold: VolumeHold, context: LoopContext): Transaction[] {
+  const Err = `waiting for ${hold.Spec.Reason}`;
+  if (task.Status.State !== 'pending' || task.Status.Err === Err) return [];
+  return [replaceTask(task, withObservedStatus(task, { State: 'pending', Message: PENDING_MESSAGE, Err }, context))];
+}

@@ -1,0 +1,138 @@
+import { compareText } from '../../../base/index.ts';
+import {
+  bindingOf,
+  type Node,
+  type NodeId,
+  type VolumeBinding,
+  type VolumeCheck,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import type { LeaderJob } from '../../runtime/leader-job.ts';
+import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
+import { activeDumpRestores, findConflictingOperation, restoreClaims } from './operations.ts';
+import { isLeftBehind, RecordWrites, tasksOfRecord } from './records.ts';
+
+const CHECK_INTERVAL_MS = 60_000;
+/** A problem blocks deployments, so its end must be noticed soon. */
+const PROBLEM_INTERVAL_MS = 5_000;
+/** The other results are stored after the next check, which the changed input starts at once. */
+const MAX_WRITES_PER_CHECK = 100;
+/**
+ * Half of what a node may report. A forged generation must allow for later moves and restores. Otherwise, every response of the
+ * volume's next node would be invalid, and none of that node's volumes would be checked.
+ */
+const MAX_ADOPTED_GENERATION = 2 ** 30;
+
+/** The I/O of the checks. Both methods are safe to repeat. */
+export interface VolumeCheckIo {
+  /** Has a node mark the unmarked volumes, and returns what it has found for each binding, in order. */
+  check(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<readonly VolumeCheck[]>;
+  /** Has a node mark its copies of these volumes as outdated, unless they have at least the given generation. */
+  supersede(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<void>;
+}
+
+interface CheckInput {
+  readonly nodeId: NodeId;
+  readonly current: readonly VolumeBinding[];
+  readonly superseded: readonly VolumeBinding[];
+}
+
+/**
+ * Compares the records of each node with its volumes, after every change and once a minute. That marks adopted, moved and restored
+ * volumes, and it finds a volume that was deleted while no task used it. A node can affect only its own records.
+ */
+export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonly VolumeCheck[]> {
+  return {
+    name: 'volume-checks',
+    timeoutMs: 60_000,
+    backoff: { initialMs: 1_000, maxMs: 30_000 },
+    concurrency: 16,
+    keys: (view) => new Set([...view.list('volumeRecord')].flatMap(nodesOf)),
+    *changedKeys({ changes }, view) {
+      for (const { table, id, before, after } of changes) {
+        if (table === 'volumeRecord') yield* [before, after].flatMap(nodesOf);
+        if (table === 'node' && view.count('volumeRecord') > 0) yield id;
+        if (table === 'volumeRestore' && after !== undefined) yield after.Spec.NodeID;
+        if (table === 'volumeMove' && after !== undefined) yield* [after.Spec.Source.NodeID, after.Spec.Target.NodeID];
+      }
+    },
+    input(view, id) {
+      const node = view.get('node', id);
+      if (node?.Status.State !== 'ready' || !hasVolumeHost(node)) return undefined;
+      const current = checkedRecords(view, id).map(bindingOf);
+      const superseded = supersededRecords(view, id).map(bindingOf);
+      return current.length + superseded.length === 0 ? undefined : { nodeId: node.ID, current, superseded };
+    },
+    dueAt(view, id, lastSuccessAt) {
+      if (lastSuccessAt === undefined) return 0;
+      const hasProblem = checkedRecords(view, id).some(({ Problem }) => Problem !== undefined);
+      return lastSuccessAt + (hasProblem ? PROBLEM_INTERVAL_MS : CHECK_INTERVAL_MS);
+    },
+    async perform({ nodeId, current, superseded }, signal) {
+      if (superseded.length > 0) await io.supersede(nodeId, superseded, signal);
+      return await io.check(nodeId, current, signal);
+    },
+    record(view, id, outcome, context) {
+      if (outcome.kind === 'failed') return undefined;
+      const checks = checkedRecords(view, id).flatMap((record, at) => {
+        const writes = new RecordWrites(view, context);
+        const check = outcome.result[at];
+        if (check !== undefined) recordCheck(writes, record, check);
+        return writes.transactions();
+      });
+      const marked = supersededRecords(view, id).map((record) =>
+        putIfUnchanged('volumeRecord', {
+          ...record,
+          OldCopies: (record.OldCopies ?? []).filter((other) => other !== id),
+        }),
+      );
+      const parts = [...marked, ...checks].slice(0, MAX_WRITES_PER_CHECK);
+      return parts.length === 0 ? undefined : allOf(parts);
+    },
+  };
+}
+
+/** The simulated workers of a lab have no volumes. */
+export function hasVolumeHost({ Description }: Node): boolean {
+  return Description?.Engine?.EngineVersion !== 'simulated';
+}
+
+function nodesOf(record: VolumeRecord | undefined): NodeId[] {
+  return record === undefined ? [] : [record.NodeID, ...(record.OldCopies ?? [])];
+}
+
+function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
+  return [...records].sort((a, b) => compareText(a.ID, b.ID));
+}
+
+/** The previous copy stays valid while a dump is loaded, because the replica returns to it after a failure. */
+function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
+  const loading = activeDumpRestores(view).flatMap(({ Spec }) => restoreClaims(Spec));
+  return sortedById(view.find('volumeRecord', 'oldCopy', nodeId)).filter(
+    ({ NodeID, Name }) => !loading.includes(`${NodeID}/${Name}`),
+  );
+}
+
+/** A volume that is about to be created, or whose data is being replaced, would give a false alarm. */
+function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
+  return sortedById(view.find('volumeRecord', 'node', nodeId)).filter(({ Name, State, Claims, Replaces }) => {
+    const isAwaited = State === 'new' && (Claims.length > 0 || Replaces !== undefined);
+    return !isAwaited && findConflictingOperation(view, [`${nodeId}/${Name}`]) === undefined;
+  });
+}
+
+function recordCheck(writes: RecordWrites, record: VolumeRecord, { problem, generation = 0 }: VolumeCheck): void {
+  const isDispensable = !record.IsRequired || record.State === 'new' || isLeftBehind(record);
+  if (isDispensable && problem === 'missing') {
+    if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
+  } else if (isDispensable && problem === 'replaced') {
+    // The new ID keeps the backups of the new volume apart from those of the old one.
+    const { ID, Problem: _problem, LastBackup: _backup, ...kept } = record;
+    writes.create({ ...kept, State: 'unmarked', Replaces: ID });
+  } else if (record.State !== 'new') {
+    const State = problem === undefined ? 'marked' : record.State;
+    const Generation = Math.max(record.Generation, Math.min(generation, MAX_ADOPTED_GENERATION));
+    writes.update(record, { State, Problem: problem, Generation });
+  }
+}

@@ -1,0 +1,130 @@
+/** Keeps the claims of records in line with the tasks that have run, and with the specs of their services. */
+
+import {
+  dataMounts,
+  desiredReplicas,
+  isHostPath,
+  isTerminal,
+  type Mount,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  type Task,
+  type VolumeBinding,
+  type VolumeRecord,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import {
+  isLive,
+  isReplicated,
+  newestOf,
+  parseSlotKey,
+  type SlotKey,
+  slotKeyOf,
+  tasksInSlot,
+} from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { adoptSlot, isAdoptingVolumes } from './adoption.ts';
+import { findVolumeSites, hasRun } from './locate.ts';
+import {
+  findClaim,
+  findVolumeRecord,
+  isInRecovery,
+  isLeftBehind,
+  isOfGlobalService,
+  RecordWrites,
+  slotOfClaim,
+} from './records.ts';
+import { implicitMounts, replicaUses, volumeOriginOf } from './uses.ts';
+
+/** Confirms the claims of the task that has run last in a slot. It also adopts data that has no record yet. */
+export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
+  const { view } = writes;
+  const { serviceId, slotRef } = parseSlotKey(key);
+  const service = view.get('service', serviceId);
+  if (service === undefined) return;
+  const last = newestOf(
+    tasksInSlot(view, serviceId, slotRef).filter((task) => hasRun(task) && task.DesiredState !== 'remove'),
+  );
+  if (adoptSlot(writes, service, key, last) || last?.NodeID === undefined) return;
+
+  const { NodeID } = last;
+  const bound = (last.Internal.Volumes ?? []).flatMap(({ Name }) => findVolumeRecord(view, NodeID, Name) ?? []);
+  const records = bound.filter((record) => isWrittenBy(view, service, key, record));
+  // A task that has ended says nothing about a later move, restore or reset.
+  const isCurrent = isLive(last) && !isTerminal(last.Status.State);
+  if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
+  writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
+}
+
+/** Notes that a task has run with a new record. A node marks a required volume before it starts the container. */
+export function confirmFirstUse(writes: RecordWrites, { ID, Name, IsRequired }: VolumeBinding): void {
+  const record = writes.view.get('volumeRecord', ID);
+  if (record?.State === 'new')
+    writes.update(record, { State: IsRequired && !isHostPath(Name) ? 'marked' : 'unmarked' });
+}
+
+/** Releases the claims that their services no longer need, and forgets a record that nobody can miss once its node was removed. */
+export function updateRecordClaims(
+  writes: RecordWrites,
+  record: VolumeRecord,
+  hasAllData: (service: Service) => boolean,
+): void {
+  const { view } = writes;
+  const endsWithNode = isOfGlobalService(record) && !isInRecovery(view, record);
+  const isDispensable =
+    record.Claims.length === 0 && (!record.IsRequired || record.State === 'new' || isLeftBehind(record));
+  if (view.get('node', record.NodeID) === undefined && (endsWithNode || isDispensable)) {
+    writes.remove(record);
+    return;
+  }
+  const users: ServiceSpec[] = [];
+  for (const claim of record.Claims) {
+    const key = slotOfClaim(record, claim);
+    const service = view.get('service', claim.ServiceID);
+    if (service === undefined || !isWrittenBy(view, service, key, record)) writes.release(record, key, 'unused');
+    else if (claim.Slot !== undefined && !isOccupied(view, service, claim.Slot) && hasAllData(service))
+      writes.release(record, key, 'surplus');
+    else if (service.Internal.Run === undefined) users.push(service.Spec);
+  }
+  const [Origin] = users.flatMap((spec) =>
+    implicitMounts(spec)
+      .filter(({ Source }) => Source === record.Name)
+      .map(({ Target = '' }) => volumeOriginOf(spec, Target)),
+  );
+  if (Origin !== undefined) writes.update(record, { Origin });
+  // A service that only prefers the volume lifts the protection only if it belongs to the volume's own stack.
+  if (users.some((spec) => volumeAffinityOf(spec) === 'require')) writes.update(record, { IsRequired: true });
+  else if (users.some(({ Labels }) => Labels?.[STACK_LABEL] === record.Stack))
+    writes.update(record, { IsRequired: false });
+}
+
+/** Reports whether each replica of a service has its data. A service that is scaled to zero keeps all of its claims. */
+export function hasDataForAllReplicas(view: View, service: Service): boolean {
+  const replicas = desiredReplicas(service.Spec);
+  if (!isReplicated(service) || replicas === 0) return false;
+  return findVolumeSites(view, service.ID).filter(({ Slot }) => isOccupied(view, service, Slot)).length >= replicas;
+}
+
+function isOccupied(view: View, service: Service, slot: number): boolean {
+  return [...view.tasksOfSlot(service.ID, slot)].some(({ DesiredState }) => DesiredState !== 'remove');
+}
+
+function isWrittenBy(view: View, service: Service, key: SlotKey, { NodeID, Name }: VolumeRecord): boolean {
+  if (service.Internal.Run !== undefined) return true;
+  const node = view.get('node', NodeID);
+  const dependsOnNode = ({ Source = '' }: Mount) => Source.includes('.Node');
+  if (node === undefined && dataMounts(service.Spec).some(dependsOnNode)) return true;
+  const { slotRef } = parseSlotKey(key);
+  const uses = replicaUses(service, slotRef.kind === 'slot' ? slotRef.slot : undefined, node);
+  return uses.some(({ name, isWritable }) => isWritable && name === Name);
+}
+
+/** Reports whether the records lag behind what is known about a task's slot. The loop of the records has a limited budget in each pass. */
+export function areClaimsOutdated(view: View, task: Task, context: WriteContext): boolean {
+  if (isAdoptingVolumes(view)) return true;
+  const writes = new RecordWrites(view, context);
+  updateSlotClaims(writes, slotKeyOf(task));
+  return writes.transactions().length > 0;
+}

@@ -1,0 +1,108 @@
+/** The two ways in which a user gives data up. */
+
+import { formatList } from '../../../base/index.ts';
+import { type Node, type NodeId, nameOf, type Service, stackId, type VolumeRecord } from '../../../model/index.ts';
+import type { Change, Transaction, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { hasSuccessor } from '../../replicas/restart/index.ts';
+import {
+  createTask,
+  isLive,
+  newestOf,
+  put,
+  slotKeyOf,
+  slotRefOf,
+  specUnchanged,
+  startDelayFor,
+  taskUnchanged,
+  withDesiredState,
+} from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
+import { findConflictingOperation } from './operations.ts';
+import { describeVolumeRecord, findVolumeRecord, placeOf, RecordWrites, tasksOfRecord } from './records.ts';
+import { namedAfter } from './uses.ts';
+
+const refused = (reason: string) => controlError('volume-refused', { reason });
+
+/** Returns the services that claim a record, or whose tasks use it. */
+export function servicesOfRecord(view: View, record: VolumeRecord): Service[] {
+  const ids = new Set([...record.Claims, ...tasksOfRecord(view, record)].map(({ ServiceID }) => ServiceID));
+  return [...ids].flatMap((id) => view.get('service', id) ?? []);
+}
+
+/** @throws {RucheError} `volume-operation-conflict` if a move or a restore is working on the volume. */
+export function requireNoOperation(view: View, nodeId: NodeId, name: string): void {
+  const conflicting = findConflictingOperation(view, [`${nodeId}/${name}`]);
+  if (conflicting !== undefined) throw controlError('volume-operation-conflict', conflicting);
+}
+
+/**
+ * Returns the transaction that forgets a record.
+ *
+ * @throws {RucheError} `volume-refused` if a service uses it, or if its stack is being deployed, which can hand it to a service.
+ */
+export function recordRemoval(view: View, record: VolumeRecord): Transaction {
+  const what = describeVolumeRecord(view, record);
+  const users = servicesOfRecord(view, record).map((service) => nameOf('service', service));
+  if (users.length > 0)
+    throw refused(
+      `${what} is used by ${formatList(users)}; remove the service or its mount first, or, if the data is lost, run: ruche volume reset ${record.Name}`,
+    );
+  if (view.get('stack', stackId(record.Stack ?? ''))?.Deployment.Phase === 'rollout')
+    throw refused(`${what} belongs to the stack ${record.Stack}, which is being deployed; try again afterward`);
+  return {
+    preconditions: [unchanged('volumeRecord', record)],
+    changes: [{ kind: 'remove', table: 'volumeRecord', id: record.ID }],
+  };
+}
+
+/**
+ * Returns the transaction that lets the users of a record continue without its data, and replaces their tasks. It deletes no files: they get
+ * whatever `target` has under that name, or an empty volume. That volume has another ID, so its backups stay apart.
+ *
+ * @param target Without it, the scheduler chooses a node.
+ */
+export function volumeReset(
+  view: View,
+  record: VolumeRecord,
+  target: Node | undefined,
+  context: WriteContext,
+): Transaction {
+  const { ID, Name, NodeID, Claims, IsRequired } = record;
+  for (const nodeId of [NodeID, target?.ID ?? NodeID]) requireNoOperation(view, nodeId, Name);
+  const writes = new RecordWrites(view, context);
+  const staysOnNode = target?.ID === NodeID;
+  const isAbandoned = target === undefined && view.get('node', NodeID) === undefined;
+  if (!staysOnNode && !isAbandoned && Claims.some(({ Slot }) => Slot === undefined))
+    throw refused(`a global service uses ${describeVolumeRecord(view, record)}, so it can be reset only on that node`);
+  if (!staysOnNode) writes.update(record, { Claims: [], Released: { Reason: 'left-behind' } });
+  if (target !== undefined) {
+    const existing = staysOnNode ? undefined : findVolumeRecord(view, target.ID, Name);
+    if (existing !== undefined && existing.Claims.length > 0)
+      throw refused(`${describeVolumeRecord(view, existing)} has the data of another replica; choose another node`);
+    const fields = { ...namedAfter({ name: Name, stack: record.Stack }), ...placeOf(target), Claims, IsRequired };
+    // The node has dropped its mark. A copy that was left behind there keeps its ID, and so its backups.
+    const isKnown = existing !== undefined && existing.State !== 'new' && existing.Problem === undefined;
+    if (isKnown) writes.update(existing, { Claims, IsRequired, State: 'unmarked', Released: undefined });
+    else
+      writes.create({
+        ...fields,
+        State: 'new',
+        Replaces: ID,
+        ...(record.Origin && { Origin: record.Origin }),
+        ...(record.IsExternal && { IsExternal: true }),
+      });
+  }
+  for (const tasks of Map.groupBy(tasksOfRecord(view, record).filter(isLive), slotKeyOf).values()) {
+    const newest = newestOf(tasks);
+    const service = newest && view.get('service', newest.ServiceID);
+    if (newest === undefined || service === undefined) continue;
+    const changes: Change[] = tasks.map((task) => put(withDesiredState(task, 'shutdown')));
+    const startDelay = startDelayFor(view, newest, context.now, 0);
+    if (!hasSuccessor(view, newest) && service.Internal.Run === undefined)
+      changes.push(createTask(service, { slotRef: slotRefOf(newest), startDelay }, context));
+    writes.add({ preconditions: [specUnchanged(service), ...tasks.map(taskUnchanged)], changes });
+  }
+  return allOf(writes.transactions());
+}

@@ -1,0 +1,72 @@
+/** The mounts that stand in for anonymous volumes and for the volumes of images. `nameImplicitVolumes` chooses them. */
+import {
+  dataMounts,
+  isIgnoredMount,
+  isWithinPath,
+  type Mount,
+  normalPath,
+  type ServiceSpec,
+  STACK_LABEL,
+  serviceModeKind,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { implicitMounts } from './uses.ts';
+
+/** Returns the paths at which a service gets an anonymous volume. A mount of a parent directory does not replace the `VOLUME` of an image. */
+export function anonymousPaths(spec: ServiceSpec, imageVolumes: readonly string[]): string[] {
+  const mounts = mountsOf(spec);
+  const declared = mounts.filter(isAnonymous).map(targetOf);
+  const inherited = imageVolumes.filter((path) => !mounts.some((mount) => targetOf(mount) === path));
+  return [...new Set([...declared, ...inherited])].filter((Target) => !isIgnoredMount(spec, { Target })).sort();
+}
+
+/**
+ * Gives the next spec of a service the implicit volumes of its current one, if their data exists. A spec from before they were named, or
+ * from `docker stack deploy`, would otherwise start empty. Returns `next` itself if it lacks none.
+ *
+ * @param options.keepsNested Whether that includes a volume below another mount, whose files it hides.
+ */
+export function keepImplicitVolumes(
+  view: View,
+  next: ServiceSpec,
+  current: ServiceSpec | undefined,
+  { keepsNested = true } = {},
+): ServiceSpec {
+  const missing = implicitMounts(current).filter((mount) => {
+    const [record] = view.find('volumeRecord', 'volume', mount.Source ?? '');
+    const path = targetOf(mount);
+    if (record === undefined || !anonymousPaths(next, [path]).includes(path)) return false;
+    return keepsNested || !dataMounts(next).some((parent) => isWithinPath(path, targetOf(parent)));
+  });
+  if (missing.length === 0 || next.Labels?.[STACK_LABEL] !== current?.Labels?.[STACK_LABEL]) return next;
+  const canHaveData = serviceModeKind(next) === 'replicated' && volumeAffinityOf(next) !== 'none';
+  return canHaveData ? withImplicitMounts(next, missing) : next;
+}
+
+/** Data ties the tasks to their node, and the old task must stop before the new one opens it. */
+export function withImplicitMounts(spec: ServiceSpec, added: readonly Mount[]): ServiceSpec {
+  if (added.length === 0) return spec;
+  const { TaskTemplate, UpdateConfig, RollbackConfig } = spec;
+  const others = mountsOf(spec).filter((mount) => !added.some(({ Target }) => Target === targetOf(mount)));
+  const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Mounts: [...others, ...added] };
+  return {
+    ...spec,
+    Labels: { 'ruche.volume.affinity': 'require', ...spec.Labels },
+    TaskTemplate: { ...TaskTemplate, ContainerSpec },
+    ...(UpdateConfig && { UpdateConfig: { ...UpdateConfig, Order: 'stop-first' } }),
+    ...(RollbackConfig && { RollbackConfig: { ...RollbackConfig, Order: 'stop-first' } }),
+  };
+}
+
+export function mountsOf(spec: ServiceSpec): readonly Mount[] {
+  return spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+}
+
+export function targetOf({ Target = '' }: Mount): string {
+  return normalPath(Target);
+}
+
+export function isAnonymous({ Type, Source, ReadOnly, VolumeOptions }: Mount): boolean {
+  return Type === 'volume' && !Source && !ReadOnly && VolumeOptions?.DriverConfig === undefined;
+}

@@ -1,0 +1,234 @@
+/** Which records a task must follow, and how it is bound to them when it gets a node. */
+
+import { compareText } from '../../../base/index.ts';
+import {
+  bindingOf,
+  claimKey,
+  isHostPath,
+  isOverlappingData,
+  matchesConstraints,
+  type Node,
+  type NodeId,
+  rebuildsVolumes,
+  type ServiceId,
+  type ServiceSpec,
+  type Task,
+  type VolumeBinding,
+  type VolumeClaim,
+  type VolumeRecord,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import type { Precondition, Transaction, View } from '../../../store/index.ts';
+import {
+  constraintsOf,
+  isLive,
+  parseSlotKey,
+  type SlotKey,
+  slotKey,
+  slotKeyOf,
+  slotRefOf,
+} from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
+import { isAwaitingDump } from './operations.ts';
+import {
+  describeVolumeRecord,
+  findClaim,
+  findVolumeRecord,
+  hostnameOfData,
+  isLeftBehind,
+  placeOf,
+  RecordWrites,
+  recordsOfSlot,
+  tasksOfRecord,
+} from './records.ts';
+import { effectiveSpec, isForeign, namedAfter, replicaUses, type VolumeUse, volumeUses } from './uses.ts';
+
+export type DataPlacement =
+  | { readonly kind: 'anywhere' }
+  | { readonly kind: 'node'; readonly records: readonly VolumeRecord[] }
+  /** No node has all of the data. `elsewhere` is not on the node of `records`. */
+  | { readonly kind: 'split'; readonly records: readonly VolumeRecord[]; readonly elsewhere: VolumeRecord };
+
+/** A replica that needs a node. */
+export interface DataQuery {
+  readonly spec: ServiceSpec;
+  readonly key: SlotKey;
+  readonly usesOn: (node: Node | undefined) => readonly VolumeUse[];
+}
+
+export function dataQueryOf(view: View, task: Task): DataQuery {
+  return { spec: effectiveSpec(view, task), key: slotKeyOf(task), usesOn: (node) => volumeUses(view, task, node) };
+}
+
+/** Finds the data of a replica. Its own claims decide. For a volume that it does not claim yet, it takes an existing copy if one is available. */
+export function locateData(view: View, query: DataQuery): DataPlacement {
+  const isMounted = ({ NodeID, Name }: VolumeRecord) => {
+    const node = view.get('node', NodeID);
+    // The names on a node that was removed are unknown.
+    return node === undefined || query.usesOn(node).some(({ name }) => name === Name);
+  };
+  const own = recordsOfSlot(view, query.key).filter(isMounted);
+  const unclaimed = query.usesOn(undefined).filter(({ name }) => !own.some(({ Name }) => Name === name));
+  const copies = unclaimed.map((use) => availableCopies(view, query, use)).filter((list) => list.length > 0);
+  const missingOn = (nodeId: NodeId) =>
+    copies.find((list) => !list.some((copy) => copy.NodeID === nodeId || hasUsedCopy(view, nodeId, copy.Name)))?.[0];
+  const ranked = rankCopies(view, query, copies.flat());
+  const first = own[0] ?? ranked.find(({ NodeID }) => missingOn(NodeID) === undefined) ?? ranked[0];
+  if (first === undefined) return { kind: 'anywhere' };
+
+  const records = [...new Set([...own, ...ranked])].filter(({ NodeID }) => NodeID === first.NodeID);
+  const elsewhere = own.find(({ NodeID }) => NodeID !== first.NodeID) ?? missingOn(first.NodeID);
+  const isSplit = elsewhere !== undefined && volumeAffinityOf(query.spec) === 'require';
+  return isSplit ? { kind: 'split', records, elsewhere } : { kind: 'node', records };
+}
+
+/** Finds the data that the next task of a slot would require. A service that is yet to be created has no ID. */
+export function locateReplica(
+  view: View,
+  { ID, Spec }: { readonly ID: ServiceId | undefined; readonly Spec: ServiceSpec },
+  slot: number,
+): DataPlacement {
+  const spec = { ...Spec, Labels: { ...Spec.Labels, 'ruche.volume.affinity': 'require' } };
+  const key = slotKey(ID ?? ('new' as ServiceId), { kind: 'slot', slot });
+  return locateData(view, { spec, key, usesOn: (node) => replicaUses({ ID, Spec }, slot, node) });
+}
+
+/** Says why a replica whose data is on two nodes cannot run, and what to do. */
+export function describeSplit(view: View, { records, elsewhere }: Extract<DataPlacement, { kind: 'split' }>): string {
+  const [first = elsewhere] = records;
+  const [owner] = first.Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+  const command = `ruche volume move ${owner?.Spec.Name ?? 'SERVICE'} ${hostnameOfData(view, elsewhere)}`;
+  return `it needs ${describeVolumeRecord(view, first)} and ${describeVolumeRecord(view, elsewhere)}; while each is mounted by a service of its own, bring them together: ${command}`;
+}
+
+function hasUsedCopy(view: View, nodeId: NodeId, name: string): boolean {
+  return (findVolumeRecord(view, nodeId, name)?.Claims.length ?? 0) > 0;
+}
+
+function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRecord[] {
+  const { spec, key } = query;
+  const { serviceId } = parseSlotKey(key);
+  const isRequired = volumeAffinityOf(spec) === 'require';
+  return copiesOf(view, use).filter((record) => {
+    if (isLeftBehind(record) || isForeign(record, use)) return false;
+    const isActiveSibling = (claim: VolumeClaim) =>
+      claim.ServiceID === serviceId &&
+      claimKey(record, claim) !== key &&
+      [...view.tasksOfSlot(serviceId, claim.Slot ?? 0)].some(isLive);
+    // Each node has its own copy for the replicas of one service.
+    if (!record.IsExternal && record.Claims.some(isActiveSibling)) return false;
+    const sharers = record.Claims.filter(
+      ({ ServiceID }) => ServiceID !== serviceId && view.get('service', ServiceID) !== undefined,
+    );
+    // As in Swarm, services that merely use the same name do not attract each other.
+    if (!isRequired) return sharers.length === 0 && record.State !== 'new' && satisfiesConstraints(view, spec, record);
+    // No copy of a global service is better than another.
+    if (sharers.length > 0 && sharers.every(({ Slot }) => Slot === undefined)) return false;
+    // Services that are kept on different nodes can use the same path for different data.
+    const isOfOthers = sharers.length > 0 || record.Stack !== use.stack;
+    if (isHostPath(use.name) && isOfOthers && !satisfiesConstraints(view, spec, record)) return false;
+    return mayHaveData(view, record);
+  });
+}
+
+/** A host path is shared with the paths above and below it in its own stack, and otherwise with the same path in another stack. */
+export function copiesOf(view: View, { name, stack }: VolumeUse): VolumeRecord[] {
+  const namesakes = [...view.find('volumeRecord', 'volume', name)];
+  if (!isHostPath(name)) return namesakes;
+  const own = namesakes.filter(({ Stack }) => Stack === stack);
+  const ofStack = stack === undefined ? [] : [...view.find('volumeRecord', 'stack', stack)];
+  const nested = ofStack.filter(({ Name }) => isOverlappingData(name, Name));
+  return [own, nested].find((records) => records.length > 0) ?? namesakes;
+}
+
+/** A task that has ended without ever running ties nothing to its node, where it may be unable to start. One that has not ended may be running. */
+export function mayHaveData(view: View, record: VolumeRecord): boolean {
+  return record.State !== 'new' || record.Replaces !== undefined || tasksOfRecord(view, record).length > 0;
+}
+
+export function satisfiesConstraints(view: View, spec: ServiceSpec, { NodeID }: Pick<VolumeRecord, 'NodeID'>): boolean {
+  const node = view.get('node', NodeID);
+  return node !== undefined && matchesConstraints(constraintsOf(spec.TaskTemplate), node);
+}
+
+/** Sorts the best copy first. Whether its node is up plays no part, because another copy has other data. */
+function rankCopies(view: View, { spec, key }: DataQuery, copies: readonly VolumeRecord[]): VolumeRecord[] {
+  const { serviceId, slotRef } = parseSlotKey(key);
+  // Replicas that only read an external volume claim nothing, so their slots spread them over its copies.
+  const externalNodes = [...new Set(copies.filter(({ IsExternal }) => IsExternal).map(({ NodeID }) => NodeID))].sort();
+  const externalTurn = slotRef.kind === 'slot' ? externalNodes[slotRef.slot % externalNodes.length] : undefined;
+  const isOwnSlot = (use?: { readonly Slot?: number }) => slotRef.kind === 'slot' && use?.Slot === slotRef.slot;
+  const preferences: ReadonlyArray<(record: VolumeRecord) => boolean> = [
+    (record) => findClaim(record, key) !== undefined,
+    ({ Released }) => Released?.Reason !== 'surplus',
+    (record) => satisfiesConstraints(view, spec, record),
+    ({ Claims, IsExternal }) => !IsExternal || !Claims.some(({ ServiceID }) => ServiceID === serviceId),
+    ({ Released, Claims }) => isOwnSlot(Released) || Claims.some(isOwnSlot),
+    ({ NodeID }) => NodeID === externalTurn,
+  ];
+  return copies.toSorted((a, b) => {
+    const deciding = preferences.find((prefers) => prefers(a) !== prefers(b));
+    if (deciding !== undefined) return deciding(a) ? -1 : 1;
+    return Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt) || compareText(a.ID, b.ID);
+  });
+}
+
+/** Returns a task on the node that still writes to one of the records although its service was removed, or has given the volume up. */
+export function findFormerWriter(view: View, successor: Task, records: readonly VolumeRecord[]): Task | undefined {
+  for (const record of records) {
+    const node = view.get('node', record.NodeID);
+    const writes = (uses: readonly VolumeUse[]) =>
+      uses.some(({ name, isWritable }) => isWritable && name === record.Name);
+    const former = tasksOfRecord(view, record).find((task) => {
+      if (task.ServiceID === successor.ServiceID || !writes(volumeUses(view, task, node))) return false;
+      const service = view.get('service', task.ServiceID);
+      if (service === undefined) return true;
+      const slot = slotRefOf(task).kind === 'slot' ? task.Slot : undefined;
+      // A service that has been sharing the volume with that task is not its successor.
+      const isSharer = recordsOfSlot(view, slotKeyOf(successor)).includes(record);
+      return !isSharer && service.Internal.Run === undefined && !writes(replicaUses(service, slot, node));
+    });
+    if (former !== undefined) return former;
+  }
+  return undefined;
+}
+
+/**
+ * Returns a task with the bindings for its node, and the writes that must commit with its assignment. The first use of a name on a node
+ * creates the record.
+ */
+export function bindVolumes(
+  view: View,
+  task: Task,
+  node: Node,
+  context: WriteContext,
+): { readonly task: Task; readonly transaction: Transaction } {
+  const writes = new RecordWrites(view, context);
+  const key = slotKeyOf(task);
+  const spec = effectiveSpec(view, task);
+  const IsRequired = volumeAffinityOf(spec) === 'require';
+  const isRebuilt =
+    rebuildsVolumes(spec) && recordsOfSlot(view, key).some(({ NodeID }) => view.get('node', NodeID) === undefined);
+  const AwaitsDump = rebuildsVolumes(spec) && isAwaitingDump(view, task);
+  for (const record of [...view.find('volumeRecord', 'slot', key)])
+    if (record.NodeID !== node.ID && findClaim(record, key)?.IsPending) writes.release(record, key, 'left-behind');
+  const Volumes: VolumeBinding[] = [];
+  const preconditions: Precondition[] = [];
+  for (const use of volumeUses(view, task, node)) {
+    const existing = findVolumeRecord(view, node.ID, use.name);
+    if (existing === undefined ? !use.isWritable : isForeign(existing, use)) continue;
+    if (existing !== undefined) preconditions.push(unchanged('volumeRecord', existing));
+    // The user may have deleted what a failed first attempt has left, and the node would then miss it under the old ID.
+    const isAbandoned = use.isWritable && existing?.Claims.length === 0 && !mayHaveData(view, existing);
+    // The node may have been a member before, and what it has kept is outdated.
+    const StartsEmpty = isRebuilt && use.isWritable && !isHostPath(use.name) && !existing?.Claims.length;
+    const reused = isAbandoned || StartsEmpty ? undefined : existing;
+    const fields = { ...namedAfter(use), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
+    const record = reused ?? writes.create({ ...fields, State: 'new' });
+    if (use.isWritable) writes.claim(record, key, 'pending');
+    Volumes.push({ ...bindingOf(record), IsRequired, ...(AwaitsDump && { AwaitsDump }) });
+  }
+  const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
+  return { task: { ...task, Internal: { ...task.Internal, Volumes } }, transaction };
+}

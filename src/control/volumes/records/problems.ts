@@ -1,0 +1,38 @@
+import {
+  type ClusterProblem,
+  describeVolumeProblem,
+  describeVolumes,
+  type Permissions,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { canRebuild, replicatingService } from './rebuild.ts';
+import { hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
+
+/** Describes the data that is lost or was left behind, for `ruche status`. It scans the records. */
+export function volumeRecordProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
+  return [...view.list('volumeRecord')].flatMap((record) => {
+    const { ID, Stack } = record;
+    // The recovery reports its own progress.
+    if (isInRecovery(view, record) && view.get('node', record.NodeID) === undefined) return [];
+    const Message = permissions?.views(Stack) === false ? undefined : describeRecordProblem(view, record);
+    return Message === undefined ? [] : [{ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }];
+  });
+}
+
+export function describeRecordProblem(view: View, record: VolumeRecord): string | undefined {
+  const { Name, NodeID, State, Problem } = record;
+  if (State === 'new') return undefined;
+  const host = hostnameOfData(view, record);
+  const volume = describeVolumes([Name]);
+  if (isLeftBehind(record))
+    return `a task has left the data in ${volume} behind on ${host}; return to it with "ruche volume reset ${Name} --to ${host}", or give it up with "ruche volume rm ${Name} --node ${host}"`;
+  const isOnRemovedNode = view.get('node', NodeID) === undefined;
+  if (isOnRemovedNode && replicatingService(view, record) !== undefined)
+    return canRebuild(view, record)
+      ? `${volume} was on ${host}, which was removed, and is not rebuilt yet; if no node is free for it, run: ruche node add`
+      : `${volume} was on ${host}, which was removed; it is rebuilt when another replica is ready, or after a restore`;
+  if (isOnRemovedNode)
+    return `${volume} was on ${host}, which was removed; restore it, or continue without its data: ruche volume reset ${Name}`;
+  return Problem && describeVolumeProblem(Name, host, Problem);
+}

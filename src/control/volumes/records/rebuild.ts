@@ -1,0 +1,67 @@
+/** The rules for services with `ruche.volume.rebuild`, whose members have copies of the same data. See docs/decisions/95-postgres-recipe.md. */
+
+import { type Node, rebuildsVolumes, type Service, type Task, type VolumeRecord } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
+import { findVolumeRecord, isLeftBehind, type RecordWrites } from './records.ts';
+import { dataMountsOn } from './replicas.ts';
+import { volumeUses } from './uses.ts';
+
+/** Returns the service whose members replicate a record, unless another service writes to it too. */
+export function replicatingService(view: View, { Claims }: VolumeRecord): Service | undefined {
+  const service = Claims[0] && view.get('service', Claims[0].ServiceID);
+  if (service === undefined || !rebuildsVolumes(service.Spec)) return undefined;
+  const isOfMembers = Claims.every(({ ServiceID, Slot }) => ServiceID === service.ID && Slot !== undefined);
+  return isOfMembers ? service : undefined;
+}
+
+/** Reports whether a record is dispensable now, because a ready member on another node has its data. */
+export function canRebuild(view: View, record: VolumeRecord): boolean {
+  const service = replicatingService(view, record);
+  if (service === undefined) return false;
+  return [...view.tasksOfService(service.ID)].some(
+    (task) => task.NodeID !== record.NodeID && isLive(task) && isKnownReady(view, task),
+  );
+}
+
+/** Reports whether a task would get the volume of another member on a node. That node looks free while the other member restarts. */
+export function hasOtherMember(view: View, task: Task, node: Node): boolean {
+  const written = volumeUses(view, task, node).filter(({ isWritable }) => isWritable);
+  const claims = written.flatMap(({ name }) => findVolumeRecord(view, node.ID, name)?.Claims ?? []);
+  return claims.some(
+    ({ ServiceID, Slot = 0 }) =>
+      ServiceID === task.ServiceID && Slot !== task.Slot && [...view.tasksOfSlot(ServiceID, Slot)].some(isLive),
+  );
+}
+
+/**
+ * Makes the other members start empty after one has loaded a dump into `loaded`. With their former data, they could outvote it. That
+ * includes the copies that a scale-down has released. Those on removed nodes are rebuilt anyway.
+ */
+export function emptyOtherCopies(writes: RecordWrites, service: Service, loaded: readonly VolumeRecord[]): void {
+  const { view } = writes;
+  const targetsOf = (record: VolumeRecord) => mountTargets(view, service, record);
+  const loadedTargets = loaded.flatMap(targetsOf);
+  const claimed = [...view.find('volumeRecord', 'service', service.ID)].filter((record) =>
+    targetsOf(record).some((target) => loadedTargets.includes(target)),
+  );
+  const released = loaded.flatMap(({ Name, Stack }) =>
+    [...view.find('volumeRecord', 'volume', Name)].filter(
+      (record) => record.Stack === Stack && record.Claims.length === 0 && !isLeftBehind(record),
+    ),
+  );
+  for (const record of [...claimed, ...released]) {
+    if (loaded.includes(record) || view.get('node', record.NodeID) === undefined) continue;
+    const { ID, Problem: _problem, OldCopies: _copies, ...kept } = record;
+    writes.create({ ...kept, State: 'new', StartsEmpty: true, Replaces: ID });
+  }
+}
+
+/** Returns the paths at which a service mounts a record. They identify corresponding volumes even if the names depend on the slot. */
+function mountTargets(view: View, service: Service, { Name, NodeID, Claims }: VolumeRecord): string[] {
+  const node = view.get('node', NodeID);
+  if (node === undefined) return [];
+  return Claims.filter(({ ServiceID }) => ServiceID === service.ID)
+    .flatMap(({ Slot: slot }) => dataMountsOn({ service, slot }, node))
+    .flatMap(({ Source, Target = '' }) => (Source === Name ? Target : []));
+}

@@ -1,0 +1,62 @@
+import { type Node, type Service, STACK_LABEL, type VolumeRecord, type VolumeReference } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { slotKey } from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { allOf } from '../../runtime/writes.ts';
+import { findVolumeRecord, hasVolumeRecords, placeOf, RecordWrites } from './records.ts';
+import { slotRelocation } from './replicas.ts';
+import { namedAfter, replicaUses } from './uses.ts';
+
+/** Data that a move or a restore has put on a node. */
+export interface RelocatedVolume {
+  readonly volume: VolumeReference;
+  /** The record that the data continues. Without one, it gets a new record. */
+  readonly record: VolumeRecord | undefined;
+  /** The ID for a new record, if the data has had one before. */
+  readonly formerId?: string | undefined;
+}
+
+export interface Relocation {
+  readonly node: Node;
+  readonly relocated: readonly RelocatedVolume[];
+  /** The slots that start on the node afterward. They must be held until the transaction commits. */
+  readonly slots: ReadonlyArray<{ readonly service: Service; readonly slot: number }>;
+}
+
+/** Returns the transaction that records where data is after a move or a restore. A record keeps its ID, and gets the next generation. */
+export function dataRelocation(view: View, { node, relocated, slots }: Relocation, context: WriteContext): Transaction {
+  if (!hasVolumeRecords(view))
+    return allOf(slots.map(({ service, slot }) => slotRelocation(view, service, slot, node, context.now)));
+  const writes = new RecordWrites(view, context);
+  for (const one of relocated) recordRelocation(writes, one, node);
+  for (const { service, slot } of slots) {
+    const key = slotKey(service.ID, { kind: 'slot', slot });
+    const isWritten = (name: string) =>
+      replicaUses(service, slot, node).some((use) => use.isWritable && use.name === name);
+    const names = relocated.map(({ volume }) => volume.Name).filter(isWritten);
+    writes.settle(
+      key,
+      names.flatMap((name) => findVolumeRecord(writes.view, node.ID, name) ?? []),
+    );
+  }
+  return allOf(writes.transactions());
+}
+
+function recordRelocation(writes: RecordWrites, { volume, record, formerId }: RelocatedVolume, node: Node): void {
+  const arrived = { ...placeOf(node), State: 'unmarked' } as const;
+  if (record === undefined) {
+    const isIdFree = formerId !== undefined && writes.view.get('volumeRecord', formerId) === undefined;
+    const names = namedAfter({ name: volume.Name, stack: volume.Labels[STACK_LABEL] });
+    writes.create({ ...names, ...arrived, IsRequired: true, ...(isIdFree && { ID: formerId }) });
+    return;
+  }
+  const holders = new Set([...(record.OldCopies ?? []), record.NodeID]);
+  const OldCopies = [...holders].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
+  writes.update(record, {
+    ...arrived,
+    Generation: record.Generation + 1,
+    OldCopies,
+    Problem: undefined,
+    Released: undefined,
+  });
+}

@@ -1,0 +1,112 @@
+/** Which replica has which volume on which node, for operations on the data. */
+import type { Instant } from '../../../base/index.ts';
+import {
+  localVolumeMounts,
+  type Mount,
+  type Node,
+  type NodeId,
+  nameOf,
+  type Service,
+  type Task,
+  type VolumeLocation,
+  volumeLocationId,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import {
+  isKnownToRun,
+  isLive,
+  newestOf,
+  type SlotKey,
+  slotKey,
+  slotKeyOf,
+  slotRefOf,
+} from '../../replicas/tasks/index.ts';
+import { initialMeta } from '../../runtime/write-context.ts';
+import { unchanged } from '../../runtime/writes.ts';
+import { findVolumeSite, findVolumeSites } from './locate.ts';
+import { expandMounts, replicaContext } from './uses.ts';
+
+/** One slot of a service. */
+export interface Replica {
+  readonly service: Service;
+  readonly key: SlotKey;
+  /** The slot's number, or `undefined` for a global service. */
+  readonly slot: number | undefined;
+  /** The node on which the replica runs, last ran or is about to run. That node may have been removed. */
+  readonly nodeId: NodeId | undefined;
+  readonly runningTask: Task | undefined;
+}
+
+/** Returns a name such as `db.1`. */
+export function nameOfReplica({ service, slot, nodeId }: Replica): string {
+  return `${nameOf('service', service)}.${slot ?? nodeId}`;
+}
+
+/** Returns the slots that have a live task. For a service without any, it returns those that have left data on a node. */
+export function replicasOf(view: View, service: Service): Replica[] {
+  const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), slotKeyOf);
+  if (slots.size === 0)
+    return findVolumeSites(view, service.ID).map(({ Slot: slot, NodeID: nodeId }) => {
+      return { service, key: slotKey(service.ID, { kind: 'slot', slot }), slot, nodeId, runningTask: undefined };
+    });
+  return Array.from(slots, ([key, tasks]) => {
+    const newest = newestOf(tasks);
+    const slot = newest !== undefined && slotRefOf(newest).kind === 'slot' ? newest.Slot : undefined;
+    const runningTask = newestOf(tasks.filter((task) => isKnownToRun(view, task)));
+    const site = slot === undefined ? undefined : findVolumeSite(view, service.ID, slot);
+    return { service, key, slot, nodeId: runningTask?.NodeID ?? site?.NodeID ?? newest?.NodeID, runningTask };
+  });
+}
+
+/** Returns the replicas of all services that mount a named volume. It scans the services. */
+export function replicasWithVolumes(view: View): Replica[] {
+  return [...view.list('service')]
+    .filter((service) => namedMounts(service).length > 0)
+    .flatMap((service) => replicasOf(view, service));
+}
+
+/** Returns the mounts of named volumes in a service's current spec, with their templates expanded for a replica on a node. */
+export function volumeMountsOn({ service, slot }: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
+  return expandMounts(namedMounts(service), replicaContext(service, slot, node));
+}
+
+/** Like `volumeMountsOn`, but only for writable local volumes that outlive a task, and with one mount for each. */
+export function dataMountsOn(replica: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
+  const local = new Set(localVolumeMounts(replica.service.Spec.TaskTemplate));
+  const isLocal = namedMounts(replica.service).map((mount) => local.has(mount));
+  const mounts = volumeMountsOn(replica, node).filter((_, at) => isLocal[at]);
+  return [...new Map(mounts.map((mount) => [mount.Source, mount])).values()];
+}
+
+function namedMounts({ Spec }: Service): Mount[] {
+  return (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ Type, Source }) => Type === 'volume' && Source);
+}
+
+/**
+ * Records that a slot's data is now on `node`, in a cluster that has no volume records yet. The slot must be held
+ * until this commits, because a task that starts later supersedes the record.
+ */
+export function slotRelocation(view: View, service: Service, slot: number, node: Node, now: Instant): Transaction {
+  const ID = volumeLocationId(service.ID, slot);
+  const stored = view.get('volumeLocation', ID);
+  // A task on an unreachable node may report later that it ran. That must not bring the slot back.
+  const placed = [...view.tasksOfSlot(service.ID, slot)].filter(({ NodeID }) => NodeID !== undefined);
+  const object: VolumeLocation = {
+    ID,
+    ...initialMeta(view, now),
+    ServiceID: service.ID,
+    Slot: slot,
+    NodeID: node.ID,
+    Hostname: nameOf('node', node),
+    Volumes: dataMountsOn({ service, slot }, node).map(({ Source = '' }) => Source),
+    TaskVersion: Math.max(stored?.TaskVersion ?? 0, newestOf(placed)?.Version.Index ?? 0),
+    Internal: { Revision: 0 },
+  };
+  return {
+    preconditions: [
+      { kind: 'exists', table: 'service', id: service.ID },
+      stored === undefined ? { kind: 'absent', table: 'volumeLocation', id: ID } : unchanged('volumeLocation', stored),
+    ],
+    changes: [{ kind: 'put', table: 'volumeLocation', object }],
+  };
+}

@@ -1,0 +1,106 @@
+import { RucheError } from '../../../base/index.ts';
+import {
+  dataNameOf,
+  expandContainer,
+  IMPLICIT_VOLUME_LABEL,
+  imageReferenceOf,
+  isHostPath,
+  type Mount,
+  type Node,
+  type NodeId,
+  normalPath,
+  recordedMounts,
+  repositoryOfImage,
+  type ServiceSpec,
+  STACK_LABEL,
+  type Task,
+  type TemplateContext,
+  taskTemplateContext,
+  type VolumeOrigin,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+
+/** A volume or a host path that a task or a replica mounts. */
+export interface VolumeUse {
+  /** The name of its record. */
+  readonly name: string;
+  readonly isWritable: boolean;
+  /** The stack that declares it. An external volume has none. */
+  readonly stack: string | undefined;
+}
+
+/** Combines a task's own mounts with the current labels of its service. A one-off task has the labels of the service that it stands in for. */
+export function effectiveSpec(view: View, task: Task): ServiceSpec {
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  const spec = view.get('service', task.ServiceID)?.Spec;
+  const Labels = template?.RunOf?.Labels ?? (spec === undefined ? template?.ServiceLabels : spec.Labels);
+  return { ...spec, Labels: Labels ?? {}, TaskTemplate: template?.Spec ?? {} };
+}
+
+/** Returns what a task mounts on a node. Without a node, a name that depends on the node matches no record. */
+export function volumeUses(view: View, task: Task, node: Node | undefined): VolumeUse[] {
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  if (template === undefined) return [];
+  const placed = { ...task, NodeID: node?.ID ?? task.NodeID ?? ('' as NodeId), HasSlot: task.Internal.HasSlot };
+  return usesOf(effectiveSpec(view, task), taskTemplateContext(placed, template, node?.Description ?? {}));
+}
+
+/** Like `volumeUses`, for the next task of a slot. A global service has no slot, and one that is yet to be created has no ID. */
+export function replicaUses(service: ReplicaService, slot: number | undefined, node: Node | undefined): VolumeUse[] {
+  return usesOf(service.Spec, replicaContext(service, slot, node));
+}
+
+type ReplicaService = { readonly ID?: string | undefined; readonly Spec: ServiceSpec };
+
+export function replicaContext(
+  { ID = '', Spec }: ReplicaService,
+  slot: number | undefined,
+  node: Node | undefined,
+): TemplateContext {
+  const { Hostname = '', Platform: { Architecture = '', OS = '' } = {} } = node?.Description ?? {};
+  return {
+    Service: { ID, Name: Spec.Name ?? '', Labels: Spec.Labels ?? {} },
+    Node: { ID: node?.ID ?? '', Hostname, Platform: { Architecture, OS } },
+    Task: { ID: '', Name: '', Slot: String(slot ?? node?.ID) },
+  };
+}
+
+export function expandMounts(Mounts: readonly Mount[], context: TemplateContext): readonly Mount[] {
+  try {
+    return expandContainer({ Mounts }, context).Mounts ?? [];
+  } catch (error) {
+    // The node rejects such a task. No volume has a name with a template in it, so an operation on it fails with that name.
+    if (error instanceof RucheError && error.code === 'template-invalid') return Mounts;
+    throw error;
+  }
+}
+
+function usesOf(spec: ServiceSpec, context: TemplateContext): VolumeUse[] {
+  const byName = Map.groupBy(expandMounts(recordedMounts(spec), context), dataNameOf);
+  return Array.from(byName, ([name, mounts]) => ({
+    name,
+    isWritable: mounts.some(({ ReadOnly }) => ReadOnly !== true),
+    stack: (isHostPath(name) ? spec.Labels : mounts[0]?.VolumeOptions?.Labels)?.[STACK_LABEL],
+  }));
+}
+
+/** Reports whether a node would refuse a use, because the volume belongs to another stack. See `checkStackVolume`. */
+export function isForeign({ Stack: owner }: Pick<VolumeRecord, 'Stack'>, { name, stack }: VolumeUse): boolean {
+  if (owner === undefined || stack === undefined || owner === stack) return false;
+  return name.startsWith(`${stack}_`) || name.startsWith(`${owner}_`);
+}
+
+/** Returns the fields that a new record takes from its first use. */
+export function namedAfter({ name, stack }: Pick<VolumeUse, 'name' | 'stack'>): Pick<VolumeRecord, 'Name' | 'Stack'> {
+  return { Name: name, ...(stack !== undefined && { Stack: stack }) };
+}
+
+export function implicitMounts(spec: ServiceSpec | undefined): Mount[] {
+  const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  return mounts.filter(({ VolumeOptions }) => VolumeOptions?.Labels?.[IMPLICIT_VOLUME_LABEL] !== undefined);
+}
+
+export function volumeOriginOf(spec: ServiceSpec, path: string): VolumeOrigin {
+  return { Service: spec.Name ?? '', Repository: repositoryOfImage(imageReferenceOf(spec)), Path: normalPath(path) };
+}
