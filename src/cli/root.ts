@@ -1,3 +1,4 @@
+import { delimiter, isAbsolute } from 'node:path';
 import { Command } from 'commander';
 import { hintFor } from './hints.ts';
 import { printableLines, writeError } from './output.ts';
@@ -17,6 +18,7 @@ export function createRoot(): Command {
 
 /** Runs the command line of this process. An error is printed and ends the process with status 1. */
 export function runProgram(program: Command): void {
+  removeRelativeSearchPaths(process.env);
   let running = program;
   program.hook('preAction', (_program, command) => {
     running = command;
@@ -26,6 +28,16 @@ export function runProgram(program: Command): void {
   const hint = hintFor(program, words);
   if (hint !== undefined) program.error(`error: ${printableLines(hint)}`);
   program.parseAsync(words, { from: 'user' }).catch((error: unknown) => exitWithError(error, running, 1));
+}
+
+/**
+ * Keeps this process and its children from finding a program such as `docker` or `tar` among a project's files. An empty entry of `PATH`,
+ * which a stray colon creates, stands for the working directory too.
+ */
+export function removeRelativeSearchPaths(env: NodeJS.ProcessEnv): void {
+  const directories = (env.PATH ?? '').split(delimiter).filter((directory) => isAbsolute(directory));
+  if (directories.length > 0) env.PATH = directories.join(delimiter);
+  else delete env.PATH;
 }
 
 /** Prints the error of a command, and ends this process with `status`. */

@@ -15,6 +15,17 @@ const CLI_TIMEOUT_MS = 30_000;
 /** The value of `--builder` that selects the cluster. */
 const CLUSTER = 'cluster';
 
+/**
+ * Buildx runs Git in a context to label the image, so a `.git` directory there could name a program. The docker CLI clones a context
+ * that is a URL, and Git has transports that run a part of the URL as a command.
+ */
+const GIT_RESTRICTIONS = {
+  BUILDX_GIT_INFO: '0',
+  BUILDX_GIT_LABELS: '0',
+  BUILDX_GIT_CHECK_DIRTY: '0',
+  GIT_ALLOW_PROTOCOL: 'git:http:https:ssh',
+};
+
 type Environment = NodeJS.ProcessEnv;
 
 /** A daemon, and how the docker CLI reaches it. */
@@ -150,7 +161,12 @@ async function describeBuilder(endpoint: Endpoint, version: Version, isCluster: 
   const address = client === 'ruche' ? await singleManager(endpoint.address) : endpoint.address;
   // The command chooses the platform. Attestations contain the time, and would make every build a new image.
   const { DOCKER_DEFAULT_PLATFORM, ...inherited } = endpoint.env;
-  const env = { ...inherited, DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0', BUILDX_NO_DEFAULT_ATTESTATIONS: '1' };
+  const env = {
+    ...inherited,
+    ...GIT_RESTRICTIONS,
+    DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0',
+    BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
+  };
   const rucheVersion = version.Components?.find(({ Name }) => Name === 'Ruche')?.Version;
   return { ...endpoint, address, env, isCluster, kind, client, rucheVersion, architecture: version.Arch ?? '' };
 }

@@ -181,3 +181,9 @@ test.each([
     env: { DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0' },
   });
 });
+
+test('the docker CLI runs no Git in a context, even if the environment asks for it', async () => {
+  const { choose } = await setUp({});
+  const { env } = await choose({ BUILDX_GIT_LABELS: 'full', BUILDX_GIT_INFO: '1', GIT_ALLOW_PROTOCOL: 'ext' });
+  expect(env).toMatchObject({ BUILDX_GIT_LABELS: '0', BUILDX_GIT_INFO: '0', GIT_ALLOW_PROTOCOL: 'git:http:https:ssh' });
+});

@@ -1,7 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { messageOf } from '../../base/index.ts';
-import { execOutput } from '../../os/index.ts';
+import { gitOutput } from '../git.ts';
 import { directoryError } from './errors.ts';
 
 export type GitStatus = 'tracked' | 'untracked' | 'ignored';
@@ -48,12 +48,9 @@ export class GitFiles {
 }
 
 async function listOthers(repository: string, option: string): Promise<string[]> {
-  // A repository's configuration can name a program as its file system monitor.
-  const args = ['-c', 'core.fsmonitor=', 'ls-files', '-z', '--others', '--exclude-standard', '--directory', option];
-  // In a hook, these variables name the repository of that hook.
-  const env = { ...process.env, GIT_DIR: undefined, GIT_WORK_TREE: undefined, GIT_INDEX_FILE: undefined };
+  const args = ['-z', '--others', '--exclude-standard', '--directory', option];
   try {
-    const output = await execOutput('git', args, { cwd: repository, env, maxOutputBytes: Number.MAX_SAFE_INTEGER });
+    const output = await gitOutput(repository, 'ls-files', args);
     return output
       .split('\0')
       .filter(Boolean)

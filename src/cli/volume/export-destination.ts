@@ -4,12 +4,16 @@ import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { type TarHeader, validateTar } from '../../images/tar/index.ts';
+import { normalizeTar, type TarHeader } from '../../images/tar/index.ts';
 import { describeExit, streamProgram } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
+import { printNote } from '../output.ts';
 import { usageError, volumeCliError } from './errors.ts';
 
 const SETUID_AND_SETGID = 0o6000;
+
+/** Matches a path up to its first `.git`. The file systems of macOS ignore case. */
+const GIT_DIRECTORY = /^(.*?\/)??\.git(?=\/|$)/is;
 
 /** Returns what the name of a destination stands for. It throws if the destination exists. */
 export function checkDestination(path: string): 'tar' | 'gzip' | 'directory' {
@@ -29,40 +33,76 @@ export async function saveExport(path: string, archive: AsyncIterable<Buffer>, s
   const temporary = await mkdtemp(`${resolve(path)}.part-`);
   const partial = join(temporary, 'data');
   const openFile = () => createWriteStream(partial, { mode: 0o600, flush: true });
+  const checkLinks = linkGuard();
+  let repository: string | undefined;
+  const checked = normalizeTar(archive, (header) => {
+    checkLinks(header);
+    repository ??= GIT_DIRECTORY.exec(header.name)?.[0];
+    return format === 'directory' ? withoutPrivileges(header) : header;
+  });
   try {
-    if (format === 'directory') await unpack(partial, archive, signal);
-    else if (format === 'gzip') await pipeline(validateTar(archive), createGzip(), openFile(), { signal });
-    else await pipeline(validateTar(archive), openFile(), { signal });
+    if (format === 'directory') await unpack(partial, checked, signal);
+    else if (format === 'gzip') await pipeline(checked, createGzip(), openFile(), { signal });
+    else await pipeline(checked, openFile(), { signal });
     checkDestination(path);
     await rename(partial, path);
   } finally {
     await rm(temporary, { recursive: true, force: true, maxRetries: 3 });
   }
+  if (repository !== undefined)
+    printNote(
+      `Warning: the export contains ${repository}. Its settings can make Git run any program, also from a shell prompt or an editor. Remove it unless you trust the volume's containers.`,
+    );
 }
 
-/** In an empty directory, tar follows no link of the archive that leads outside. It keeps the owners if it runs as root. */
+/** Unpacks a result of `normalizeTar`. tar keeps the owners if it runs as root. */
 async function unpack(directory: string, archive: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
   await mkdir(directory);
   const gnuOptions = process.platform === 'linux' ? ['--xattrs', '--xattrs-include=user.*'] : [];
   const args = ['-x', '-p', '-f', '-', '--numeric-owner', '--ignore-zeros', ...gnuOptions];
-  const env = { ...process.env, TAR_OPTIONS: '' };
-  const tar = streamProgram(['tar', args], {
-    cwd: directory,
-    env,
-    input: validateTar(archive, rejectPrivileged),
-    signal,
-  });
+  // COPYFILE_DISABLE keeps the tar of macOS from reading `._` files as the attributes of other files.
+  const env = { ...process.env, COPYFILE_DISABLE: '1', TAR_OPTIONS: '' };
+  const tar = streamProgram(['tar', args], { cwd: directory, env, input: archive, signal });
   let next = await tar.next();
   while (!next.done) next = await tar.next();
   if (next.value.code !== 0)
     throw volumeCliError('volume-transfer-failed', { path: directory, reason: describeExit(next.value) });
 }
 
-/** Such an entry would give the other users of this machine privileges. */
-function rejectPrivileged({ name, kind, mode }: TarHeader): void {
+/**
+ * Returns a check for the entries of one archive, which rejects a path that leads through a symbolic link. No volume has such a path,
+ * and the program that unpacks the archive might follow the link.
+ */
+function linkGuard(): (header: TarHeader) => void {
+  const links = new Set<string>();
+  const segmentsOf = (path: string) => path.split('/').filter((segment) => segment !== '' && segment !== '.');
+  const passesLink = (segments: readonly string[]) => {
+    let path = '';
+    return segments.some((segment) => {
+      path += `/${segment}`;
+      return links.has(path);
+    });
+  };
+  return ({ name, kind, linkName }) => {
+    const segments = segmentsOf(name);
+    const target = kind === 'hardLink' ? segmentsOf(linkName) : [];
+    if (passesLink(segments) || passesLink(target.slice(0, -1)))
+      throw volumeCliError('volume-transfer-failed', {
+        path: JSON.stringify(name),
+        reason: 'the node has sent a path that leads through a symbolic link',
+      });
+    // A hard link to a symbolic link is one too.
+    if (kind === 'symlink' || passesLink(target)) links.add(`/${segments.join('/')}`);
+  };
+}
+
+/** Rejects an entry that would give the other users of this machine privileges, and drops the attributes that could. */
+function withoutPrivileges(header: TarHeader): TarHeader {
+  const { name, kind, mode, xattrs } = header;
   const isDevice = kind === 'blockDevice' || kind === 'characterDevice';
   if (isDevice || (kind !== 'directory' && (mode & SETUID_AND_SETGID) !== 0))
     throw usageError(
       `${JSON.stringify(name)} is a device or a setuid or setgid file; export the volume to a .tar file instead`,
     );
+  return { ...header, xattrs: new Map([...xattrs].filter(([attribute]) => attribute.startsWith('user.'))) };
 }

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, lstatSync, readdirSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { decompress } from '../../images/index.ts';
-import { type TarHeader, validateTar } from '../../images/tar/index.ts';
+import { normalizeTar, type TarHeader } from '../../images/tar/index.ts';
 import { describeExit, streamProgram, undefinedIfNotFound } from '../../os/index.ts';
 import { usageError, volumeCliError } from './errors.ts';
 
@@ -70,13 +70,15 @@ async function openArchive(path: string): Promise<ImportSource> {
   /** Directories end with a slash. */
   const topLevel = new Set<string>();
   let hasRoot = false;
-  const onHeader = ({ name, kind }: TarHeader) => {
+  const noteEntry = (header: TarHeader) => {
+    const { name, kind } = header;
     const [first, second] = name.split('/').filter((segment) => segment !== '' && segment !== '.');
     if (first === undefined) hasRoot = true;
     else topLevel.add(kind === 'directory' || second !== undefined ? `${first}/` : first);
+    return header;
   };
   let sizeBytes = 0;
-  for await (const chunk of validateTar(read(), onHeader)) sizeBytes += chunk.length;
+  for await (const chunk of normalizeTar(read(), noteEntry)) sizeBytes += chunk.length;
 
   const [first, second] = topLevel;
   if (first === undefined) return { sizeBytes, read, warning: `${path} has no files` };

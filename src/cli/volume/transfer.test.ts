@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { buildArchive, inChunks, type Member, member } from '../../../test/support/images/archive.ts';
 import { saveExport } from './export-destination.ts';
 import { openImportSource } from './import-source.ts';
@@ -47,6 +47,24 @@ test.each<[string, Member[]]>([
 ])('an export to a directory rejects %s', async (_what, members) => {
   await expect(save('out', members)).rejects.toThrow();
   expect(await readdir(root)).toEqual([]);
+});
+
+test.each([
+  [['up -> /etc', './up//marker']],
+  [['up -> /etc', 'up/']],
+  [['up -> /etc', 'copy => up/passwd']],
+  [['up -> /etc', 'same => up', 'same/marker']],
+])('an export to an archive rejects the path through a link in %j', async (names) => {
+  await expect(save('out.tar', names.map(member))).rejects.toThrow('through a symbolic link');
+});
+
+test('an export warns about a Git directory', async () => {
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => stderr.mockRestore());
+  await save('plain', ['.gitignore', 'site.git/config'].map(member));
+  expect(stderr).not.toHaveBeenCalled();
+  await save('planted', [member('site/.git/config')]);
+  expect(String(stderr.mock.calls[0]?.[0])).toContain('contains site/.git.');
 });
 
 test('an import fails if a file changes while its directory is read', async () => {

@@ -1,5 +1,6 @@
 import { assert } from '../../base/index.ts';
 import { BARE_HEADER, BLOCK_BYTES, encodePax, type TarHeader, type TarKind, XATTR_PREFIX } from './header.ts';
+import type { Region } from './sparse.ts';
 
 const TYPE_FLAGS: Readonly<Record<TarKind, string>> = {
   file: '0',
@@ -20,13 +21,39 @@ export const END_OF_ARCHIVE: Buffer = Buffer.alloc(2 * BLOCK_BYTES);
 
 /** Encodes the header blocks of an entry. Values that do not fit in a ustar header go in a preceding pax header. */
 export function encodeHeader(header: TarHeader): Buffer {
-  const records = new Map<string, string>();
+  return encodeWithRecords(header, new Map());
+}
+
+/**
+ * Encodes the headers and the list of regions of a sparse file, in GNU's format 1.0. The bytes of the regions and their padding must follow.
+ *
+ * @param regions In ascending order. None of them is empty.
+ */
+export function encodeSparseStart(header: TarHeader, regions: readonly Region[]): Buffer {
+  // GNU tar needs an empty region at the end to create a final hole.
+  const listed = [...regions, { offset: header.sizeBytes, sizeBytes: 0 }];
+  const lines = listed.map(({ offset, sizeBytes }) => `${offset}\n${sizeBytes}\n`);
+  const list = Buffer.from(`${listed.length}\n${lines.join('')}`);
+  const map = Buffer.concat([list, padding(list.length)]);
+  const records = new Map([
+    ['GNU.sparse.major', '1'],
+    ['GNU.sparse.minor', '0'],
+    ['GNU.sparse.name', header.name],
+    ['GNU.sparse.realsize', String(header.sizeBytes)],
+  ]);
+  const sizeBytes = regions.reduce((sum, region) => sum + region.sizeBytes, map.length);
+  // A program that does not know the format must not unpack the stored bytes under the real name.
+  const name = 'GNUSparseFile.0/data';
+  return Buffer.concat([encodeWithRecords({ ...header, name, sizeBytes }, records), map]);
+}
+
+function encodeWithRecords(header: TarHeader, records: Map<string, string>): Buffer {
   if (header.name.length > MAX_NAME_BYTES) records.set('path', header.name);
   if (header.linkName.length > MAX_NAME_BYTES) records.set('linkpath', header.linkName);
   if (header.uid > MAX_OCTAL_8) records.set('uid', String(header.uid));
   if (header.gid > MAX_OCTAL_8) records.set('gid', String(header.gid));
   if (header.sizeBytes > MAX_OCTAL_12) records.set('size', String(header.sizeBytes));
-  if (header.modifiedAt.includes('.')) records.set('mtime', header.modifiedAt);
+  if (header.modifiedAt !== String(ustarTime(header))) records.set('mtime', header.modifiedAt);
   for (const [name, value] of header.xattrs) records.set(XATTR_PREFIX + name, value);
   const block = encodeUstar(header, TYPE_FLAGS[header.kind]);
   if (records.size === 0) return block;
@@ -40,6 +67,11 @@ export function padding(sizeBytes: number): Buffer {
   return END_OF_ARCHIVE.subarray(0, (BLOCK_BYTES - (sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);
 }
 
+/** Returns the nearest time that the field of a ustar header can hold. */
+function ustarTime({ modifiedAt }: TarHeader): number {
+  return Math.min(Math.max(Math.floor(Number(modifiedAt)), 0), MAX_OCTAL_12);
+}
+
 function encodeUstar(header: TarHeader, type: string): Buffer {
   const block = Buffer.alloc(BLOCK_BYTES);
   block.write(header.name.slice(0, MAX_NAME_BYTES), 0, 'latin1');
@@ -47,7 +79,7 @@ function encodeUstar(header: TarHeader, type: string): Buffer {
   writeOctal(block, 108, 8, Math.min(header.uid, MAX_OCTAL_8));
   writeOctal(block, 116, 8, Math.min(header.gid, MAX_OCTAL_8));
   writeOctal(block, 124, 12, Math.min(header.sizeBytes, MAX_OCTAL_12));
-  writeOctal(block, 136, 12, Math.floor(Number(header.modifiedAt)));
+  writeOctal(block, 136, 12, ustarTime(header));
   block.write(type, 156, 'latin1');
   block.write(header.linkName.slice(0, MAX_NAME_BYTES), 157, 'latin1');
   block.write('ustar\x0000', 257, 'latin1');

@@ -1,6 +1,6 @@
 /** Reads and writes tar archives. Helper programs import this module, so that they do not contain the registry client. */
 export { END_OF_ARCHIVE, encodeHeader, padding } from './encode.ts';
 export { BARE_HEADER, type TarHeader, type TarKind } from './header.ts';
+export { normalizeTar } from './normalize.ts';
 export { readTar, startsWithTarHeader, type TarEntry } from './reader.ts';
-export { validateTar } from './validate.ts';
 export { hasWildcards, nameMatcher, PathPatterns } from './wildcards.ts';

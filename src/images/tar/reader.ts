@@ -12,7 +12,7 @@ import {
   type TarKind,
   XATTR_PREFIX,
 } from './header.ts';
-import { fillHoles, readSparseFile, type SparseFile } from './sparse.ts';
+import { fillHoles, type Region, readSparseFile, type SparseFile } from './sparse.ts';
 
 /** Size limit for the names and attributes of one entry. It fits many attributes of Linux's maximum size, 64 KiB. */
 const MAX_EXTENDED_HEADER_BYTES = 1024 * 1024;
@@ -25,13 +25,24 @@ const MAX_ID = 2 ** 32 - 2;
 /** Linux uses 12 bits for a device's major number and 20 bits for its minor number. */
 const MAX_DEVICE_MAJOR = 2 ** 12 - 1;
 const MAX_DEVICE_MINOR = 2 ** 20 - 1;
-/** The largest time in an octal field (the year 2242). As in Docker, times out of range become the Unix epoch. */
+/** The largest time in an octal field (the year 2242). */
 const MAX_MODIFIED_AT = 0o77777777777;
 
 /** An archive entry. Any unread part of its body is skipped when the next entry is requested. */
 export interface TarEntry {
   readonly header: TarHeader;
   body(): AsyncGenerator<Buffer>;
+  /** The parts of a sparse file that are not holes. */
+  readonly regions: readonly Region[] | undefined;
+  /** An alternative to `body` that leaves out the holes. */
+  storedBody(): AsyncGenerator<Buffer>;
+}
+
+interface ReadOptions {
+  /** Rejects an archive without the end marker, or with data after it. Docker accepts both. */
+  readonly requiresEnd?: boolean;
+  /** Keeps a time before 1970 or after 2242. As in Docker, the default replaces it with the Unix epoch. */
+  readonly keepsAnyTime?: boolean;
 }
 
 const KINDS: Readonly<Record<string, TarKind>> = {
@@ -51,10 +62,9 @@ const KINDS: Readonly<Record<string, TarKind>> = {
  * files in pax archives are read as zeros. Like Docker, it rejects sparse files in the GNU format.
  *
  * The source is read to its end, past the end-of-archive marker, so that a digest computed upstream covers all of it.
- *
- * @param options.requiresEnd Rejects an archive without the end marker, or with data after it. Docker accepts both.
  */
-export async function* readTar(source: AsyncIterable<Buffer>, { requiresEnd = false } = {}): AsyncGenerator<TarEntry> {
+export async function* readTar(source: AsyncIterable<Buffer>, options: ReadOptions = {}): AsyncGenerator<TarEntry> {
+  const { requiresEnd = false, keepsAnyTime = false } = options;
   const bytes = new ByteReader(source);
   try {
     for (
@@ -64,7 +74,12 @@ export async function* readTar(source: AsyncIterable<Buffer>, { requiresEnd = fa
     ) {
       const { header, bodyBytes, sparse } = next;
       const body = new Body(bytes, bodyBytes);
-      yield { header, body: () => (sparse ? fillHoles(sparse, (size) => body.read(size)) : body.read()) };
+      yield {
+        header: keepsAnyTime || hasOrdinaryTime(header) ? header : { ...header, modifiedAt: '0' },
+        body: () => (sparse ? fillHoles(sparse, (size) => body.read(size)) : body.read()),
+        regions: sparse?.regions,
+        storedBody: () => body.read(),
+      };
       await body.skip();
     }
     await (requiresEnd ? requireOnlyZeros(bytes) : bytes.drain());
@@ -215,8 +230,11 @@ function parseXattrs(records: ReadonlyMap<string, string>): ReadonlyMap<string, 
 }
 
 function parseTime(record: string | undefined, fallback: number): string {
-  const text = record !== undefined && /^\d{1,11}(\.\d{1,9})?$/.test(record) ? record : String(fallback);
-  return Number(text) >= 0 && Number(text) <= MAX_MODIFIED_AT ? text : '0';
+  return record !== undefined && /^-?\d{1,11}(\.\d{1,9})?$/.test(record) ? record : String(fallback);
+}
+
+function hasOrdinaryTime({ modifiedAt }: TarHeader): boolean {
+  return !modifiedAt.startsWith('-') && Number(modifiedAt) <= MAX_MODIFIED_AT;
 }
 
 function parseId(record: string | undefined, fallback: number): number {

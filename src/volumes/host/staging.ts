@@ -7,7 +7,7 @@
 import { chmod, chown, mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
-import { validateTar } from '../../images/tar/index.ts';
+import { normalizeTar } from '../../images/tar/index.ts';
 import { normalPath, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
@@ -98,7 +98,7 @@ export async function stageImport(
   input: Input,
   signal: AbortSignal,
 ): Promise<string> {
-  await stage(engines, limits, staging, validateTar(input), signal);
+  await stage(engines, limits, staging, normalizeTar(input), signal);
   return await receiptOf(await requireDirectory(engines, stagedVolume(staging), signal));
 }
 

@@ -1,0 +1,33 @@
+// The client runs on an administrator's machine, among files that a container or another person may have written.
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+
+const SOURCE = join(import.meta.dirname, '../../src');
+const STARTS_PROGRAM = /(?<![.\w])(spawn|exec|execOutput|streamProgram|runCommand)\(/;
+
+/** Before you add a file, read "The client's machine" in docs/design/access-control.md. Use `runGit` for Git. */
+const REVIEWED = {
+  'cli/build/builder.ts': 'docker, without any input from the project',
+  'cli/build/docker.ts': 'docker build, with GIT_RESTRICTIONS and with each value joined to its option',
+  'cli/git.ts': "git, without the repository's settings",
+  'cli/lab.ts': "the user's own command",
+  'cli/recovery/targets.ts': 'ruche lab ls',
+  'cli/report/report.ts': "journalctl or tail, on the daemon's log",
+  'cli/stack/registry-auth.ts': "a credential helper from the user's own configuration",
+  'cli/top/session.ts': 'ruche exec',
+  'cli/volume/export-destination.ts': 'tar, on a result of normalizeTar',
+  'cli/volume/import-source.ts': 'tar, which gets no file names as arguments',
+  'client/connect.ts': 'ssh, to an address that no project can set',
+  'provision/machine.ts': 'ssh, to a machine that the user names',
+  'provision/signature.ts': 'gpgv, in a temporary directory',
+  'provision/teardown.ts': 'network tools, on a node',
+};
+
+test('only reviewed files of the client start programs', () => {
+  const files = globSync('{cli,client,compose,migrate,provision}/**/*.ts', { cwd: SOURCE });
+  const starting = files.filter(
+    (file) => !file.endsWith('.test.ts') && STARTS_PROGRAM.test(readFileSync(join(SOURCE, file), 'utf8')),
+  );
+  expect(starting.sort()).toEqual(Object.keys(REVIEWED));
+});
