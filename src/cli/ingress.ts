@@ -307,7 +307,7 @@ function isHealthy({ Enabled, Problem, Nodes, Routes, FloatingAddress, DefaultCe
     Routes.every(
       ({ Tasks, Withheld, Maintenance, RedirectTo }) => Tasks > 0 || Withheld || Maintenance || RedirectTo,
     ) &&
-    Routes.every(({ Certificate }) => Certificate?.Problem === undefined)
+    Routes.every(({ Omitted, Certificate }) => !Omitted && Certificate?.Problem === undefined)
   );
 }
 
@@ -318,7 +318,9 @@ function routeProblem({
   Certificate,
   Maintenance,
   RedirectTo,
+  Omitted,
 }: IngressStatus['Routes'][number]): string | undefined {
+  if (Omitted) return Problem;
   if (Maintenance) return 'in maintenance';
   if (Tasks === 0 && RedirectTo === undefined) return Problem ?? `no task is ready: run "ruche explain ${Service}"`;
   return Certificate?.State === 'valid' ? undefined : Certificate?.State;

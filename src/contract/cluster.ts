@@ -451,7 +451,10 @@ const ingressStatusSchema = named('IngressStatus', {
       BasicAuth: optional(flag('The route requires a password.')),
       Maintenance: optional(flag('The route shows the maintenance page.')),
       Withheld: optional(flag('Another service gets the requests, because the route is moving between the two.')),
-      Problem: optional(text('Why the route has no working task, or why its requests go to another service.')),
+      Omitted: optional(flag('A proxy has left the route out of its configuration, and responds with status 503.')),
+      Problem: optional(
+        text('Why the route has no working task or is omitted, or why its requests go to another service.'),
+      ),
       Certificate: optional(certificateStatusSchema),
     }),
     'One entry for each host name and path in the stacks that the user may see.',

@@ -1,8 +1,9 @@
 import { hash } from 'node:crypto';
-import { type CertificateUpdate, isRouteHost } from '../model/index.ts';
+import { type CertificateUpdate, isRouteHost, MAX_CHAIN_CERTIFICATES } from '../model/index.ts';
 import { FALLBACK_HOST, paths } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import type { Haproxy } from './haproxy.ts';
+import type { Routing } from './plan.ts';
 import { createUntrustedCertificate } from './untrusted-certificate.ts';
 
 /** A command and its payload must fit in one buffer of HAProxy, which has 16 kB. */
@@ -11,6 +12,9 @@ const MAX_PEM_CHARACTERS = 15_000;
 /** The number of certificates that one call of `apply` loads, so that a long list does not delay changes of tasks. */
 const MAX_LOADS_PER_PASS = 20;
 
+/** The limit on certificates that no loaded route needs. The cluster keeps those from ACME for weeks after their route was removed. */
+const MAX_UNUSED_CERTIFICATES = 300;
+
 const PEM_BLOCK = /-----BEGIN (CERTIFICATE|(?:RSA |EC )?PRIVATE KEY)-----\n(?:[A-Za-z0-9+/=]+\n)+-----END \1-----/g;
 
 const fileOf = (host: string) => `${paths.certificates}/${hash('sha256', host).slice(0, 32)}.pem`;
@@ -18,14 +22,21 @@ const fileOf = (host: string) => `${paths.certificates}/${hash('sha256', host).s
 /** The host name is an SNI filter. It keeps a certificate from being served for the other names that it lists. */
 const listEntry = (host: string) => `${fileOf(host)} ${host}`;
 
+/** Returns those of some host names whose certificates are not loaded, because they would only slow down every reload. */
+export function excessCertificates(hosts: readonly string[], { backends, settings }: Routing): ReadonlySet<string> {
+  const used = new Set(backends.flatMap(({ route }) => (route.Tls === 'off' ? [] : route.Hosts)));
+  const unused = hosts.filter((host) => !used.has(host) && host !== settings.DefaultCertificate);
+  return new Set(unused.sort().slice(MAX_UNUSED_CERTIFICATES));
+}
+
 /**
  * Loads certificates into the running HAProxy, without a reload.
  *
  * A separate process checks each certificate first. A worker that rejects one keeps the error in OpenSSL's queue, attributes
  * it to the next client that it reads from, and closes that client's connection.
  *
- * A certificate is written to its file only after HAProxy has accepted it. The files therefore always load, and a bad
- * certificate cannot make a reload fail. They also let HAProxy restart while no manager is reachable.
+ * A certificate is written to its file only after HAProxy has accepted it. A bad certificate therefore
+ * cannot make a reload fail. The files also let HAProxy restart while no manager is reachable.
  */
 export class CertificateStore {
   readonly #haproxy: Haproxy;
@@ -69,12 +80,15 @@ export class CertificateStore {
   }
 
   /** Brings HAProxy closer to the desired certificates. Resolves with whether work remains for another call. */
-  async apply(): Promise<boolean> {
+  async apply(routing: Routing): Promise<boolean> {
+    const omitted = excessCertificates([...this.#desired.keys()], routing);
     this.#loaded ??= await this.#readFiles();
     const loaded = this.#loaded;
-    const obsolete = this.#isComplete ? [...loaded.keys()].filter((host) => !this.#desired.has(host)) : [];
-    for (const host of obsolete) await this.#unload(host, loaded);
-    const pending = [...this.#desired].filter(([host, pem]) => loaded.get(host) !== pem && !this.#rejected.has(host));
+    const isObsolete = (host: string) => omitted.has(host) || (this.#isComplete && !this.#desired.has(host));
+    for (const host of [...loaded.keys()].filter(isObsolete)) await this.#unload(host, loaded);
+    const pending = [...this.#desired].filter(
+      ([host, pem]) => loaded.get(host) !== pem && !this.#rejected.has(host) && !omitted.has(host),
+    );
     const batch = pending.slice(0, MAX_LOADS_PER_PASS);
     // One process usually suffices for the whole batch.
     const areAllValid = batch.length > 1 && (await this.#check(batch.map(([, pem]) => pem))) === undefined;
@@ -88,6 +102,17 @@ export class CertificateStore {
       } else if (this.#desired.get(host) === pem) this.#rejected.set(host, reason);
     }
     return pending.length > MAX_LOADS_PER_PASS;
+  }
+
+  /**
+   * Removes the certificate that the error of a failed load names, and returns whether there was one. An update of HAProxy or OpenSSL
+   * can reject a certificate that was accepted before. The next `apply` checks it again, and reports it.
+   */
+  async removeFailing(error: string): Promise<boolean> {
+    this.#loaded ??= await this.#readFiles();
+    const host = [...this.#loaded.keys()].find((each) => error.includes(fileOf(each)));
+    if (host !== undefined) await this.#removeFile(host, this.#loaded);
+    return host !== undefined;
   }
 
   /** Returns the certificate and the key for clients without a known server name: those of `host`, or else untrusted ones. */
@@ -113,6 +138,8 @@ export class CertificateStore {
     if (pems.includes('')) return 'it is not in PEM format';
     if (pems.some((pem) => pem.length > MAX_PEM_CHARACTERS))
       return `its chain and key have more than ${MAX_PEM_CHARACTERS} characters`;
+    if (pems.some((pem) => (pem.match(/BEGIN CERTIFICATE/g) ?? []).length > MAX_CHAIN_CERTIFICATES))
+      return `its chain has more than ${MAX_CHAIN_CERTIFICATES} certificates`;
     return this.#haproxy.checkCertificates(pems);
   }
 
@@ -140,6 +167,10 @@ export class CertificateStore {
 
   async #unload(host: string, loaded: Map<string, string>): Promise<void> {
     await this.#deleteFromWorker(fileOf(host));
+    await this.#removeFile(host, loaded);
+  }
+
+  async #removeFile(host: string, loaded: Map<string, string>): Promise<void> {
     await this.#writeList([...loaded.keys()].filter((other) => other !== host));
     await this.#haproxy.remove(fileOf(host));
     loaded.delete(host);

@@ -6,6 +6,7 @@ import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
 import {
   type Backend,
   type BackendServer,
+  CLOSED_BACKEND,
   type ProxyPlan,
   parseRanges,
   type Routing,
@@ -28,7 +29,7 @@ export const paths = {
   defaultCertificate: 'default.pem',
   /** Only the daemon reads this file. */
   passwordFiles: 'passwords.json',
-  /** The certificates that are being checked. */
+  /** The certificates or the configuration that are being checked. */
   candidates: 'candidates',
   /** The only directory in which HAProxy can write. */
   sockets: 'sockets',
@@ -153,6 +154,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
     ]),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
     section('backend no-route', [respondWithPage('no-route')]),
+    section(`backend ${CLOSED_BACKEND}`, [respondWithPage('unavailable')]),
     ...backends.map((backend) =>
       section(`backend ${backend.name}`, backendLines(backend, serversOfBackend(servers, backend), routing, host)),
     ),
@@ -382,7 +384,7 @@ const routingLines = [
 function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> {
   const { hosts, backends } = routing;
   const isRestricted = ({ route }: Backend) => route.Allow.length > 0 || route.BasicAuth !== undefined;
-  const restrictedBackends = new Set(backends.filter(isRestricted).map(({ name }) => name));
+  const restrictedBackends = new Set([CLOSED_BACKEND, ...backends.filter(isRestricted).map(({ name }) => name)]);
   const exact: string[] = [];
   const wildcards: string[] = [];
   const prefixes: string[] = [];

@@ -5,6 +5,7 @@ import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type Clock, poll, sleep } from '../base/index.ts';
 import {
+  ExecError,
   errorCode,
   exec,
   identify,
@@ -32,7 +33,7 @@ const USER = 'haproxy';
 const MASTER_FILE = 'master.json';
 const LOG_FILE = 'haproxy.log';
 
-/** Loading thousands of routes and certificates takes a few seconds. */
+/** Three times `MAX_PROXY_LOAD_MS`. */
 const LOAD_TIMEOUT_MS = 30_000;
 const STOP_TIMEOUT_MS = 2_000;
 const POLL_MS = 10;
@@ -139,11 +140,7 @@ export class Haproxy {
     await this.#createDirectories();
     if ((await this.read(paths.certificateList)) === undefined) await this.write(paths.certificateList, '');
     for (const [path, content] of files) await this.write(path, content);
-    const [program, args] = await this.#commandLine(paths.configuration, [
-      '-W',
-      '-S',
-      `unix@${paths.masterSocket},mode,600`,
-    ]);
+    const [program, args] = await this.#commandLine(['-W', '-S', `unix@${paths.masterSocket},mode,600`]);
     const log = await open(join(this.#directory, LOG_FILE), 'a', 0o600);
     await log.truncate();
     const child = spawn(program, args, { ...this.#environment(), detached: true, stdio: ['ignore', log.fd, log.fd] });
@@ -175,7 +172,7 @@ export class Haproxy {
     // If HAProxy cannot bind a port, it pauses the listeners of the current worker while it tries again.
     await requireFreePorts(newPorts);
     for (const [path, content] of files) await this.write(path, content);
-    const reason = await this.#check(paths.configuration);
+    const reason = await this.#check(this.#directory);
     if (reason !== undefined) throw ingressError('haproxy-failed', { action: 'accept its configuration', reason });
     const before = await this.processes();
     const master = await readMaster(this.#directory);
@@ -187,16 +184,22 @@ export class Haproxy {
 
   /** Loads certificates with their keys in a separate process. Returns the reason if HAProxy rejects any of them. */
   async checkCertificates(pems: readonly string[]): Promise<string | undefined> {
-    const files = new Map(pems.map((pem, index) => [`${paths.candidates}/${index}.pem`, `${pem}\n`]));
-    const configuration = `${paths.candidates}/check.cfg`;
-    await this.#createDirectory(paths.candidates, 0);
+    const files = new Map(pems.map((pem, index) => [`${index}.pem`, `${pem}\n`]));
+    const reason = await this.#checkCandidate(
+      files.set(paths.configuration, renderCertificateCheck([...files.keys()])),
+    );
+    // The alert starts with the line of the configuration, and it names the file. Users know neither.
+    return reason?.replace(/^.*' : /, '').replace(/ (from file )?'[^']*\.pem'/, '');
+  }
+
+  /** Returns the reason if HAProxy rejects these configuration files, or takes too long for them. It loads no certificate of a route. */
+  async checkConfiguration(files: ReadonlyMap<string, string>): Promise<string | undefined> {
     try {
-      for (const [path, content] of files) await this.write(path, content);
-      await this.write(configuration, renderCertificateCheck([...files.keys()]));
-      // The alert starts with the line of the configuration, and it names the file. Users know neither.
-      return (await this.#check(configuration))?.replace(/^.*' : /, '').replace(/ (from file )?'[^']*\.pem'/, '');
-    } finally {
-      await rm(join(this.#directory, paths.candidates), { recursive: true });
+      const reason = await this.#checkCandidate(new Map([...files, [paths.certificateList, '']]));
+      return reason?.replace(/^.*\[haproxy\.cfg:\d+\] ?: /, '');
+    } catch (error) {
+      if (error instanceof ExecError) return error.reason;
+      throw error;
     }
   }
 
@@ -213,10 +216,22 @@ export class Haproxy {
     return sendCommand(join(this.#directory, paths.masterSocket), command);
   }
 
-  /** Returns the reason if HAProxy rejects a configuration file. */
-  async #check(configuration: string): Promise<string | undefined> {
-    const [program, args] = await this.#commandLine(configuration, ['-c']);
-    const { code, stderr } = await exec(program, args, { ...this.#environment(), timeoutMs: LOAD_TIMEOUT_MS });
+  /** Checks a configuration in a directory of its own, so that the files of the running proxy stay as they are. */
+  async #checkCandidate(files: ReadonlyMap<string, string>): Promise<string | undefined> {
+    const directory = join(this.#directory, paths.candidates);
+    await this.#createDirectory(paths.candidates, 0);
+    try {
+      for (const [path, content] of files) await this.write(`${paths.candidates}/${path}`, content);
+      return await this.#check(directory);
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  }
+
+  /** Returns the reason if HAProxy rejects the configuration in a directory. */
+  async #check(cwd: string): Promise<string | undefined> {
+    const [program, args] = await this.#commandLine(['-c']);
+    const { code, stderr } = await exec(program, args, { ...this.#environment(), cwd, timeoutMs: LOAD_TIMEOUT_MS });
     return code === 0 ? undefined : firstAlert(stderr);
   }
 
@@ -253,11 +268,11 @@ export class Haproxy {
     return { cwd: this.#directory, env: { PATH: process.env.PATH } };
   }
 
-  async #commandLine(configuration: string, options: readonly string[]): Promise<[string, string[]]> {
+  async #commandLine(options: readonly string[]): Promise<[string, string[]]> {
     const { program, uid, gid } = await this.#findInstallation();
     const user = [`--reuid=${uid}`, `--regid=${gid}`, '--clear-groups', '--no-new-privs'];
     const capabilities = ['inh-caps', 'ambient-caps', 'bounding-set'].map((set) => `--${set}=-all,+net_bind_service`);
-    return withoutOomProtection('setpriv', [...user, ...capabilities, program, '-f', configuration, ...options]);
+    return withoutOomProtection('setpriv', [...user, ...capabilities, program, '-f', paths.configuration, ...options]);
   }
 
   async #findInstallation(): Promise<Installation> {

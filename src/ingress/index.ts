@@ -2,6 +2,7 @@
  * The HTTP proxy of an ingress node. See docs/decisions/57-http-ingress.md.
  * - `IngressProxy` is the entry point. It follows the node's endpoint records and certificates.
  * - `plan.ts` and `configuration.ts` do no I/O. They turn the records into HAProxy's configuration.
+ * - `route-selection.ts` leaves out the routes that HAProxy rejects, or that take too long to load.
  * - `haproxy.ts` starts, reloads and stops HAProxy. `servers.ts` and `certificates.ts` change it while it runs.
  * - `failover/` keeps the health URL up to date, and runs keepalived for the floating address.
  */

@@ -28,8 +28,13 @@ export type Records = ReadonlyMap<string, EndpointRecord>;
 export interface Backend {
   readonly name: string;
   readonly serviceId: ServiceId;
+  /** Empty for a service outside stacks. */
+  readonly stack: string;
   readonly route: HttpRoute;
 }
+
+/** Takes the place of the routes that the proxy leaves out, and responds with status 503. */
+export const CLOSED_BACKEND = 'closed';
 
 /** A task that receives requests. */
 export interface Server {
@@ -68,7 +73,7 @@ export interface Routing {
   readonly users?: ReadonlyMap<string, readonly BasicAuthUser[]>;
 }
 
-/** What the proxy of a node should do. Every string in it is safe to write into HAProxy's configuration. */
+/** What the proxy of a node should do. Every string in it, except for the names of stacks, is safe to write into HAProxy's configuration. */
 export interface ProxyPlan {
   readonly routing: Routing;
   readonly servers: ReadonlyMap<ServiceId, readonly Server[]>;
@@ -166,7 +171,7 @@ function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPl
       names.add(route.Name);
       // The name has a dot, which distinguishes it from the fixed backends of the configuration.
       const name = `${ID}.${route.Name || '_'}`;
-      backends.push({ name, serviceId: ID, route });
+      backends.push({ name, serviceId: ID, stack: Stack, route });
       for (const host of route.Hosts) {
         const claim = { host, path: route.Path, stack: Stack };
         const earlier = claims.get(host) ?? [];

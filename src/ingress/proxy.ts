@@ -1,9 +1,10 @@
 import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { Backoff, type Clock, messageOf, Semaphore, sanitizeLine } from '../base/index.ts';
+import { Backoff, type Clock, messageOf, RucheError, Semaphore, sanitizeLine } from '../base/index.ts';
 import {
   type CertificateUpdate,
   equalCanonical,
+  MAX_OMISSIONS,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
   type NodeId,
@@ -11,6 +12,7 @@ import {
   proxySettingsKey,
 } from '../model/index.ts';
 import { ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
+import { ExecError } from '../os/index.ts';
 import { CertificateStore } from './certificates.ts';
 import {
   type ConfigurationId,
@@ -26,9 +28,11 @@ import { Failover, type FailoverOptions } from './failover/failover.ts';
 import { planFailover } from './failover/plan.ts';
 import { Haproxy } from './haproxy.ts';
 import { withKeptPorts } from './kept-ports.ts';
+import { type Omission, summarizeOmissions } from './omitted-routes.ts';
 import { PasswordFiles, savedUsers } from './password-files.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
 import { RequestDrains } from './request-drains.ts';
+import { RouteSelection } from './route-selection.ts';
 import { infoField } from './runtime-api.ts';
 import { WorkerServers } from './servers.ts';
 import { type ServiceTraffic, TrafficCounters } from './traffic.ts';
@@ -44,6 +48,8 @@ const LOAD_BACKOFF = { initialMs: 1_000, maxMs: 8_000 };
 
 /** HAProxy is replaced after it has failed to take commands in this many consecutive passes. */
 const MAX_FAILED_PASSES = 3;
+
+const TOO_MANY_OMISSIONS = "it leaves out the routes of more stacks than it can report: see the daemon's log";
 
 export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<FailoverOptions, 'takeoverCommand'> {
   /** The result of `proxyDirectory`. */
@@ -72,6 +78,7 @@ export class IngressProxy {
   readonly #failover: Failover;
   readonly #certificates: CertificateStore;
   readonly #passwordFiles: PasswordFiles;
+  readonly #selection: RouteSelection;
   readonly #drains: RequestDrains;
   readonly #loop: ReconcileLoop;
   readonly #traffic = new TrafficCounters();
@@ -81,6 +88,8 @@ export class IngressProxy {
   readonly #configurationIds = new WeakMap<Routing, ConfigurationId>();
   #input: { readonly records: Records; readonly nodeId: NodeId } | undefined;
   #plan: ProxyPlan | undefined;
+  /** The routes of `#plan` that the last pass has left out. */
+  #omissions: readonly Omission[] = [];
   #worker: Worker | undefined;
   /** False only once this daemon has made sure that HAProxy does not run. An earlier daemon may have started it. */
   #mayBeRunning = true;
@@ -103,6 +112,7 @@ export class IngressProxy {
     this.#failover = new Failover(options);
     this.#certificates = new CertificateStore(this.#haproxy);
     this.#passwordFiles = new PasswordFiles(this.#haproxy);
+    this.#selection = new RouteSelection(clock);
     this.#drains = new RequestDrains(this.#haproxy, clock);
     this.#loop = new ReconcileLoop({ clock, reconcile: () => this.#runPass(), onResync: () => undefined });
   }
@@ -165,7 +175,7 @@ export class IngressProxy {
     try {
       const plan = this.#currentPlan();
       if (plan === undefined) await this.#stop();
-      else await this.#reconcile({ ...plan, routing: await this.#passwordFiles.addTo(plan.routing) });
+      else await this.#reconcile(await this.#selectRoutes(plan));
       this.#failedPasses = 0;
       return true;
     } catch (error) {
@@ -183,6 +193,16 @@ export class IngressProxy {
       log.warn({ services: plan.skipped }, 'ignoring HTTP routes that are invalid or conflict with others');
     this.#plan = plan;
     return plan;
+  }
+
+  /** Returns the plan with its password files, and without the routes that would keep HAProxy from loading the others. */
+  async #selectRoutes(plan: ProxyPlan): Promise<ProxyPlan> {
+    const withUsers = { ...plan, routing: await this.#passwordFiles.addTo(plan.routing) };
+    const { routing, omissions } = this.#selection.select(withUsers);
+    if (omissions.length > this.#omissions.length)
+      this.#options.log.warn({ routes: summarizeOmissions(omissions) }, 'leaving HTTP routes out');
+    this.#omissions = omissions;
+    return { ...plan, routing };
   }
 
   async #stop(): Promise<void> {
@@ -225,7 +245,7 @@ export class IngressProxy {
     else {
       await this.#drains.check(worker.servers);
       if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
-      hasMoreCertificates = await this.#certificates.apply();
+      hasMoreCertificates = await this.#certificates.apply(plan.routing);
       // A worker that an earlier version has started has no default certificate.
       if (worker.configuration.digest === desired.digest)
         await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);
@@ -285,11 +305,7 @@ export class IngressProxy {
     const { clock, log, supportsOverlay } = this.#options;
     try {
       if (!supportsOverlay) throw ingressError('proxy-needs-overlay');
-      const files = new Map([
-        ...renderConfiguration(plan, this.#host),
-        [paths.passwordFiles, savedUsers(plan.routing)],
-        [paths.defaultCertificate, await this.#certificates.defaultPem(plan.routing.settings.DefaultCertificate)],
-      ]);
+      const files = await this.#renderFiles(plan);
       const newPorts = ports.filter((port) => !worker?.configuration.ports.includes(port));
       if (worker === undefined) await this.#haproxy.start(files, newPorts);
       else
@@ -304,8 +320,34 @@ export class IngressProxy {
     } catch (error) {
       const reason = messageOf(error);
       if (reason !== this.#loadProblem) log.warn({ reason }, 'failed to configure the HTTP proxy');
+      // The next pass loads the rest without a delay.
+      if (await this.#removeCause(error, plan)) return;
       this.#loadProblem = reason;
       this.#nextLoadAt = clock.now() + this.#loadBackoff.next();
+    }
+  }
+
+  async #renderFiles(plan: ProxyPlan): Promise<ReadonlyMap<string, string>> {
+    return new Map([
+      ...renderConfiguration(plan, this.#host),
+      [paths.passwordFiles, savedUsers(plan.routing)],
+      [paths.defaultCertificate, await this.#certificates.defaultPem(plan.routing.settings.DefaultCertificate)],
+    ]);
+  }
+
+  /** Leaves out the certificate or the routes that have made a load fail. Returns false if it had another cause. Never rejects. */
+  async #removeCause(error: unknown, plan: ProxyPlan): Promise<boolean> {
+    const isFromHaproxy =
+      error instanceof ExecError || (error instanceof RucheError && error.code === 'haproxy-failed');
+    if (!isFromHaproxy) return false;
+    const check = async (routing: Routing) =>
+      this.#haproxy.checkConfiguration(await this.#renderFiles({ ...plan, routing }));
+    try {
+      if (await this.#certificates.removeFailing(error.message)) return true;
+      return await this.#selection.rejectFailing(plan.routing, check);
+    } catch (cause) {
+      this.#options.log.warn({ reason: messageOf(cause) }, 'failed to find the routes that HAProxy rejects');
+      return false;
     }
   }
 
@@ -336,11 +378,14 @@ export class IngressProxy {
     return id;
   }
 
-  #publishReport(problem: string | undefined): void {
+  #publishReport(failure: string | undefined): void {
     const toLine = (text: string) => sanitizeLine(text.replaceAll(/\s+/g, ' ')).slice(0, MAX_PROXY_MESSAGE);
     const RejectedCertificates = [...this.#certificates.rejected]
       .slice(0, MAX_REJECTED_CERTIFICATES)
       .map(([Host, reason]) => ({ Host, Reason: toLine(reason) }));
+    const omitted = summarizeOmissions(this.#omissions);
+    const OmittedRoutes = omitted.slice(0, MAX_OMISSIONS).map((each) => ({ ...each, Reason: toLine(each.Reason) }));
+    const problem = failure ?? (omitted.length > MAX_OMISSIONS ? TOO_MANY_OMISSIONS : undefined);
     const BusyTasks = this.#drains.busyTasks;
     const { healthProblem, floating } = this.#failover.report;
     this.#setReport({
@@ -348,6 +393,7 @@ export class IngressProxy {
       ...(this.#settingsDigest !== undefined && { SettingsDigest: this.#settingsDigest }),
       ...(problem !== undefined && { Problem: toLine(problem) }),
       ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
+      ...(OmittedRoutes.length > 0 && { OmittedRoutes }),
       ...(BusyTasks.length > 0 && { BusyTasks }),
       ...(healthProblem !== undefined && { HealthProblem: toLine(healthProblem) }),
       ...(floating && { Floating: { ...floating, ...(floating.Problem && { Problem: toLine(floating.Problem) }) } }),

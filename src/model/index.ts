@@ -180,11 +180,15 @@ export {
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
 export { type BasicAuthUser, type PasswordFile, parsePasswordFile } from './ingress/password-file.ts';
 export { type ProbeOrigin, probeOrigins } from './ingress/probe-origins.ts';
+export { MAX_CHAIN_CERTIFICATES, MAX_HASHES_PER_STACK, MAX_PROXY_LOAD_MS, ProxyLoad } from './ingress/proxy-load.ts';
 export {
   type FloatingReport,
   MAX_BUSY_TASKS,
+  MAX_OMISSIONS,
+  MAX_OMITTED_ROUTES,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
+  type OmittedRoutes,
   type ProxyReport,
 } from './ingress/proxy-report.ts';
 export {

@@ -23,3 +23,25 @@ test('a route without a working task is a problem of its stack, but a route that
   world.run(10);
   expect(problems()).toEqual([]);
 });
+
+test('a route that a proxy has left out is one problem of its stack', () => {
+  const world = new RouteWorld();
+  world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
+  world.deploy([routed('web', 'only:80', ['a.test/', 'b.test/'])]);
+  const [node = expect.unreachable('no node')] = world.view.list('node');
+  const Routes = [{ ServiceID: world.named('web').ID, Name: 'r1' }];
+  const report = { Ports: [80, 443], OmittedRoutes: [{ Reason: 'it is too large', Count: 1, Routes }] };
+  const Description = {
+    ...node.Description,
+    Hostname: 'edge',
+    Internal: { ...node.Description?.Internal, Proxy: report },
+  };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'node', object: { ...node, Description } }] }]);
+  expect(ingressProblems(world.view, world.view, { now: 0, sha256: (text) => text })).toEqual([
+    {
+      Key: 'ingress/omitted/shop',
+      Stack: 'shop',
+      Message: 'requests for b.test/ fail, because the proxy on edge leaves out 1 route: it is too large',
+    },
+  ]);
+});

@@ -1,4 +1,4 @@
-import { formatList, type Instant } from '../base/index.ts';
+import { formatList, type Instant, plural } from '../base/index.ts';
 import type { DeploymentStatus, IngressStatus } from '../contract/index.ts';
 import {
   addressUsage,
@@ -126,7 +126,7 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
   for (const Message of FloatingAddress?.Problems ?? []) warnings.push({ Key: 'ingress/floating-address', Message });
   if (DefaultCertificate?.Problem)
     warnings.push({ Key: 'ingress/default-certificate', Message: DefaultCertificate.Problem });
-  warnings.push(...deadRouteProblems(Routes));
+  warnings.push(...omittedRouteProblems(Routes), ...deadRouteProblems(Routes));
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
   for (const { Host, Stack, Certificate } of onePerHost)
@@ -221,10 +221,15 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
   const Stack = stackOf(service);
   const common = { ServiceID: service.ID, Service: service.Spec.Name ?? '', ...(Stack && { Stack }) };
   const withheld = new Set(service.Internal.RouteTransfer?.Withheld.map(routeAddressKey));
+  const omissions = omissionsOf(view, service);
   return claimedRoutes(service).flatMap((route) => {
     const { Hosts, Path, Port, Tls, Redirect, BasicAuth, Maintenance } = route;
     const Tasks = workingTasks(view, service, route).length;
-    const served = { Tasks, ...(Tasks === 0 && { Problem: describeDeadRoute(view, service, route) }) };
+    const omission = omissions.get(route.Name);
+    const served =
+      omission === undefined
+        ? { Tasks, ...(Tasks === 0 && { Problem: describeDeadRoute(view, service, route) }) }
+        : { Tasks: 0, Omitted: true, Problem: omission };
     return Hosts.map((Host) => {
       const Certificate = Tls === 'off' ? undefined : certificateOf(Host);
       const state = withheld.has(routeAddressKey({ Host, Path })) ? WITHHELD : served;
@@ -234,6 +239,19 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
       return { Host, Path, Port, ...common, ...options, ...state, ...(Certificate && { Certificate }) };
     });
   });
+}
+
+/** Returns why a proxy has left out routes of a service, by the name of the route. */
+function omissionsOf(view: View, { ID }: Service): ReadonlyMap<string, string> {
+  const omissions = new Map<string, string>();
+  for (const node of view.find('node', 'has', 'omittedRoutes')) {
+    if (node.Status.State !== 'ready' || !isIngressNode(view.cluster()?.Spec, node)) continue;
+    for (const { Reason, Count, Routes } of node.Description?.Internal?.Proxy?.OmittedRoutes ?? [])
+      for (const { ServiceID, Name } of Routes)
+        if (ServiceID === ID)
+          omissions.set(Name, `the proxy on ${nameOf('node', node)} leaves out ${plural(Count, 'route')}: ${Reason}`);
+  }
+  return omissions;
 }
 
 /** The other service is not named, because a wildcard can belong to another stack. */
@@ -259,9 +277,25 @@ export function routeNeedsTasks({ Withheld, Maintenance, RedirectTo }: RouteStat
   return !(Withheld || Maintenance || RedirectTo);
 }
 
+/** Returns one problem for each stack of which a proxy has left out routes. */
+function omittedRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] {
+  const omitted = routes.filter(({ Omitted }) => Omitted);
+  return Array.from(
+    Map.groupBy(omitted, ({ Stack }) => Stack),
+    ([Stack, ofStack]) => {
+      const addresses = formatList(ofStack.map(({ Host, Path }) => Host + Path));
+      return {
+        Key: `ingress/omitted/${Stack ?? ''}`,
+        Message: `requests for ${addresses} fail, because ${ofStack[0]?.Problem}`,
+        ...(Stack && { Stack }),
+      };
+    },
+  );
+}
+
 /** Returns one problem for each service that has a route without a working task. */
 function deadRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] {
-  const dead = routes.filter((route) => route.Tasks === 0 && routeNeedsTasks(route));
+  const dead = routes.filter((route) => route.Tasks === 0 && routeNeedsTasks(route) && !route.Omitted);
   return Array.from(
     Map.groupBy(dead, ({ ServiceID }) => ServiceID),
     ([id, ofService]) => {

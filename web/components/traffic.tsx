@@ -29,7 +29,9 @@ export function Traffic({ subject, services }: { subject: Subject; services: rea
         {routes.map((route) => (
           <div key={route.Host + route.Path} className="row">
             <RouteAddress route={route} status={status} />
-            {route.Tasks === 0 && <Badge tone="bad" label="No task is ready" />}
+            {route.Tasks === 0 && (
+              <Badge tone="bad" label={route.Omitted ? 'Left out by a proxy' : 'No task is ready'} />
+            )}
           </div>
         ))}
       </Card>

@@ -125,7 +125,8 @@ function Details({ status }: { status: IngressStatus }) {
               return service ? <ServiceLink service={service} /> : Service;
             },
             Port: ({ Port }) => Port,
-            Tasks: ({ Tasks, Withheld, RedirectTo, Maintenance }) => {
+            Tasks: ({ Tasks, Withheld, RedirectTo, Maintenance, Omitted }) => {
+              if (Omitted) return <Badge tone="bad" label="Left out by a proxy" />;
               if (Withheld) return 'Served by another service';
               if (RedirectTo) return `Redirects to ${RedirectTo}`;
               if (Maintenance) return 'In maintenance';

@@ -1,6 +1,7 @@
 import type { RequestOptions } from 'node:https';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { routeLabels } from '../../../test/support/ingress/records.ts';
 
 let api: AccessApi;
 let operator: RequestOptions;
@@ -71,4 +72,36 @@ test('a stack above the limit can be updated and scaled down, but not scaled up'
 test('an error has no control characters from the request', async () => {
   const { body } = await create(service('shop_x', 1, { Dir: '\x1b]0;marker\x07' }));
   expect(body.message).toContain(' ]0;marker ');
+});
+
+function routed(name: string, options: Record<string, string>) {
+  const spec = service(name, 0);
+  return { ...spec, Labels: { ...spec.Labels, ...routeLabels(options) } };
+}
+
+const routeOperator = () => api.user('rita', { Role: 'operator', Stack: 'shop', Allow: ['host:*.shop.test'] });
+
+test('an operator cannot give the proxy too many certificates to load', async () => {
+  operator = await routeOperator();
+  const withHosts = (name: string) => {
+    const routes = Array.from({ length: 20 }, (_, route) => {
+      const hosts = Array.from({ length: 20 }, (_, host) => `${name}-${route}-${host}.shop.test`);
+      return { [`r${route}.host`]: hosts.join(), [`r${route}.port`]: '80' };
+    });
+    return routed(`shop_${name}`, Object.assign({}, ...routes));
+  };
+  expect((await create(withHosts('a'))).status).toBe(201);
+  expect((await create(withHosts('b'))).raw).toContain('to load the routes of the stack');
+});
+
+test('the hashes in the new secrets of a deployment count', async () => {
+  operator = await routeOperator();
+  const file = Array.from({ length: 100 }, (_, user) => `user${user}:$2y$05$${'a'.repeat(53)}`).join('\n');
+  const Labels = { 'com.docker.stack.namespace': 'shop' };
+  const Secrets = [...'abcdef'].map((name) => ({ Name: `shop_${name}`, Labels, Data: btoa(file) }));
+  const Services = [...'abcdef'].map((name) => ({
+    Spec: routed(`shop_${name}`, { host: `${name}.shop.test`, port: '80', 'basic-auth': `secret:shop_${name}` }),
+  }));
+  const { raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/deploy?dry-run=true', { Services, Secrets });
+  expect(raw).toContain('600 hashed passwords');
 });

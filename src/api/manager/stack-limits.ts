@@ -4,17 +4,23 @@
  * Only a change that increases the usage is refused. A stack that is above a limit, because of an upgrade or an
  * administrator, can therefore still be deployed and scaled down.
  */
-import { addressUsage, networksOfService, stackOf } from '../../control/index.ts';
+import { addressUsage, findRouteSecret, networksOfService, stackOf } from '../../control/index.ts';
 import {
   autoscalePolicy,
+  type BasicAuthUser,
   dataMounts,
   desiredReplicas,
   encodeJson,
+  httpRoutes,
   isJob,
   labelValue,
+  MAX_HASHES_PER_STACK,
   maxConcurrent,
   type Network,
   type Permissions,
+  ProxyLoad,
+  parsePasswordFile,
+  type Secret,
   type ServiceSpec,
   serviceModeKind,
   taskNetworks,
@@ -26,6 +32,9 @@ import { denied } from '../http/errors.ts';
 const SPEC_BYTES_PER_TASK = 16 * 1024;
 const NETWORKS_PER_TASK = 4;
 const VOLUMES_PER_TASK = 8;
+
+/** A fifth of `MAX_PROXY_LOAD_MS`. */
+const MAX_STACK_LOAD_MS = 2_000;
 
 const advice = (label: string) =>
   `an administrator can raise the limit with: ruche cluster update --label-add ${label}=VALUE`;
@@ -75,6 +84,37 @@ export function checkStackLimits(view: View, before: readonly ServiceSpec[], aft
     throw denied(
       `the pids limit of service ${excessive.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids')}`,
     );
+
+  checkProxyLoad(view, before, after);
+}
+
+function checkProxyLoad(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
+  const earlier = proxyLoadOf(view, before);
+  const { ms, hashes } = proxyLoadOf(view, after);
+  if (hashes > MAX_HASHES_PER_STACK && hashes > earlier.hashes)
+    throw denied(
+      `the routes of the stack would have ${hashes} hashed passwords, but the limit is ${MAX_HASHES_PER_STACK}; use plain passwords, or let routes share a secret`,
+    );
+  // The order of the specs affects the rounding errors of a sum.
+  if (Math.round(ms) > Math.max(MAX_STACK_LOAD_MS, Math.ceil(earlier.ms)))
+    throw denied(
+      `the HTTP proxy would need about ${Math.round(ms)} ms to load the routes of the stack, but the limit is ${MAX_STACK_LOAD_MS} ms; use fewer host names with certificates, hashed passwords or routes, or ask an administrator to make the change`,
+    );
+}
+
+function proxyLoadOf(view: View, specs: readonly ServiceSpec[]): ProxyLoad['total'] {
+  const load = new ProxyLoad((name) => usersOf(findRouteSecret(view, name)));
+  for (const spec of specs) for (const route of httpRoutes(spec.Labels)) load.add(route, concurrentTasks(view, spec));
+  return load.total;
+}
+
+const parsedUsers = new WeakMap<Secret, readonly BasicAuthUser[]>();
+
+function usersOf(secret: Secret | undefined): readonly BasicAuthUser[] {
+  if (secret === undefined) return [];
+  const users = parsedUsers.get(secret) ?? parsePasswordFile(secret.Internal.Data ?? '').users;
+  parsedUsers.set(secret, users);
+  return users;
 }
 
 /** Returns the number of bytes that the images of a stack may reach through this user's uploads, if there is a limit. */

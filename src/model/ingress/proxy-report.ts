@@ -1,4 +1,4 @@
-import type { TaskId } from '../ids.ts';
+import type { ServiceId, TaskId } from '../ids.ts';
 
 /** The state of the proxy on an ingress node. It has no time or counter, because every change is a Raft write. */
 export interface ProxyReport {
@@ -9,11 +9,20 @@ export interface ProxyReport {
   /** Why the proxy does not run, or runs with an outdated configuration. */
   readonly Problem?: string;
   readonly RejectedCertificates?: ReadonlyArray<{ readonly Host: string; readonly Reason: string }>;
+  readonly OmittedRoutes?: readonly OmittedRoutes[];
   /** The tasks that get no new requests, but are still working on a long one. Managers delay their stop. */
   readonly BusyTasks?: readonly TaskId[];
   /** Why the health URL fails or cannot be trusted. The proxy still serves requests. */
   readonly HealthProblem?: string;
   readonly Floating?: FloatingReport;
+}
+
+/** Routes of one stack that a proxy has left out of its configuration. It responds to their requests with status 503. */
+export interface OmittedRoutes {
+  readonly Reason: string;
+  /** The number of these routes. `Routes` has only the first ones. */
+  readonly Count: number;
+  readonly Routes: ReadonlyArray<{ readonly ServiceID: ServiceId; readonly Name: string }>;
 }
 
 /** The state of the floating address on a node that may hold it. */
@@ -30,6 +39,10 @@ export const MAX_BUSY_TASKS = 256;
 
 /** The maximum number of rejected certificates that a node reports. */
 export const MAX_REJECTED_CERTIFICATES = 16;
+
+/** The maximum number of entries in `ProxyReport.OmittedRoutes`, and of the routes that each one names. */
+export const MAX_OMISSIONS = 32;
+export const MAX_OMITTED_ROUTES = 40;
 
 /** The maximum length of each message in a `ProxyReport`, in characters. */
 export const MAX_PROXY_MESSAGE = 300;

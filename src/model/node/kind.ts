@@ -26,6 +26,7 @@ export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
       if (unreachablePeersOf(node) !== undefined) keys.push('unreachablePeers');
       if (conditionsOf(node).length > 0) keys.push('conditions');
       if (node.Description?.Internal?.Proxy?.BusyTasks !== undefined) keys.push('busyTasks');
+      if (node.Description?.Internal?.Proxy?.OmittedRoutes !== undefined) keys.push('omittedRoutes');
       return keys.length > 1 ? keys : keys[0];
     },
   },

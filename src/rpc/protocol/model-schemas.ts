@@ -13,6 +13,8 @@ import {
   MAX_BUSY_TASKS,
   MAX_CDI_NAMES,
   MAX_CONDITION_MESSAGE,
+  MAX_OMISSIONS,
+  MAX_OMITTED_ROUTES,
   MAX_PROBE_MESSAGE,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
@@ -154,12 +156,22 @@ const conditionMessage = { ...displayLine, maxLength: MAX_CONDITION_MESSAGE };
 
 const proxyMessage = { ...displayLine, maxLength: MAX_PROXY_MESSAGE };
 
+const omittedRoutes = object({
+  Reason: proxyMessage,
+  Count: count,
+  Routes: list(
+    object({ ServiceID: identifier<ServiceId>(), Name: matching('the name of a route', /^[a-z0-9-]{0,63}$/) }),
+    MAX_OMITTED_ROUTES,
+  ),
+});
+
 const proxyReport = object(
   { Ports: list(port, 2) },
   {
     SettingsDigest: matching('a digest', /^[0-9a-f]{64}$/),
     Problem: proxyMessage,
     RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
+    OmittedRoutes: list(omittedRoutes, MAX_OMISSIONS),
     BusyTasks: list(taskId, MAX_BUSY_TASKS),
     HealthProblem: proxyMessage,
     Floating: object({ Address: ipAddress, IsHeld: bool }, { Problem: proxyMessage }),

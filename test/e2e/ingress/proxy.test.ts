@@ -3,7 +3,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { Agent, createServer as createHttpServer, type RequestListener, type ServerResponse } from 'node:http';
 import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
@@ -278,6 +278,54 @@ describe('route options', () => {
     await waitForStatus(ann, 503);
   });
 
+  test('leaves out the routes of a stack with too many hashes, and keeps their paths closed', async () => {
+    const passwordHash = (await succeed('openssl', ['passwd', '-6', 'secret'])).trim();
+    const file = Array.from({ length: 100 }, (_, user) => `user${user}:${passwordHash}`).join('\n');
+    for (let index = 100; index < 400; index++) {
+      const route = { host: 'eve.test', path: `/p${index}`, port, tls: 'off', 'basic-auth': `secret:users${index}` };
+      records.putService(`eve${index}`, route, 'eve');
+      setUsers(`users${index}`, file);
+    }
+    records.putService('root', { host: 'eve.test', port, tls: 'off' }, 'eve');
+    records.putService('web', { host: 'a.test', port, tls: 'off' });
+    await startTask('web', 1);
+    await startTask('root', 2);
+    await apply();
+    const statuses = ['/', '/p100', '/p399', '/P399'].map((path) => statusOf(plain('eve.test', { path })));
+    expect([await serverOf(plain('a.test')), ...(await Promise.all(statuses))]).toEqual(['t1', 200, 401, 503, 503]);
+    expect(proxy.report?.Problem).toBeUndefined();
+    expect(proxy.report?.OmittedRoutes).toMatchObject([{ Count: 295, Reason: expect.stringContaining('hashed') }]);
+  });
+
+  test.each([
+    'start',
+    'reload',
+  ])('leaves out only the route that makes a %s fail, until it is repaired', async (load) => {
+    records.putService('web', { host: 'a.test', port, tls: 'off' });
+    await startTask('web', 1);
+    if (load === 'reload') await apply();
+    else await mkdir(directory);
+    // No valid input is known that HAProxy rejects, so a damaged file stands in for one.
+    const damaged = [['users', [{ name: 'two words', password: 'x', isHashed: false }]]];
+    await writeFile(join(directory, 'passwords.json'), JSON.stringify(damaged));
+    records.putService('admin', { host: 'a.test', path: '/admin', port, tls: 'off', 'basic-auth': 'secret:users' });
+    records.putService('bank', { host: 'bank.test', port, tls: 'off' }, 'bank');
+    await startTask('bank', 2);
+    await apply();
+    await waitForStatus(plain('bank.test'));
+    const admin = plain('a.test', { path: '/admin' });
+    expect([await statusOf(plain('a.test')), await statusOf(admin)]).toEqual([200, 503]);
+    await expect
+      .poll(() => proxy.report?.OmittedRoutes)
+      .toEqual([
+        { Count: 1, Reason: expect.stringContaining("route: 'user'"), Routes: [{ ServiceID: 'admin', Name: '' }] },
+      ]);
+    expect(proxy.report?.Problem).toBeUndefined();
+    setUsers('users', 'ann:secret');
+    await waitForStatus(admin, 401);
+    await expect.poll(() => proxy.report?.OmittedRoutes).toBeUndefined();
+  });
+
   test('shows its errors and maintenance as a page, and does not interpret a replacement', async () => {
     const routes = {
       closed: { maintenance: 'true' },
@@ -507,6 +555,24 @@ test('adds, renews and removes certificates without a reload, and a bad one affe
   proxy.updateCertificates({ put: [first] });
   await waitForStatus(secure('a.test'));
   expect(await statusOf(secure('b.test'))).toBe(0);
+});
+
+test('rejects a long chain, and reloads although the file of a certificate no longer loads', async () => {
+  records.putService('web', { host: 'a.test,long.test', port });
+  await startTask('web', 1);
+  const long = await certificate('long.test');
+  const chain = { ...long, Pem: long.Pem + `\n${ca.certificate}`.repeat(6) };
+  proxy.updateCertificates({ put: [await certificate('a.test'), chain] });
+  await apply();
+  await waitForStatus(secure('a.test'));
+  await expect
+    .poll(() => proxy.report?.RejectedCertificates)
+    .toEqual([{ Host: 'long.test', Reason: 'its chain has more than 6 certificates' }]);
+  for (const file of await readdir(join(directory, 'certificates')))
+    await writeFile(join(directory, 'certificates', file), 'damaged');
+  await reload('other');
+  await waitForStatus(secure('a.test'));
+  expect(proxy.report?.Problem).toBeUndefined();
 });
 
 test('a rejected certificate fails no request of another host name', async () => {
