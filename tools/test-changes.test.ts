@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { skipUnless } from '../test/support/skip.ts';
-import { branchPoint, canAffect, changesSince, takeSnapshot } from './test-changes.ts';
+import { branchPoint, canAffect, changesOfBranch, changesSince, takeSnapshot } from './test-changes.ts';
 
 const TESTS = {
   api: 'test/e2e/api/top.test.ts',
@@ -55,8 +55,7 @@ describe('in a checkout', skipUnless(spawnSync('git', ['--version']).status === 
 
   test("a branch's changes include both names of a moved file, but no later commits of its base", () => {
     shell(`git branch topic; echo later > c; ${COMMIT}; git switch -q topic; mv a moved; ${COMMIT}; touch new`);
-    const commit = branchPoint(checkout) ?? expect.unreachable('no branch point');
-    expect(changesSince({ commit, uncommitted: {} }, checkout)).toEqual(['a', 'moved', 'new']);
+    expect(changesOfBranch(undefined, checkout)).toEqual(['a', 'moved', 'new']);
   });
 
   test('the branch point is the current commit in a clone without a main branch', () => {
@@ -66,6 +65,7 @@ describe('in a checkout', skipUnless(spawnSync('git', ['--version']).status === 
 
   test('an unknown commit does not count as unchanged', () => {
     expect(changesSince({ commit: '1'.repeat(40), uncommitted: {} }, checkout)).toBeUndefined();
+    expect(() => changesOfBranch('missing', checkout)).toThrow('cannot find the commit "missing"');
   });
 });
 

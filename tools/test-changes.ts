@@ -68,6 +68,20 @@ export function branchPoint(checkout = '.'): string | undefined {
   return status === 0 ? stdout.trim() : resolveCommit('HEAD', checkout);
 }
 
+/**
+ * Returns the files that have changed since `base`, including uncommitted ones. Without Git, there are none.
+ *
+ * @param base By default, the commit at which the checkout branched off the main branch.
+ * @throws {Error} If Git does not know `base`.
+ */
+export function changesOfBranch(base?: string, checkout = '.'): string[] {
+  const commit = base ?? branchPoint(checkout);
+  if (commit === undefined) return [];
+  const changes = changesSince({ commit, uncommitted: {} }, checkout);
+  if (changes === undefined) throw new Error(`cannot find the commit "${commit}": fetch it, or name another one`);
+  return changes;
+}
+
 function resolveCommit(name: string, cwd: string): string | undefined {
   const { status, stdout } = spawnSync('git', ['rev-parse', '--verify', `${name}^{commit}`], { cwd, encoding: 'utf8' });
   return status === 0 ? stdout.trim() : undefined;

@@ -1,6 +1,7 @@
 // Runs one of the test tiers and prints a summary.
 //
 //   npm test            types, lint, unit tests, the bundle, some simulator seeds, and test/smoke
+//   npm run test:gate   a fixed core of the full tier, and as much of the rest as its budget allows
 //   npm run test:full   the suites in test/e2e, the slow unit tests and more simulator runs
 //   npm run soak        the same suites with ten times as many seeds, kills and random changes, and the game day
 //   npm run test:vm     the packages on Debian in QEMU
@@ -17,8 +18,9 @@ import { installReferenceEngine, requiresReferenceDocker } from '../test/support
 import { isSoak } from '../test/support/tier.ts';
 import { pureFolders } from '../test/tidy/rules.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
-import { branchPoint, takeSnapshot } from './test-changes.ts';
+import { branchPoint, changesOfBranch, changesSince, takeSnapshot } from './test-changes.ts';
 import { COSTS_FILE, compactCosts, describeCost, RECORDED_COMMIT, readCosts, recordMeasurement } from './test-costs.ts';
+import { describePlan, type GatePlan, planGate, testsOfPlan } from './test-gate.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 import { TestResults } from './test-results.ts';
 import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
@@ -61,13 +63,15 @@ interface StepResult {
 }
 
 const USAGE = `Usage: npm test
+       npm run test:gate -- [OPTION...]
        npm run test:full -- [OPTION...] [SUITE | FILE]...
        npm run soak -- [OPTION...] [SUITE | FILE]...
        npm run test:vm
 
   --list           list the tests with their costs, and run nothing
   --resume         skip the tests that have passed, unless a change since then can affect them
-  --shard N/COUNT  run one of COUNT parts, such as 1/3
+  --shard N/COUNT  run one of COUNT parts, such as 1/3 (not for the gate)
+  --base COMMIT    prefer the areas that have changed since this commit (only for the gate; default: main)
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
   --system-docker  use this machine's Docker Engine instead of version 26
 `;
@@ -94,9 +98,11 @@ const WORKLOAD_VARIABLES = [
 
 const options = readArguments();
 const costsAtStart = readCosts();
+const gatePlan = options.gate ? chooseGateTests() : undefined;
 const selectedTests = options.full ? selectTests() : [];
 if (options.list) {
   listTests(selectedTests);
+  if (gatePlan !== undefined) process.stdout.write(`\n${describePlan(gatePlan, costsAtStart)}`);
   process.exit(0);
 }
 
@@ -125,6 +131,7 @@ const parent = process.ppid;
 setInterval(() => process.ppid === parent || interrupt(), PARENT_CHECK_INTERVAL_MS).unref();
 
 if (options.vm) await runVmTier();
+else if (gatePlan !== undefined) await runGate(gatePlan);
 else if (options.full) await runTests(selectedTests);
 else await runFastTier();
 process.stdout.write(`\nThe run took ${(performance.now() / 60_000).toFixed(1)} minutes.\n${results.summary()}`);
@@ -155,10 +162,34 @@ async function runFastTier(): Promise<void> {
   process.stdout.write(await simulations);
   if (canRunOnKernel(['smoke'], hasBundle)) await runEndToEnd('smoke', ['test/smoke/']);
   await checkForLeaks();
-  process.stdout.write(`\nThe ${defaultSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
+  process.stdout.write('\nThe end-to-end tests run with `npm run test:gate` and `npm run test:full`.\n');
+}
+
+function chooseGateTests(): GatePlan {
+  const { tests, changedFiles, resume } = options;
+  return planGate({
+    tests,
+    costs: costsAtStart,
+    changedFiles,
+    changesSince: (commit) => changesSince({ commit, uncommitted: {} }),
+    resumed: resume ? tests.filter((test) => passedAt(test) !== undefined) : [],
+  });
+}
+
+async function runGate(plan: GatePlan): Promise<void> {
+  if (!isLinux || !isRoot) {
+    results.errors.push('gate: requires root on Linux');
+    return;
+  }
+  process.stdout.write(
+    `The gate runs ${selectedTests.length} tests for ${describeCost(selectedTests, costsAtStart)}.\n`,
+  );
+  await runTests(selectedTests);
+  process.stdout.write(`\n${describePlan(plan, readCosts())}`);
 }
 
 function selectTests(): readonly string[] {
+  if (gatePlan !== undefined) return testsOfPlan(gatePlan);
   const { tests, shard } = options;
   return shard === undefined ? tests : testsOfShard(tests, shard);
 }
@@ -410,6 +441,8 @@ function readArguments() {
       allowPositionals: true,
       options: {
         full: flag,
+        gate: flag,
+        base: { type: 'string' },
         vm: flag,
         list: flag,
         resume: flag,
@@ -422,8 +455,17 @@ function readArguments() {
       throw new Error('this tier takes no arguments');
     const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(process.arch === 'x64' ? 'amd64' : 'arm64');
     if (obstacle) throw new Error(`cannot use --packaged-runc, because ${obstacle}`);
+    if (values.gate && (values.shard !== undefined || names.length > 0))
+      throw new Error('the gate chooses its own tests; to name some, use `npm run test:full`');
+    if (values.base !== undefined && !values.gate) throw new Error('--base applies only to the gate');
+    const changedFiles = values.gate ? changesOfBranch(values.base) : [];
     const tests = new Set((names.length > 0 ? names : defaultSuites).flatMap(testsNamed));
-    return { ...values, tests: [...tests], shard: values.shard === undefined ? undefined : parseShard(values.shard) };
+    return {
+      ...values,
+      changedFiles,
+      tests: [...tests],
+      shard: values.shard === undefined ? undefined : parseShard(values.shard),
+    };
   } catch (error) {
     process.stderr.write(`${messageOf(error)}\n\n${USAGE}`);
     return process.exit(2);

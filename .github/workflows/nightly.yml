@@ -11,7 +11,11 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -21,10 +25,18 @@ jobs:
         with:
           micromamba-binary-path: ${{ github.workspace }}/dist/micromamba
       - run: .devcontainer/run install dist/micromamba /usr/local/bin
-      - run: .devcontainer/run npm run test:full
+      # Another user owns the checkout, so Git would refuse to read it in the container.
+      - run: .devcontainer/run git config --global --add safe.directory /ruche
+      - run: .devcontainer/run npm run test:full -- --shard ${{ matrix.shard }}/3
       - uses: actions/upload-artifact@v6
         if: always()
         with:
-          name: test-logs
+          name: test-logs-${{ matrix.shard }}
           path: dist/test-logs
           if-no-files-found: ignore
+      # To adopt these costs, append the file to test/costs.txt.
+      - uses: actions/upload-artifact@v6
+        if: always()
+        with:
+          name: test-costs-${{ matrix.shard }}
+          path: test/costs.txt
