@@ -20,7 +20,6 @@ const ALONE = [
   'test/e2e/recipes/postgres-failover.test.ts',
   // Each daemon must restart within the default grace period of 15 s, next to load generators that have a higher priority.
   'test/e2e/cluster/upgrade.test.ts',
-  'test/e2e/cluster/upgrade-from-0-2.test.ts',
   // These attacks would starve the daemons of other files.
   'test/e2e/security/hostile-clients.test.ts',
   'test/e2e/security/hostile-containers.test.ts',

@@ -33,7 +33,7 @@ export function registerCron(program: Command): void {
     .action(async (service: string | undefined, options: ConnectionOptions & ListFlags) => {
       const daemon = await resolveDaemon(options);
       const answer = await (service === undefined
-        ? fetchApi(daemon, v1('GET /cron'), { since: '0.3' })
+        ? fetchApi(daemon, v1('GET /cron'))
         : fetchApi(daemon, v1('GET /services/{id}/runs', { id: service })));
       if (options.json) printJson(answer);
       else if (options.quiet) printPlain(...namesOf(answer));

@@ -100,10 +100,6 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     };
   };
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
-  await planAndApply(
-    daemon,
-    { name: stack.name, action: 'deploy', body, notesFor, beforeApply, isPartial: services.length > 0 },
-    flags,
-  );
+  await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, beforeApply }, flags);
   if (!flags.dryRun && !process.exitCode) await built.nameImages?.();
 }

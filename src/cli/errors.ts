@@ -351,10 +351,6 @@ export const cliError = defineErrors({
     message: ({ name, known }: { name: string; known: string }) =>
       `the project has no service ${name}, or its profile is not enabled; it has ${known}`,
   },
-  'stack-partial-unsupported': {
-    kind: 'invalid',
-    message: () => 'this manager cannot deploy single services; upgrade it to version 0.4, or deploy the whole project',
-  },
   'stack-revision-invalid': {
     kind: 'invalid',
     message: ({ text }: { text: string }) => `"${text}" is not a revision; "ruche stack history" lists their numbers`,

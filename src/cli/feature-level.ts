@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
-import { type Cluster, HOLD_LABEL, isFeatureLevelHeld, LEVEL_0_2, releaseOfLevel } from '../model/index.ts';
+import { type Cluster, HOLD_LABEL, isFeatureLevelHeld, releaseOfLevel } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { writeOutput } from './output.ts';
 
@@ -13,7 +13,7 @@ export function registerFeatureLevel(cluster: Command): void {
       const daemon = await resolveDaemon(flags);
       await setHold(daemon, true);
       // The level is read afterward, because it may have risen just before the hold.
-      const { FeatureLevel: level = LEVEL_0_2 } = await fetchApi(daemon, v1('GET /status'));
+      const { FeatureLevel: level } = await fetchApi(daemon, v1('GET /status'));
       const releases: Readonly<Record<number, string>> = releaseOfLevel;
       const release = releases[level];
       const consequence =
@@ -28,7 +28,6 @@ export function registerFeatureLevel(cluster: Command): void {
     });
 }
 
-/** Uses only the Docker API, so that it works on a cluster that has not been upgraded yet. */
 async function setHold(daemon: DaemonAddress, isHeld: boolean): Promise<void> {
   const { Version, Spec } = await fetchApi<Pick<Cluster, 'Version' | 'Spec'>>(daemon, '/swarm');
   if (isFeatureLevelHeld({ Spec }) === isHeld) return;

@@ -44,7 +44,7 @@ async function showHistory(service: string | undefined, flags: HistoryFlags): Pr
   if (service === '') throw cliError('history-name-empty');
   const { stack, node, kind, since, until, limit } = flags;
   const query = { service, stack, node, kind, since, until, limit };
-  const report = await fetchApi(await resolveDaemon(flags), v1('GET /history', { query }), { since: '0.3' });
+  const report = await fetchApi(await resolveDaemon(flags), v1('GET /history', { query }));
   const Entries = flags.logs ? report.Entries : report.Entries.map(({ Logs: _logs, ...entry }) => entry);
   printResult(flags, { ...report, Entries }, formatTimeline(Entries));
   if (report.Omitted > 0) printNote(`Older entries are not shown (${report.Omitted}). Raise --limit, or use --until.`);

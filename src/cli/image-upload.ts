@@ -46,7 +46,7 @@ export async function uploadImage(daemon: DaemonAddress, options: ImageUploadOpt
   const { name, stack, images, signal } = options;
   const Configs = images.map(({ config }) => config.toString('base64'));
   const body: UploadRequest = { Name: name, ...(stack !== undefined && { Stack: stack }), Configs };
-  const requestOptions = { signal, since: '0.3', timeoutMs: REQUEST_TIMEOUT_MS };
+  const requestOptions = { signal, timeoutMs: REQUEST_TIMEOUT_MS };
   const layers = new Map(images.flatMap((image) => image.layers.map((layer) => [layer.diffId as string, layer])));
   const sentLayers: SavedLayer[] = [];
   for (let round = 0; ; round++) {

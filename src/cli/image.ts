@@ -127,7 +127,7 @@ function failureLines(images: readonly CatalogImage[]): string[] {
 }
 
 async function list(flags: ConnectionOptions & ListFlags): Promise<void> {
-  const images = await fetchApi(await resolveDaemon(flags), v1('GET /images'), { since: '0.3' });
+  const images = await fetchApi(await resolveDaemon(flags), v1('GET /images'));
   if (flags.json) return printJson(images);
   if (flags.quiet) return printPlain(...images.map(({ Name }) => Name));
   const rows = images.map((image) => [

@@ -16,7 +16,7 @@ export interface AcmeFlags {
 /** Stores the DNS provider and the external account binding, if the flags change them. The manager checks the provider first. */
 export async function updateAcmeAccount(daemon: DaemonAddress, flags: AcmeFlags): Promise<void> {
   const body = { ...(await readDnsProvider(flags)), ...(await readExternalAccount(flags)) };
-  if (Object.keys(body).length > 0) await fetchApi(daemon, v1('POST /ingress/acme', { body }), { since: '0.4' });
+  if (Object.keys(body).length > 0) await fetchApi(daemon, v1('POST /ingress/acme', { body }));
 }
 
 const incomplete = (option: string, missing: string) => cliError('ingress-option-incomplete', { option, missing });

@@ -123,7 +123,7 @@ export function registerIngress(program: Command): void {
     });
 }
 
-const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'), { since: '0.3' });
+const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'));
 
 /**
  * Stores the settings, and waits until the proxy runs on all ingress nodes that are up.

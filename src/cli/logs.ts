@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
 import type { Command } from 'commander';
 import { RucheError, sanitizeText } from '../base/index.ts';
-import { type DaemonAddress, linesOf, requireEndpoint, streamTransport } from '../client/index.ts';
+import { type DaemonAddress, linesOf, streamTransport } from '../client/index.ts';
 import { type FoundLine, type LogMessage, type QueryOf, v1 } from '../contract/index.ts';
 import { fixedTimestamp, parseTimestamp } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
@@ -144,12 +144,7 @@ class LogPrinter {
 }
 
 async function openSearch(daemon: DaemonAddress, query: QueryOf<'GET /logs'>): Promise<AsyncIterable<Uint8Array>> {
-  try {
-    return (await streamTransport(daemon).open(v1('GET /logs', { query }).path, new AbortController().signal)).chunks;
-  } catch (error) {
-    if (error instanceof RucheError && error.params.status === 404) await requireEndpoint(daemon, 'GET /logs', '0.3');
-    throw error;
-  }
+  return (await streamTransport(daemon).open(v1('GET /logs', { query }).path, new AbortController().signal)).chunks;
 }
 
 function lineFormatter({ json, raw }: LogsFlags): (line: FoundLine) => string {

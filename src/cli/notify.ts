@@ -66,7 +66,7 @@ async function create(name: string, url: string | undefined, flags: CreateFlags)
     ...(replace && { Replace: true }),
     URL: (await readUrl(url, flags.urlFile)).trim(),
   };
-  const added = await fetchApi(daemon, v1('POST /destinations', { body }), { since: '0.3' });
+  const added = await fetchApi(daemon, v1('POST /destinations', { body }));
   const outcome =
     added.Format === 'heartbeat'
       ? `The leader now requests ${added.MaskedURL} every ${added.IntervalSeconds} s.`
@@ -75,7 +75,7 @@ async function create(name: string, url: string | undefined, flags: CreateFlags)
 }
 
 async function list(flags: CommonFlags & ListFlags): Promise<void> {
-  const destinations = await fetchApi(await resolveDaemon(flags), v1('GET /destinations'), { since: '0.3' });
+  const destinations = await fetchApi(await resolveDaemon(flags), v1('GET /destinations'));
   if (flags.quiet) return printPlain(...destinations.map(({ Name }) => Name));
   const rows = destinations.map(({ Name, Format, IntervalSeconds, MaskedURL, Stacks, State, DeliveredAt }) => [
     Name,

@@ -102,7 +102,7 @@ async function follow(daemon: DaemonAddress, services: RebalancePlan['Services']
 }
 
 function listRebalancings(daemon: DaemonAddress): Promise<readonly RebalanceStatus[]> {
-  return fetchApi(daemon, v1('GET /rebalance'), { since: '0.3' });
+  return fetchApi(daemon, v1('GET /rebalance'));
 }
 
 /** Returns false if any cancellation was rejected. */

@@ -61,7 +61,7 @@ async function login(address: string | undefined, flags: LoginFlags): Promise<vo
     ...(flags.helper === undefined ? await readAccount(flags) : { Helper: flags.helper }),
     Verify: flags.verify,
   };
-  const { Registry, Stack } = await fetchApi(daemon, v1('POST /registries', { body }), { since: '0.3' });
+  const { Registry, Stack } = await fetchApi(daemon, v1('POST /registries', { body }));
   writeOutput(`Stored the credentials of ${describeScope(Stack)} for ${Registry}.\n`);
 }
 
@@ -73,7 +73,7 @@ async function readAccount(flags: LoginFlags): Promise<{ Username: string; Passw
 }
 
 async function list(flags: ConnectionOptions & ListFlags): Promise<void> {
-  const logins = await fetchApi(await resolveDaemon(flags), v1('GET /registries'), { since: '0.3' });
+  const logins = await fetchApi(await resolveDaemon(flags), v1('GET /registries'));
   if (flags.json) return printJson(logins);
   if (flags.quiet) return printPlain(...logins.map(({ Registry }) => Registry));
   const rows = logins.map(({ Registry, Stack = '(all)', Username, Helper = '' }) => [

@@ -33,7 +33,7 @@ export function registerRollout(program: Command): void {
         v1('GET /services/{id}/rollout', { id: service }),
       );
       const request = v1('POST /services/{id}/rollout/force', { id: ServiceID, query: { version: Version } });
-      await fetchApi(daemon, request, { since: '0.4' });
+      await fetchApi(daemon, request);
       print(`The blocked operations of ${printable(ServiceName)} no longer wait for ruche.max-unavailable.`);
     });
   const descriptions: Record<Decision, string> = {

@@ -12,7 +12,7 @@ import {
   upgradeApi,
 } from '../client/index.ts';
 import { type RunRequestBody, type RunStatus, v1 } from '../contract/index.ts';
-import { errorReasonOf, RUN_LEASE_MS } from '../model/index.ts';
+import { RUN_LEASE_MS } from '../model/index.ts';
 import { connectStandardStreams, resizeTerminal } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -60,7 +60,7 @@ async function runOnce(name: string, words: readonly string[], flags: RunFlags):
   const body = requestOf(words, flags);
   const daemon = await resolveDaemon(flags);
   const manager = await singleManager(daemon);
-  const created = await fetchApi(manager, v1('POST /services/{id}/run', { id: name, body }), { since: '0.3' });
+  const created = await fetchApi(manager, v1('POST /services/{id}/run', { id: name, body }));
   const run = new Run(daemon, manager, created);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => run.abandon(128 + constants.signals[signal]));
@@ -161,8 +161,8 @@ class Run {
     });
     await Promise.all([delivery, this.#start(TaskID, hasTerminal ? path : undefined)]);
     // Only the task shows whether the command ended on its own. It may have exited with 0 after a stop signal.
-    const { ExitCode = NO_RESULT_STATUS, Message = '' } = await this.#poll(({ State }) => State === 'exited');
-    if (errorReasonOf({ Err: Message }) === 'exit-out-of-memory') writeError('The command ran out of memory.\n');
+    const { ExitCode = NO_RESULT_STATUS, OutOfMemory } = await this.#poll(({ State }) => State === 'exited');
+    if (OutOfMemory) writeError('The command ran out of memory.\n');
     return ExitCode;
   }
 

@@ -97,19 +97,13 @@ function formatStatus(
   return sections.join('\n\n');
 }
 
-/** Returns one row for each sentence. A daemon of version 0.2.0 reports no problem. */
+/** Returns one row for each sentence. */
 function noLeaderRows({ Problem = 'There is no leader.' }: ClusterStatus['Quorum']): string[][] {
   const sentences = [...Problem.split(/(?<=\.) /), 'Tasks keep running, but the state below may be out of date.'];
   return sentences.map((sentence) => [sentence]);
 }
 
-/** A daemon of version 0.2.0 reports only disk pressure. */
-function describeNode({
-  Conditions = [],
-  DiskPressure,
-  State,
-  Message,
-}: ClusterStatus['Nodes']['Attention'][number]): string {
+function describeNode({ Conditions = [], Message }: ClusterStatus['Nodes']['Attention'][number]): string {
   if (Conditions.length > 0) return Conditions.map(({ Label, Message }) => `${Label}: ${Message}`).join('; ');
-  return DiskPressure && State === 'ready' ? 'disk pressure' : Message;
+  return Message;
 }

@@ -43,7 +43,7 @@ export interface ApiRequestOptions {
   /** The default is no limit. */
   readonly maxResponseBytes?: number;
   /**
-   * The release that added the endpoint, such as `0.3`. `fetchApi` then reports an unknown path as a daemon that is too old.
+   * The release that added the endpoint, such as `0.5`. `fetchApi` then reports an unknown path as a daemon that is too old.
    */
   readonly since?: string;
   /** Marks a `POST` that changes nothing, such as a dry run, so that it is repeated on another manager like a read. */
@@ -134,7 +134,7 @@ export async function fetchApi<T>(
  *
  * @throws {RucheError} `daemon-too-old`, which names `release`, if the daemon does not have the endpoint.
  */
-export async function requireEndpoint(daemon: DaemonAddress, endpoint: V1Endpoint, release: string): Promise<void> {
+async function requireEndpoint(daemon: DaemonAddress, endpoint: V1Endpoint, release: string): Promise<void> {
   const { method, path } = parseV1Endpoint(endpoint);
   // If the lookup fails, the caller reports the original error.
   const document = await callApi(daemon, v1('GET /openapi.json')).catch(() => undefined);

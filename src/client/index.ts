@@ -16,7 +16,6 @@ export {
   openDownload,
   openPost,
   putBytes,
-  requireEndpoint,
   responseError,
   singleManager,
   streamTransport,

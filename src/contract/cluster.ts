@@ -465,7 +465,7 @@ export type IngressStatus = Type.Static<typeof ingressStatusSchema>;
 export const statusSchema = named('ClusterStatus', {
   ClusterID: text(),
   Health: oneOf('healthy', 'degraded', 'unavailable'),
-  FeatureLevel: optional(integer("The cluster's feature level. Ruche 0.2, whose level is 1, does not report it.")),
+  FeatureLevel: integer("The cluster's feature level."),
   Quorum: Type.Object({
     Available: flag("If false, the rest of the response is this manager's last known state."),
     Problem: optional(text('Why this manager has no leader, and what to do.')),

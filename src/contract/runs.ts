@@ -30,6 +30,7 @@ const runStatusSchema = named('RunStatus', {
   Container: optional(text('The name under which to attach in the state `ready`.')),
   Node: optional(text('The hostname of the node.')),
   ExitCode: optional(integer('Set in the state `exited`, in which the command has ended on its own.')),
+  OutOfMemory: optional(flag('Set if the kernel has killed the command, because it ran out of memory.')),
 });
 export type RunStatus = Type.Static<typeof runStatusSchema>;
 

@@ -477,7 +477,7 @@ export const volumeOperations = {
     id: 'listClusterVolumes',
     summary: 'List the volumes of all nodes, with their services and their last backup',
     // With the resource `volume`, the parameter `node` would forward the request past the filter of its handler.
-    permission: ['volumeLocation', 'list'],
+    permission: ['volumeRecord', 'list'],
     deadline: 'unbounded',
     query: { sizes: flag('Also measures the plain local volumes, which visits every file.') },
     response: clusterVolumesSchema,
@@ -485,7 +485,7 @@ export const volumeOperations = {
   'GET /nodes/{id}/data-replicas': {
     id: 'listDataReplicas',
     summary: 'List the replicas whose data is in the local volumes of a node',
-    permission: ['volumeLocation', 'list'],
+    permission: ['volumeRecord', 'list'],
     response: dataReplicasSchema,
   },
   'GET /moves': {

@@ -22,7 +22,7 @@ import { updateLoop } from './services/update/index.ts';
 import { routeTransferLoop, stackLoop } from './stacks/deployment/index.ts';
 import { runExpiryLoop } from './stacks/run/index.ts';
 import { holdLoop } from './volumes/holds/index.ts';
-import { volumeLocationLoop, volumeRecordLoop } from './volumes/records/index.ts';
+import { volumeRecordLoop } from './volumes/records/index.ts';
 
 /**
  * Creates the leader's control loops in execution order.
@@ -48,7 +48,6 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
 export function serviceLoops(): readonly Loop[] {
   return [
     evictionPauseLoop(),
-    volumeLocationLoop(),
     volumeRecordLoop(),
     enforceLoop(),
     isolationLoop(),

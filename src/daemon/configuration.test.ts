@@ -81,13 +81,6 @@ describe('configuration', () => {
   });
 });
 
-test.each([
-  [{ backupDirectory: '/backups' }, 'ruche backup repository set'],
-  [{ backupRetention: 28 }, 'remove "backupRetention"'],
-])('rejects the backup settings %j', (settings, message) => {
-  expect(() => parseConfiguration(JSON.stringify(settings), 'ruche.json')).toThrow(message);
-});
-
 test.for<[object, string]>([
   [{ logDriver: 'gelf' }, 'requires the log option gelf-address'],
   [{ logOptions: { 'max-file': 3 } }, 'an object of strings'],

@@ -263,11 +263,7 @@ function readObject(text: string, file: string): object {
   return raw;
 }
 
-/** Ignoring these keys of version 0.3 would end a manager's backups without notice. */
-const FORMER_BACKUP_KEYS = ['backupDirectory', 'backupPassphraseFile', 'backupInterval', 'backupRetention'];
-
 function validateKey(file: string, key: string, value: unknown): RucheError[] {
-  if (FORMER_BACKUP_KEYS.includes(key)) return [daemonError('configuration-backup-key', { file, key })];
   const field = Object.hasOwn(fields, key) ? fields[key as keyof Configuration] : undefined;
   if (field === undefined)
     return [daemonError('configuration-key-unknown', { file, key, nearest: nearestName(key, Object.keys(fields)) })];

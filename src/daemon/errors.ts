@@ -6,11 +6,6 @@ export const daemonError = defineErrors({
     message: ({ file, reason }: { file: string; reason: string }) =>
       `failed to read configuration file ${file}: ${reason}`,
   },
-  'configuration-backup-key': {
-    kind: 'invalid',
-    message: ({ file, key }: { file: string; key: string }) =>
-      `remove "${key}" from ${file}; scheduled backups now go to the cluster's repository, which you set with: ruche backup repository set`,
-  },
   'configuration-key-unknown': {
     kind: 'invalid',
     message: ({ file, key, nearest }: { file: string; key: string; nearest?: string | undefined }) =>

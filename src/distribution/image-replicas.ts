@@ -237,5 +237,5 @@ export class ImageReplicas {
 
 /** Reports whether a manager responded that it cannot provide an image, as opposed to failing. */
 export function isMiss(error: unknown): boolean {
-  return error instanceof RucheError && ['image-unknown', 'method-unknown'].includes(error.code);
+  return error instanceof RucheError && error.code === 'image-unknown';
 }

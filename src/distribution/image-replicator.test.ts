@@ -11,7 +11,6 @@ import { clusterObject, nodeObject, put, serviceObject, taskObject, write } from
 import { uploadCreation } from '../control/index.ts';
 import { createLog } from '../daemon/log.ts';
 import { computeDigest, digestHex, type ImageSource, parseDigest, ReplicaStore } from '../images/index.ts';
-import { LEVEL_0_3 } from '../model/index.ts';
 import type { Peers } from '../rpc/index.ts';
 import { Store } from '../store/index.ts';
 import { ImageReplicas, UNUSED_COPY_GRACE_MS } from './image-replicas.ts';
@@ -101,7 +100,7 @@ beforeEach(async () => {
   const swarm = clusterObject();
   const ManagerStatus = { Reachability: 'reachable', Addr: '' } as const;
   write(store, [
-    put('cluster', { ...swarm, Internal: { ...swarm.Internal, FeatureLevel: LEVEL_0_3 } }),
+    put('cluster', swarm),
     ...['a', 'b', 'c'].map((letter) =>
       put('node', { ...nodeObject({ id: idOf(letter), role: 'manager' }), ManagerStatus }),
     ),

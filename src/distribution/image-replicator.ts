@@ -17,7 +17,7 @@ import {
   uploadExpiry,
 } from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
-import { hasFeatureLevel, LEVEL_0_3, localImageIds, type NodeId } from '../model/index.ts';
+import { localImageIds, type NodeId } from '../model/index.ts';
 import type { Changed, Commit, Transaction } from '../store/index.ts';
 import type { ImageReplicas } from './image-replicas.ts';
 
@@ -80,7 +80,7 @@ export class ImageReplicator {
   /** Starts to copy and report one image, or all that the cluster needs. */
   sync(id?: string): void {
     const manager = this.#options.manager();
-    if (manager === undefined || this.#stopped.signal.aborted || !hasFeatureLevel(manager.view(), LEVEL_0_3)) return;
+    if (manager === undefined || this.#stopped.signal.aborted) return;
     for (const each of id === undefined ? imagesToReplicate(manager.view()) : [id]) {
       if (this.#syncs.has(each)) continue;
       const sync = this.#sync(manager, each).finally(() => this.#syncs.delete(each));

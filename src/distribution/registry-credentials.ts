@@ -1,4 +1,4 @@
-import { isRetryable, RucheError } from '../base/index.ts';
+import { isRetryable } from '../base/index.ts';
 import { clusterCredentials } from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
 import { type NodeId, type PullCredentials, pinOf, STACK_LABEL, type TaskId, taskStateOrder } from '../model/index.ts';
@@ -40,8 +40,6 @@ export async function queryRegistryCredentials(
       const { registryAuth } = await peers.call(target, registryCredentials, { taskId }, { signal });
       return registryAuth === undefined ? undefined : { RegistryAuth: registryAuth };
     } catch (error) {
-      // A cluster that has a manager of version 0.2 has no logins.
-      if (error instanceof RucheError && error.code === 'method-unknown') return undefined;
       if (!isRetryable(error)) throw error;
       lastError = error;
     }

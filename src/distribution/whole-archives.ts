@@ -1,5 +1,5 @@
-// Transfers of a whole `docker save` archive. Version 0.2 knows no other way, and it fetches images by name. Nodes of this
-// version fetch layers instead (`layer-transfer.ts`), except from such a manager, or for a service that has no pin.
+// Transfers of a whole `docker save` archive, for a service that has no pin and for an engine that cannot load single layers.
+// All other transfers fetch layers (`layer-transfer.ts`).
 
 import { type Clock, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
 import { type Engine, type ImageArchives, type PeerFetchResult, parseImageId } from '../engine/index.ts';

@@ -19,7 +19,6 @@ import {
   pinDigest,
   pinOf,
   type RevisionRecord,
-  reasonOf,
   restartPolicy,
   type Service,
   type ServiceImage,
@@ -68,7 +67,7 @@ export function deriveRecords(commit: Commit, view: View): { changes: HistoryRec
     Time: timeOf(commit),
     Count: 1,
     ...details,
-    // A node that runs version 0.2 does not mask the passwords in its errors.
+    // An error can quote the options of a mount.
     Message: boundedText(maskPasswords(details.Message)),
     // An empty label is no stack. Sanitizing cannot turn a label into a valid name, because names have no spaces.
     ...(details.Stack && { Stack: boundedText(details.Stack, MAX_NAME_CHARACTERS) }),
@@ -130,7 +129,7 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
   const node = view.get('node', task.NodeID ?? '');
   const nodeName = (node && nameOf('node', node)) || task.NodeID;
   const error = describeEnding(task, node, ending);
-  const hasHealthReport = reasonOf(task.Status) === 'health-check-failed' && status !== error;
+  const hasHealthReport = task.Status.Reason === 'health-check-failed' && status !== error;
   const ExitCode = processExitCode(task, ending);
   const Stack = stackOfTask(view, task, template);
   const details: Details = {
@@ -157,7 +156,7 @@ function describeEnding({ Status }: Task, node: Node | undefined, ending: Ending
   const error = Status.Err || Status.Message;
   // A Docker Engine reports only an exit code for a container that a reboot has killed, as it does after a crash.
   const wasKilledByReboot =
-    ending === 'failed' && errorReasonOf(Status) === 'exit' && reasonOf(Status) === 'host-restarted';
+    ending === 'failed' && errorReasonOf(Status) === 'exit' && Status.Reason === 'host-restarted';
   return wasKilledByReboot ? `${error}, because ${Status.Message}` : error;
 }
 

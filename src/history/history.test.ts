@@ -84,7 +84,13 @@ async function setUp() {
     const tasks = world.running(id);
     expect(tasks).not.toEqual([]);
     const ContainerStatus = { ContainerID: 'c' as ContainerId, ExitCode };
-    const ended = { State: 'failed', Err: `task: non-zero exit (${ExitCode})`, ContainerStatus, ...status } as const;
+    const ended = {
+      State: 'failed',
+      Err: `task: non-zero exit (${ExitCode})`,
+      ErrReason: 'exit',
+      ContainerStatus,
+      ...status,
+    } as const;
     const changes = tasks.map(
       (task) => ({ kind: 'put', table: 'task', object: { ...task, Status: { ...task.Status, ...ended } } }) as const,
     );
@@ -192,7 +198,7 @@ describe('entries', () => {
   test('a container that could not start has no exit code, and the log driver none has no log', async () => {
     const { startManager, create, crash } = await setUp();
     const history = await startManager('a');
-    crash(create(web(1)), 0, { Err: 'exec: "/app": no such file or directory' });
+    crash(create(web(1)), 0, { Err: 'exec: "/app": no such file or directory', ErrReason: 'other' });
     crash(create(web(1, { Name: 'silent', TaskTemplate: { LogDriver: { Name: 'none' } } })));
     const entries = await entriesOf(history, 'failure');
     expect(entries.map(({ ExitCode, Logs }) => [ExitCode, Logs?.[0]?.Error])).toEqual([
@@ -206,7 +212,7 @@ describe('entries', () => {
     const history = await startManager('a');
     const id = create(web(1));
     crash(id, 255);
-    crash(id, 255, { Message: interruptionMessages.reboot });
+    crash(id, 255, { Message: interruptionMessages.reboot, Reason: 'host-restarted' });
     expect(await linesOf(history, 'failure')).toEqual([
       'failed: task: non-zero exit (255)',
       'failed: task: non-zero exit (255), because the host restarted',

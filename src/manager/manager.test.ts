@@ -83,7 +83,7 @@ test("bootstraps a new swarm with the clock's timestamp and becomes the leader",
 });
 
 test('refuses to start on an unsupported feature level and leaves the Raft log intact', async () => {
-  const later = { Version: '9.0.0', OldestLevel: 1, NewestLevel: 90 };
+  const later = { Version: '9.0.0', OldestLevel: 3, NewestLevel: 90 };
   const input = { ...bootstrapInput(), description: { Internal: { Ruche: later } } };
   const { manager, wal } = await start(undefined, { runs: later, bootstrap: bootstrap(input) });
   await manager.stop();

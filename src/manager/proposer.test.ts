@@ -1,8 +1,9 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { MemoryWal, settle, startLocalRaft } from '../../test/support/replication/fixtures.ts';
 import { clusterObject, nodeObject, put } from '../../test/support/store/fixtures.ts';
+import { kinds, LEVEL_0_4, LEVEL_0_5 } from '../model/index.ts';
 import { raftError } from '../raft/index.ts';
 import { nextTurn, openRaftClient, StoreStateMachine } from '../replication/index.ts';
 import { decodeEntry, Store, type Transaction } from '../store/index.ts';
@@ -259,8 +260,10 @@ test.each([
 ] as const)('keeps a %s above the feature level out of the log', async (kind) => {
   const { proposer, entries } = await setUp();
   const cluster = clusterObject();
-  // Every kind is newer than level 0.
-  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: 0 } };
+  const { node } = kinds;
+  Object.assign(kinds, { node: { ...node, level: LEVEL_0_5 } });
+  onTestFinished(() => void Object.assign(kinds, { node }));
+  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_4 } };
   await proposer.submit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }, 'request');
   await expect(proposer.submit(create(1), kind)).rejects.toMatchObject({ code: 'feature-unavailable' });
   expect(entries()).toEqual([1]);

@@ -116,7 +116,7 @@ export class Proposer {
   async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
     checkFeatureLevel(this.#options.view, transaction);
     const queue = this.#queues[kind];
-    const bytes = encodeTransaction(transaction, this.#options.view.cluster()?.Internal.FeatureLevel);
+    const bytes = encodeTransaction(transaction);
     if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)
       throw storeError('transaction-too-large', {
         size: `${formatBytes(bytes.length)}`,

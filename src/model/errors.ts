@@ -21,6 +21,11 @@ export const modelError = defineErrors({
     message: ({ level, since, version, oldest }: VersionMismatch & { oldest: number }) =>
       `this swarm uses feature level ${level}, but Ruche ${version} only supports levels ${oldest} and above: upgrade all nodes to a version between ${since ?? 'the previous version'} and ${version} first`,
   },
+  'state-too-old': {
+    kind: 'invalid',
+    message: ({ level }: { level: number }) =>
+      `this state has feature level ${level}, so it is from a swarm that was created before Ruche 0.4, which cannot be upgraded: keep using the version that wrote it, or create a new swarm in an empty state directory`,
+  },
   // JSON decoding. The messages are those of Go's encoding/json and of Docker's request reader.
   'json-empty': { kind: 'invalid', message: () => 'got EOF while reading request body' },
   'json-truncated': { kind: 'invalid', message: () => 'unexpected EOF' },

@@ -87,9 +87,8 @@ export {
   HOLD_LABEL,
   hasFeatureLevel,
   isFeatureLevelHeld,
-  LEVEL_0_2,
-  LEVEL_0_3,
   LEVEL_0_4,
+  LEVEL_0_5,
   type RucheVersion,
   releaseOfLevel,
 } from './cluster/feature-level.ts';
@@ -409,7 +408,7 @@ export {
   runcWarning,
 } from './node/runc.ts';
 export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
-export { featureLevelError, rucheVersionOf } from './node/version.ts';
+export { featureLevelError, requireReadableState, rucheVersionOf } from './node/version.ts';
 export {
   type ClusterProblem,
   coversStack,
@@ -628,7 +627,7 @@ export {
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
-export { type UpdateReason, updateReasonOf } from './service/update-reason.ts';
+export type { UpdateReason } from './service/update-reason.ts';
 export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';
 export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
 export {
@@ -678,7 +677,6 @@ export {
   errorReasonOf,
   isExitReason,
   isHealthReason,
-  reasonOf,
   type TaskErrorReason,
   type TaskReason,
 } from './task/reasons.ts';
@@ -744,7 +742,6 @@ export {
 } from './usage.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
-export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';
 export { isMoveFinished, MOVE_PHASES, type VolumeMove } from './volume/volume-move.ts';
 export {
   bindingOf,
@@ -760,3 +757,4 @@ export {
   volumeRecordName,
 } from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';
+export type { VolumeSite } from './volume/volume-site.ts';

@@ -57,7 +57,7 @@ const cluster: Cluster = {
     WorkerJoinToken: '<token>',
     ManagerJoinToken: '<token>',
     Epoch: 1,
-    FeatureLevel: 1,
+    FeatureLevel: 3,
   },
 };
 

@@ -19,7 +19,6 @@ import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/kind.ts';
 import { volumeKind } from './volume/volume.ts';
 import { volumeHoldKind } from './volume/volume-hold.ts';
-import { volumeLocationKind } from './volume/volume-location.ts';
 import { volumeMoveKind } from './volume/volume-move.ts';
 import { volumeRecordKind } from './volume/volume-record.ts';
 
@@ -39,7 +38,6 @@ const registry = {
   secret: secretKind,
   config: configKind,
   volume: volumeKind,
-  volumeLocation: volumeLocationKind,
   user: userKind,
   credential: credentialKind,
   endpoint: httpsEndpointKind,

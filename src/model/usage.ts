@@ -55,7 +55,7 @@ export interface UsageReport {
   readonly points: readonly UsagePoint[];
   /** The latest sample of each selected task that is running, or of each service for a summary. */
   readonly latest: ReadonlyArray<UsagePoint & { readonly id: string }>;
-  /** Confirms the step of the query. Version 0.2 ignores a step, and returns its samples. */
+  /** Confirms the step of the query. A manager of version 0.4 requires that. */
   readonly stepMs?: number;
 }
 

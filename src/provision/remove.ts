@@ -1,5 +1,5 @@
 import { formatList, messageOf } from '../base/index.ts';
-import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.ts';
 import { isTerminal, type Node } from '../model/index.ts';
 import { machineError } from './errors.ts';
@@ -132,19 +132,12 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
 
 /** Returns the records of the volumes and host paths on a node, whether or not a service uses them. */
 async function recordsOn(cluster: DaemonAddress, { ID }: Node): Promise<VolumeRecordInfo[]> {
-  const response = await callApi(cluster, v1('GET /volume-records'));
-  // Version 0.3 has no records.
-  if (!response.ok && response.status === 404) return [];
-  if (!response.ok) throw responseError(response);
-  return response.body.filter(({ NodeID }) => NodeID === ID);
+  const records = await fetchApi(cluster, v1('GET /volume-records'));
+  return records.filter(({ NodeID }) => NodeID === ID);
 }
 
 async function dataReplicas(cluster: DaemonAddress, { ID }: Node): Promise<readonly DataReplica[]> {
-  const response = await callApi(cluster, v1('GET /nodes/{id}/data-replicas', { id: ID }));
-  if (response.ok) return response.body;
-  // Version 0.2 cannot move data.
-  if (response.status === 404) return [];
-  throw responseError(response);
+  return await fetchApi(cluster, v1('GET /nodes/{id}/data-replicas', { id: ID }));
 }
 
 /** Returns `undefined` if the machine has already left. */

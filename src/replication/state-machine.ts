@@ -1,5 +1,11 @@
 import { type Cancel, messageOf } from '../base/index.ts';
-import { type Cluster, featureLevelError, featureLevels, type RucheVersion } from '../model/index.ts';
+import {
+  type Cluster,
+  featureLevelError,
+  featureLevels,
+  type RucheVersion,
+  requireReadableState,
+} from '../model/index.ts';
 import type { Entry, Outcome, Store } from '../store/index.ts';
 import { checkEntry, decodeEntry, snapshotSlices } from '../store/index.ts';
 import { replicationError } from './errors.ts';
@@ -103,12 +109,14 @@ export class StoreStateMachine implements StateMachine {
 
   /**
    * Throws if the cluster's feature level is newer than this version supports, because later entries could be
-   * unreadable or misread. A level that is too old is tolerated, since replayed entries can predate the current level.
+   * unreadable or misread. A lower level is tolerated as far back as Ruche 0.4, since replayed entries can predate
+   * the current level.
    */
   #checkFeatureLevel(): void {
     const cluster = this.#store.cluster();
     if (cluster === this.#cluster) return;
     this.#cluster = cluster;
+    if (cluster !== undefined) requireReadableState(cluster.Internal);
     const error = featureLevelError(cluster?.Internal, this.#version);
     if (error?.code === 'version-too-old') throw error;
   }

@@ -3,10 +3,9 @@ import { cluster, nodeObject, put, write } from '../../test/support/store/fixtur
 import type { RecordingErrors } from '../model/index.ts';
 import { recordingWarnings } from './recording-warnings.ts';
 
-test('names the nodes that fail to record, and ignores a malformed report', () => {
+test('names the nodes that fail to record', () => {
   const store = cluster();
-  // A manager of version 0.2 stores the field without validating it.
-  const reports = [{ Logs: 'disk full', Usage: 'read-only' }, { Logs: 'two\nlines', Usage: 7 }, null, undefined];
+  const reports = [{ Logs: 'disk full', Usage: 'read-only' }, undefined];
   const nodes = reports.map((report, index) => ({
     ...nodeObject({}, index + 1),
     Description: { Hostname: `host${index + 1}`, Internal: { RecordingErrors: report as RecordingErrors } },

@@ -4,10 +4,10 @@ import {
   type Feature,
   type FeatureLevel,
   featureLevels,
+  hasFeatureLevel,
   isFeatureLevelHeld,
   kinds,
-  LEVEL_0_2,
-  LEVEL_0_3,
+  LEVEL_0_4,
   nameOf,
   releaseOfLevel,
   rucheVersionOf,
@@ -19,15 +19,15 @@ import type { View } from './view.ts';
 
 /** An older manager rejects an entry with a precondition that it does not know. */
 const preconditionLevels: Readonly<Record<Precondition['kind'], FeatureLevel>> = {
-  revision: LEVEL_0_2,
-  version: LEVEL_0_2,
-  exists: LEVEL_0_2,
-  absent: LEVEL_0_2,
-  nameFree: LEVEL_0_2,
-  unused: LEVEL_0_2,
-  portFree: LEVEL_0_2,
-  hostFree: LEVEL_0_3,
-  networkFree: LEVEL_0_3,
+  revision: LEVEL_0_4,
+  version: LEVEL_0_4,
+  exists: LEVEL_0_4,
+  absent: LEVEL_0_4,
+  nameFree: LEVEL_0_4,
+  unused: LEVEL_0_4,
+  portFree: LEVEL_0_4,
+  hostFree: LEVEL_0_4,
+  networkFree: LEVEL_0_4,
 };
 
 /**
@@ -50,7 +50,7 @@ export function checkFeatureLevel(view: View, transaction: Transaction): void {
  */
 export function requireFeature(view: View, { name, level }: Feature): void {
   const cluster = view.cluster();
-  if (cluster === undefined || cluster.Internal.FeatureLevel >= level) return;
+  if (cluster === undefined || hasFeatureLevel(view, level)) return;
   const remedy = describeRemedy(view, cluster, level);
   throw storeError('feature-unavailable', { feature: name, release: releaseOfLevel[level], remedy });
 }

@@ -76,15 +76,6 @@ export function compactTask(task: Task, before: Task | undefined, contents: Cont
   });
 }
 
-/**
- * Returns a task as a manager of Ruche 0.3 would store it. Such a manager proposes the reports of newer agents unchanged,
- * so the feature gate cannot keep their reasons out of the log.
- */
-export function withoutReasons(task: Task): Task {
-  const { Reason: _reason, ErrReason: _errReason, ...Status } = task.Status;
-  return { ...task, Status };
-}
-
 function compactStatus(status: TaskStatus, before: TaskStatus | undefined, { strings }: Contents): TaskStatus {
   const { Timestamp: at, Reason, Err, ErrReason, ContainerStatus: container, PortStatus, IsFailing, Probes } = status;
   const Timestamp = at === before?.Timestamp ? before.Timestamp : flatString(at);

@@ -3,10 +3,8 @@ import {
   type Cluster,
   clockOffsetMs,
   DEFAULT_DATA_PATH_MTU,
-  hasFeatureLevel,
   type IndexName,
   kindNames,
-  LEVEL_0_4,
   type NetworkId,
   type NodeId,
   type NodeState,
@@ -23,15 +21,7 @@ import { Contents } from './contents.ts';
 import type { AddressOwners } from './indexes/network-owners.ts';
 import type { TaskTotals } from './indexes/service-totals.ts';
 import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
-import {
-  applyStamp,
-  compactTask,
-  createStamp,
-  type Stamp,
-  withChosenTemplate,
-  withoutReasons,
-  withSpecVersions,
-} from './stamp.ts';
+import { applyStamp, compactTask, createStamp, type Stamp, withChosenTemplate, withSpecVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
 import { resolvedTemplates } from './templates.ts';
 import type { View } from './view.ts';
@@ -283,8 +273,7 @@ export class Store implements View {
   }
 
   #writeTask(task: Task, before: Task | undefined, { storeTime }: Stamp, changes: Changed[]): void {
-    const supported = hasFeatureLevel(this, LEVEL_0_4) ? task : withoutReasons(task);
-    const compacted = compactTask(supported, before, this.#contents, storeTime);
+    const compacted = compactTask(task, before, this.#contents, storeTime);
     this.#write('task', compacted.ID, compacted, changes);
   }
 

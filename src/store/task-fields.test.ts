@@ -1,18 +1,7 @@
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { setFeatureLevel } from '../../test/support/store/feature-level.ts';
 import { cluster, put, write } from '../../test/support/store/fixtures.ts';
-import {
-  type ContainerId,
-  LEVEL_0_3,
-  LEVEL_0_4,
-  type NetworkId,
-  type NodeId,
-  type Task,
-  type TaskId,
-  type TaskInternal,
-  type TaskStatus,
-} from '../model/index.ts';
+import type { ContainerId, NetworkId, NodeId, Task, TaskId, TaskInternal, TaskStatus } from '../model/index.ts';
 import { decodeEntry, encodeEntry, Store, snapshotSlices } from './index.ts';
 
 /*
@@ -89,7 +78,6 @@ const samples = [
 
 test.each(samples)('the task field $name survives an entry, a snapshot and an assignment', async ({ fields }) => {
   const store = cluster({ nodes: [{}], services: [{}], tasks: [{}] });
-  write(store, [setFeatureLevel(store, LEVEL_0_4)]);
   const [plain = expect.unreachable('no task')] = store.list('task');
   const stored = (from: Store) => from.get('task', plain.ID) ?? expect.unreachable('no task');
   const Status = { ...plain.Status, ...fields.Status };
@@ -106,12 +94,4 @@ test.each(samples)('the task field $name survives an entry, a snapshot and an as
   write(store, [{ kind: 'assign', table: 'task', message: 'assigned', at: 0, placements }]);
   // An assignment replaces the status.
   expect(stored(store)).toMatchObject({ ...fields, Status: { State: 'assigned' } });
-});
-
-test('drops the reasons of a status while a manager of Ruche 0.3 may do the same', () => {
-  const store = cluster({ nodes: [{}], services: [{}], tasks: [{}] });
-  write(store, [setFeatureLevel(store, LEVEL_0_3)]);
-  const [task = expect.unreachable('no task')] = store.list('task');
-  write(store, [put('task', { ...task, Status: { ...task.Status, Reason: 'moved', Err: 'x', ErrReason: 'exit' } })]);
-  expect(store.get('task', task.ID)?.Status).toEqual({ ...task.Status, Err: 'x' });
 });

@@ -1,4 +1,4 @@
-/** The calls through API tunnels, whose bytes have not changed since version 0.3. `schemas.test.ts` covers all their fields. */
+/** The calls through API tunnels, whose bytes must not change between versions. `schemas.test.ts` covers all their fields. */
 import { Readable } from 'node:stream';
 import { expect, vi } from 'vitest';
 import { execRecordMethod } from '../../src/api/lookup/execs.ts';

@@ -1,9 +1,9 @@
-import { assert, expect, test, vi } from 'vitest';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../src/model/index.ts';
+import { assert, expect, onTestFinished, test, vi } from 'vitest';
 import { applyFault } from './faults/apply.ts';
 import { defaultPlan, type Fault, type ServiceParams } from './plan/index.ts';
 import { drive, ms } from './virtual/index.ts';
-import { defaultSeams, type Seams } from './world/seams.ts';
+import { ManagerCalls } from './world/manager-calls.ts';
+import { defaultSeams } from './world/seams.ts';
 import { World } from './world/world.ts';
 
 const FOREVER_MS = 3_600_000;
@@ -25,15 +25,9 @@ const SERVICE: ServiceParams = {
   milliCpus: 0,
 };
 
-/** Removes the fields that agents of version 0.3 ignore. */
-const asVersion03: Seams['toAgent'] = (message) => {
-  const known = Object.entries(message).filter(([name]) => !['extraTimeoutMs', 'retry'].includes(name));
-  return Object.fromEntries(known) as typeof message;
-};
-
 /** Starts three managers and some workers, with the default heartbeat period. */
-async function startCluster(workers: number, seams = defaultSeams, featureLevel = LEVEL_0_4) {
-  const sizes = { managers: 3, workers, heartbeatMs: 1_000, snapshotEntries: 10_000, featureLevel };
+async function startCluster(workers: number, seams = defaultSeams) {
+  const sizes = { managers: 3, workers, heartbeatMs: 1_000, snapshotEntries: 10_000 };
   const plan = {
     ...defaultPlan,
     cluster: { ...defaultPlan.cluster, ...sizes },
@@ -65,13 +59,12 @@ async function startCluster(workers: number, seams = defaultSeams, featureLevel 
 }
 
 test.each([
-  { agents: 'current agents', workers: 190, messageMs: 8, seams: defaultSeams },
-  { agents: 'agents of version 0.3', workers: 190, messageMs: 8, seams: { ...defaultSeams, toAgent: asVersion03 } },
-  { agents: 'a few agents', workers: 30, messageMs: 40, seams: defaultSeams },
+  { agents: 'many agents', workers: 190, messageMs: 8 },
+  { agents: 'a few agents', workers: 30, messageMs: 40 },
 ])('slow managers with $agents lose their leader during a rollout, and mark only the dead nodes as down', {
   timeout: 300_000,
-}, async ({ workers, messageMs, seams }) => {
-  const { world, markedDown, run, inject } = await startCluster(workers, seams);
+}, async ({ workers, messageMs }) => {
+  const { world, markedDown, run, inject } = await startCluster(workers);
   await run(5, () => world.submit({ kind: 'create', service: 'web', defaultSpec: SERVICE }));
   await inject(3, { kind: 'throttle', node: MANAGERS, byMs: messageMs, forMs: FOREVER_MS });
   await run(2, () => world.submit({ kind: 'update', service: 'web', defaultSpec: { image: 'steady:2' } }));
@@ -119,8 +112,10 @@ test('a small cluster detects a dead node although another node is always expect
 });
 
 test('a manager that is cut off releases its nodes in time, although their statuses queue up', async () => {
-  // At this level, no load reports reach the leader, as in a partition that affects more than Raft.
-  const { world, markedDown, run } = await startCluster(6, defaultSeams, LEVEL_0_3);
+  const { world, markedDown, run } = await startCluster(6);
+  // No load reports reach the leader, as in a partition that affects more than Raft.
+  const calls = vi.spyOn(ManagerCalls.prototype, 'call').mockRejectedValue(new Error('unreachable'));
+  onTestFinished(() => calls.mockRestore());
   await run(25, () => {
     for (const by of ['manager2', 'manager3'])
       applyFault(world, { kind: 'managerPartition', node: 'manager1', by, isBidirectional: true, forMs: FOREVER_MS });

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Plugin } from 'esbuild';
 import { version } from '../../src/cli/version.ts';
-import { featureLevels } from '../../src/model/index.ts';
+import { featureLevels, releaseOfLevel } from '../../src/model/index.ts';
 import { bundle } from '../../tools/bundle.ts';
 
 /** The version string of the simulated next release. */
@@ -17,8 +17,8 @@ export interface SourceChange {
 /** Bundles a simulated next release, which supports the current feature level and one more. */
 export function bundleNextVersion(outfile: string): Promise<void> {
   const { NewestLevel } = featureLevels;
-  const from = `NewestLevel: ${NewestLevel} } as const`;
-  const to = `NewestLevel: ${NewestLevel + 1} } as const`;
+  const from = `NewestLevel: LEVEL_${releaseOfLevel[NewestLevel].replace('.', '_')}`;
+  const to = `NewestLevel: ${NewestLevel + 1}`;
   return bundleWithChanges(outfile, [{ file: /\/feature-level\.ts$/, from, to }]);
 }
 

@@ -8,8 +8,7 @@ import { skipUnless } from './skip.ts';
 
 /** The releases from which the upgrade tests start. They are named by commit, because a clone may have no tags. */
 const commits = {
-  '0.2.0': 'bc2acebdacbb982db6895acc07803cc2ac41bca9',
-  '0.3.0': '49bfe8df066aa03d3bd46463d2d5b50a3589ba89',
+  '0.4.0': '8ca376cd2b16ef2f4dddc44457def8f60ada80eb',
 };
 type Version = keyof typeof commits;
 

@@ -51,6 +51,5 @@ test("only the code that receives another program's errors searches their messag
 test('decisions use the typed reasons of tasks and updates, not their texts', () => {
   const search = /\b(Message|Err)\??\.(includes|startsWith|endsWith|match)\(|\.(test|exec)\([\w.?]*\b(Message|Err)\b/;
   const files = [...production, ...sourceFiles('web')].filter((file) => !file.isTest && search.test(file.text));
-  // This file reads the statuses of older versions.
-  expect(files.map((file) => file.path)).toEqual(['src/model/service/update-reason.ts']);
+  expect(files.map((file) => file.path)).toEqual([]);
 });

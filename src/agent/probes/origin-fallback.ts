@@ -3,9 +3,9 @@ import type { ProbeRequest, ProbeResult, Prober } from '../dependencies.ts';
 
 /**
  * Returns a function that runs one probe of one task. Until the probe passes with a new origin, it may also pass with the
- * previous one. A new host name or an upgrade could otherwise take all running tasks out of service at once.
+ * previous one. A new host name could otherwise take all running tasks out of service at once.
  *
- * @param status The result from before the daemon started. It may be from version 0.3, which sent no origin.
+ * @param status The result from before the daemon started.
  */
 export function withOriginFallback(prober: Prober, status: ProbeStatus | undefined): Prober['probe'] {
   let hasPassed = status?.State === 'passing';

@@ -15,7 +15,7 @@ const READINESS = { 'ruche.probe.readiness': 'http://:9000/' };
 
 type Request = Omit<NonNullable<TaskInNetwork['Http']>, 'Targets'>;
 
-/** Starts one task, which listens on the ports in `app.open`. Without a request, it is like a task of version 0.3. */
+/** Starts one task, which listens on the ports in `app.open`. Without a request, no port is checked. */
 async function start(request: Request | undefined, open: number[], Labels: Record<string, string> = {}) {
   const app = { open, isProberBroken: false, hosts: ['localhost', 'a.test'] };
   const probe = async ({ target: { port, protocol }, origin }: ProbeRequest): Promise<ProbeResult> => {

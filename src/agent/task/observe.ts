@@ -8,7 +8,6 @@ import {
   isTerminal,
   type ProbeStatuses,
   parseInstant,
-  reasonOf,
   type TaskReason,
   type TaskState,
   type TaskStatus,
@@ -61,8 +60,7 @@ export function dueHook(machine: TaskMachine): HookKind | undefined {
   if (stopCause !== undefined || isTerminal(status.State)) return undefined;
   const hook = shouldRun(machine) ? 'post_start' : 'pre_stop';
   if (policy.hooks[hook] === undefined || hookResults?.[hook] !== undefined) return undefined;
-  const isDue =
-    hook === 'post_start' ? reasonOf(status) === 'post-start-pending' : reasonOf(status) !== 'pre-stop-ended';
+  const isDue = hook === 'post_start' ? status.Reason === 'post-start-pending' : status.Reason !== 'pre-stop-ended';
   return isDue ? hook : undefined;
 }
 
@@ -142,7 +140,7 @@ function observePreStop(machine: TaskMachine, now: Instant): TaskMachine | undef
   const { policy, status, isListed, blockedReason, hookResults } = machine;
   if (policy.hooks?.pre_stop === undefined || shouldRun(machine) || status.State !== 'running') return undefined;
   const isOver = isListed ? dueHook(machine) === undefined : blockedReason !== undefined;
-  if (!isOver || reasonOf(status) === 'pre-stop-ended') return undefined;
+  if (!isOver || status.Reason === 'pre-stop-ended') return undefined;
   const Message = hookResults?.pre_stop?.error ?? 'stopping';
   return { ...machine, status: { ...status, Timestamp: timestamp(now), Message, Reason: 'pre-stop-ended' } };
 }
@@ -216,7 +214,7 @@ function observeHealth(
   if (health === 'unhealthy') return { ...machine, stopCause: unhealthy(), healthDeadline: undefined };
   const stopCause = livenessError(machine);
   if (stopCause !== undefined) return { ...machine, stopCause, healthDeadline: undefined };
-  if (reasonOf(machine.status) === 'post-start-pending') return observePostStart(machine, now);
+  if (machine.status.Reason === 'post-start-pending') return observePostStart(machine, now);
   if (health !== 'starting' || healthTimeoutMs === undefined) return observeReadiness(machine, now);
   const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
   const reason = container.healthReport === undefined ? 'health-check-pending' : 'health-check-failed';
@@ -253,7 +251,7 @@ function syncPortCheck(machine: TaskMachine): TaskMachine | undefined {
 
 function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {
   const { offlineRestart, status, stopCause } = machine;
-  if (offlineRestart?.phase === 'starting' || reasonOf(status) === 'host-restarted') {
+  if (offlineRestart?.phase === 'starting' || status.Reason === 'host-restarted') {
     const restarted = transition(machine, 'running', { message: STARTED_AGAIN, at: now });
     return { ...restarted, offlineRestart: undefined, killedByReboot: false };
   }
@@ -261,16 +259,8 @@ function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Ins
   // before stopping it.
   const isFailing = healthOf(machine, container) === 'unhealthy' || status.IsFailing === true;
   const cause = livenessError(machine) ?? (isFailing ? unhealthy() : undefined);
-  if (cause === undefined || stopCause !== undefined) return reportMissingImage(machine, container);
+  if (cause === undefined || stopCause !== undefined) return undefined;
   return { ...machine, stopCause: cause, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
-}
-
-/** Adds the image to the status of a task that an earlier version of the agent started. */
-function reportMissingImage(machine: TaskMachine, container: ContainerInfo): TaskMachine | undefined {
-  const { policy, status } = machine;
-  if (!policy.reportsImage || container.imageId === undefined || status.ContainerStatus?.ImageID !== undefined)
-    return undefined;
-  return { ...machine, status: { ...status, ContainerStatus: statusOfContainer(machine, container) } };
 }
 
 function statusOfContainer({ policy, imageWarning }: TaskMachine, container: ContainerInfo): ContainerStatus {
@@ -285,7 +275,7 @@ function statusOfContainer({ policy, imageWarning }: TaskMachine, container: Con
 function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { container, status } = machine;
   // A later agent process recognizes the cause of the exit by this reason.
-  if (machine.offlineRestart !== undefined && reasonOf(status) !== 'host-restarted')
+  if (machine.offlineRestart !== undefined && status.Reason !== 'host-restarted')
     return { ...machine, status: { ...status, Message: HOST_RESTARTED, Reason: 'host-restarted' } };
   if (machine.offlineRestart !== undefined || container?.phase === 'created') return undefined;
   if (container === undefined) {
@@ -324,7 +314,7 @@ function exitMessage(
 ): Pick<Transition, 'message' | 'reason'> {
   if (healthReport !== undefined) return { message: healthReport, reason: 'health-check-failed' };
   if (killedByReboot) return { message: HOST_RESTARTED, reason: 'host-restarted' };
-  const reason = reasonOf(status);
+  const reason = status.Reason;
   // The check did not end this container, so its last result must not hide the exit code.
   if (reason === 'health-check-failed') return { message: HEALTH_PENDING_MESSAGE, reason: 'health-check-pending' };
   return reason === 'host-restarted' ? { message: STARTED_AGAIN } : { message: status.Message, reason };

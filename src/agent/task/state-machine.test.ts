@@ -1,12 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import {
-  type ContainerId,
-  type DesiredState,
-  errorReasonOf,
-  reasonOf,
-  type TaskState,
-  type TaskStatus,
-} from '../../model/index.ts';
+import type { ContainerId, DesiredState, TaskState, TaskStatus } from '../../model/index.ts';
 import { type ContainerInfo, createdContainerInfo, MAX_ERROR_CHARACTERS } from './container-info.ts';
 import type { TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
 import {
@@ -46,7 +39,6 @@ class TaskHarness {
     const { machine, effects } = advance(this.machine, event, this.now);
     this.machine = machine;
     this.effects = effects;
-    if (effects.some(({ kind }) => kind === 'report')) expectMatchingReasons(machine.status);
     for (const effect of effects)
       if (effect.kind === 'report') this.states.push(`${effect.status.State}: ${effect.status.Message}`);
     return this;
@@ -534,19 +526,4 @@ describe('the lease of an exclusive task', () => {
   test('prevents a restart after a reboot without a manager', () => {
     expect(leased('running').listed(exited(255), true).machine.status.State).toBe('failed');
   });
-});
-
-/** A cluster below the feature level of 0.4 stores only the texts, and must reach the same decisions. */
-function expectMatchingReasons({ Reason, ErrReason, ...texts }: TaskStatus): void {
-  expect(Reason).toBe(reasonOf(texts));
-  expect(ErrReason).toBe(errorReasonOf(texts));
-}
-
-test('a listing of the containers does not erase the progress of an image transfer', () => {
-  const task = new TaskHarness().listed();
-  const text = 'waiting for a manager to provide the image';
-  const { machine } = advance(task.machine, { kind: 'waiting', token: task.machine.nextToken - 1, text }, task.now);
-  task.machine = machine;
-  expect(task.listed().machine.status.Err).toBe(text);
-  expect(task.done().machine.status.Err).toBeUndefined();
 });

@@ -3,15 +3,14 @@ import {
   compareStates,
   containerLabelValue,
   type DesiredState,
-  errorReasonOf,
   hasHttpRoutes,
   isMutableReference,
   isTerminal,
   labelValue,
   preStopTimeoutMs,
   probesOf,
-  reasonOf,
   restartPolicy,
+  type TaskErrorReason,
   type TaskStatus,
   type TaskTemplate,
 } from '../../model/index.ts';
@@ -222,7 +221,7 @@ function applyListed(
   const fresh = { isListed: true, needsInspect, retryAt: undefined, blockedReason };
   const listed = { ...machine, ...fresh, container: current };
   const hadRun = machine.status.State === 'starting' || machine.status.State === 'running';
-  const wasRebooted = isAfterReboot || reasonOf(machine.status) === 'host-restarted';
+  const wasRebooted = isAfterReboot || machine.status.Reason === 'host-restarted';
   const died = wasRebooted && !machine.isListed && hadRun && shouldRun(machine) && current?.phase !== 'running';
   if (!died) return listed;
   // The managers count a job's completions, so only they may rerun a job task.
@@ -272,8 +271,7 @@ function applyFailed(machine: TaskMachine, failure: Extract<TaskEvent, { kind: '
   const settled = { ...machine, step: undefined, needsInspect: kind !== 'pull' };
   if (isCanceled) return settled;
   const { text } = failure;
-  // The errors of an engine have only a text.
-  const reason = failure.reason ?? errorReasonOf({ Err: text }) ?? 'other';
+  const reason = failure.reason ?? reasonOfEngineError(text);
   // A failed stop or removal is always retried.
   const isFinal = !failure.temporary && (kind === 'pull' || kind === 'create' || kind === 'start');
   if (isFinal) return { ...settled, needsInspect: false, fatalError: { reason, text } };
@@ -284,6 +282,12 @@ function applyFailed(machine: TaskMachine, failure: Extract<TaskEvent, { kind: '
     retryAt: now + backoffDelay(STEP_BACKOFF, machine.failures),
     blockedReason: { reason, text: `${text} (will try again)` },
   };
+}
+
+/** The errors of a Docker Engine have only a text. */
+function reasonOfEngineError(text: string): TaskErrorReason {
+  if (text.startsWith('No such container')) return 'container-missing';
+  return text.startsWith('No such image') ? 'image-unavailable' : 'other';
 }
 
 function applyWake(machine: TaskMachine, now: Instant): TaskMachine {

@@ -70,7 +70,10 @@ describe('an operator', () => {
     ['log-driver:default', spec({}, { LogDriver: { Options: { 'syslog-tls-key': '/etc/shadow' } } })],
     ['log-driver:default', spec({}, { LogDriver: { Options: { 'fluentd-address': '127.0.0.1:2375' } } })],
     ['log-driver:journald', spec({}, { LogDriver: { Name: 'journald' } })],
-    ['log-driver:local', spec({}, { LogDriver: { Name: 'local', Options: { 'env-regex': '(.*)*!' } } })],
+    [
+      'log-driver:local',
+      spec({}, { LogDriver: { Name: 'local', Options: { 'syslog-address': 'tcp://127.0.0.1:2375' } } }),
+    ],
     ['port:22', port(22)],
     ['port:2377', port(2377, 'host')],
     ['port:4790', port(4790)],

@@ -50,7 +50,7 @@ const optionFields = new Set(['Options', 'DriverOpts', 'StorageOpt']);
 
 /** Copies a document without environment values and the values of driver options, which can have passwords. */
 export function redact(value: unknown, parent = ''): unknown {
-  // The error of a container quotes the options of a mount that has failed, and so does that of a task on a 0.2 node.
+  // The error of a container quotes the options of a mount that has failed.
   if (typeof value === 'string' && (parent === 'Error' || parent === 'Err')) return maskPasswords(value);
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value))

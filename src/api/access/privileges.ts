@@ -164,11 +164,7 @@ function coversKernelFile({ Secrets = [], Configs = [] }: ContainerSpec): boolea
 }
 
 function* logRequirements({ LogDriver: { Name = 'default', Options = {} } = {} }: TaskSpec): Generator<Requirement> {
-  // A node with Ruche 0.2.0 matches these expressions by backtracking, which would block its daemon.
-  const canBacktrack = ['env-regex', 'labels-regex'].some((name) =>
-    /[(*+?{]/.test((Options[name] ?? '').replace(/\.[*+]$/, '')),
-  );
-  if (canBacktrack || !safeLogDrivers.has(Name) || Object.keys(Options).some((name) => !safeLogOptions.has(name)))
+  if (!safeLogDrivers.has(Name) || Object.keys(Options).some((name) => !safeLogOptions.has(name)))
     yield `log-driver:${Name}`;
 }
 

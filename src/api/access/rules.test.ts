@@ -37,7 +37,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
   if (resource === 'volumeRecord' || resource === 'imageUpload' || resource === 'registryLogin')
     return verb === 'list' ? 'viewer' : 'operator';
-  if (resource === 'volumeLocation' || resource === 'backupRecord') return 'viewer';
+  if (resource === 'backupRecord') return 'viewer';
   if (resource === 'snapshot' || resource === 'volumeRestore') return 'operator';
   if (resource === 'volumeMove') return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
   const readable = [

@@ -98,7 +98,6 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   recovery: { create: adminOnly, read: adminOnly },
   backupRepository: { read: adminOnly, update: adminOnly, delete: adminOnly },
   // These handlers filter their own responses, and they call the functions of `backup-rules.ts`.
-  volumeLocation: { list: anyUser },
   volumeRecord: {
     list: anyUser,
     read: anyOperator,

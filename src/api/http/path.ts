@@ -19,7 +19,7 @@ export function engineVersion(rucheVersion: string): string {
 
 /**
  * Returns the version in `GET /version` and `GET /info`, such as `28.3.0+ruche.0-4-0`. cAdvisor rejects a text with more than
- * one `x.y.z`. A node's description keeps the dots, because the upgrade command of version 0.3 waits for them.
+ * one `x.y.z`. A node's description keeps the dots, because `ruche cluster upgrade` waits for them.
  */
 export function serverVersion(rucheVersion: string): string {
   return engineVersion(rucheVersion.replaceAll('.', '-'));

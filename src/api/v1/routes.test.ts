@@ -17,19 +17,34 @@ const crashed: TaskInput = {
   ...running,
   state: 'failed',
   desired: 'shutdown',
-  status: { Err: 'task: non-zero exit (3)' },
+  status: { Err: 'task: non-zero exit (3)', ErrReason: 'exit' },
 };
-const rebooted: TaskInput = { ...crashed, status: { Message: interruptionMessages.reboot } };
+const rebooted: TaskInput = { ...crashed, status: { Message: interruptionMessages.reboot, Reason: 'host-restarted' } };
 const restarting: TaskInput = { ...running, state: 'ready', desired: 'ready' };
 const healthReport = 'the health check failed once, most recently with exit code 1: refused';
 
 test.each<[string, string, TaskInput[]]>([
   ['placement', 'no suitable node', [{ state: 'pending', status: { Err: 'no suitable node' } }]],
-  ['network', 'no available IP', [{ status: { Message: WAITING_MESSAGE, Err: 'no available IP' } }]],
-  ['image', 'No such image: x', [{ ...crashed, state: 'rejected', status: { Err: 'No such image: x' } }, restarting]],
+  [
+    'network',
+    'no available IP',
+    [{ status: { Message: WAITING_MESSAGE, Reason: 'allocation-pending', Err: 'no available IP' } }],
+  ],
+  [
+    'image',
+    'No such image: x',
+    [
+      { ...crashed, state: 'rejected', status: { Err: 'No such image: x', ErrReason: 'image-unavailable' } },
+      restarting,
+    ],
+  ],
   ['start', 'invalid mount', [{ ...crashed, state: 'rejected', status: { Err: 'invalid mount' } }]],
   ['crash', 'task: non-zero exit (3)', [crashed, restarting]],
-  ['health', healthReport, [{ ...running, state: 'starting', status: { Message: healthReport } }]],
+  [
+    'health',
+    healthReport,
+    [{ ...running, state: 'starting', status: { Message: healthReport, Reason: 'health-check-failed' } }],
+  ],
   ['exited', 'the container exited with code 0', [{ ...crashed, state: 'complete' }, restarting]],
   ['node', "the task's node was removed", [{ ...running, node: 'gone' }]],
   ['waiting', 'the node has not accepted the task yet', [{ ...running, state: 'assigned' }]],

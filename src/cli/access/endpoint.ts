@@ -65,9 +65,7 @@ export function registerEndpoint(program: Command): void {
     .option('--grace <duration>', 'Time for which clients that trust the old CA can still connect', '30d')
     .action(async (flags: CommonFlags & { readonly grace: string }) => {
       const body = { GraceSeconds: parseSeconds('--grace', flags.grace) };
-      const info = await fetchApi(await resolveDaemon(flags), v1('POST /endpoint/rotate-ca', { body }), {
-        since: '0.3',
-      });
+      const info = await fetchApi(await resolveDaemon(flags), v1('POST /endpoint/rotate-ca', { body }));
       writeError(
         'The CA was replaced, and the contexts from "ruche login" no longer work. Send the new login command to all users.\n' +
           'Tokens remain valid, but programs that use one must trust the new CA.\n\n',

@@ -247,7 +247,7 @@ async function isDistributedByCluster({ builder, cluster, signal }: Session): Pr
  */
 async function isInUse(session: Session, names: readonly string[], ids: readonly string[]): Promise<boolean> {
   const { cluster, stack, signal } = session;
-  const catalog = await fetchApi(cluster, v1('GET /images'), { signal, since: '0.3' });
+  const catalog = await fetchApi(cluster, v1('GET /images'), { signal });
   return names.every((name) => {
     const entries = catalog.filter(
       ({ Name, Stack, Origin }) => Origin === 'upload' && Stack === stack && Name === normalImageTag(name),

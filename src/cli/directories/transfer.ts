@@ -24,7 +24,7 @@ export interface LocalDataFlags {
 
 /** Returns the names of the volumes that the cluster keeps track of. */
 export async function listVolumeNames(daemon: DaemonAddress): Promise<Set<string>> {
-  const records = await fetchApi(daemon, v1('GET /volume-records'), { since: '0.4' });
+  const records = await fetchApi(daemon, v1('GET /volume-records'));
   return new Set(records.map(({ Name }) => Name));
 }
 

@@ -57,7 +57,6 @@ export async function restoreCluster(
   if (!target.hasCluster) {
     const send = (DryRun: boolean) =>
       fetchApi(daemon, v1('POST /cluster-restore', { body: { ...request, AdvertiseAddr, DryRun } }), {
-        since: '0.4',
         timeoutMs: 0,
       });
     report(name, 'reading the repository');

@@ -14,7 +14,7 @@ export async function recoverNode(
   { yes }: { readonly yes: true | undefined },
 ): Promise<void> {
   const request = (DryRun: boolean) =>
-    fetchApi(daemon, v1('POST /nodes/{id}/recovery', { id: name, body: { DryRun } }), { since: '0.4', timeoutMs: 0 });
+    fetchApi(daemon, v1('POST /nodes/{id}/recovery', { id: name, body: { DryRun } }), { timeoutMs: 0 });
   printRecoveryPlan(`Plan: remove ${name}, and restore its data on other nodes`, await request(true));
   if (!yes) await confirm(`The services lose what they wrote on ${name} after these backups. Continue?`);
   await demoteNode(daemon, name);

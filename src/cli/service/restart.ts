@@ -41,7 +41,7 @@ async function restart(names: readonly string[], flags: ChangeFlags & { readonly
     for (let service = remaining.shift(); service !== undefined; service = remaining.shift()) {
       const { Version } = await readRollout(daemon, service.ID);
       const request = v1('POST /services/{id}/restart', { id: service.ID, query: { version: Version } });
-      const started = await fetchApi(daemon, request, { since: '0.4' });
+      const started = await fetchApi(daemon, request);
       printPlain(`Restarting ${service.Name}.`);
       if (!flags.detach) await waitForChange(daemon, { kind: 'restart', started }, timeoutSeconds);
     }

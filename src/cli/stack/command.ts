@@ -31,7 +31,7 @@ export function registerStack(program: Command): void {
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption())
     .action(async (options: ConnectionOptions & ListFlags) => {
-      const stacks = await fetchApi(await resolveDaemon(options), v1('GET /stacks'), { since: '0.3' });
+      const stacks = await fetchApi(await resolveDaemon(options), v1('GET /stacks'));
       if (options.quiet) return printPlain(...stacks.map(({ Name }) => Name));
       printResult(options, stacks, ...formatStacks(stacks));
     });

@@ -27,7 +27,6 @@ export interface SubmitFlags extends ConnectionOptions {
 }
 
 type Request = StackChange & {
-  readonly isPartial?: boolean;
   /** Returns the notes about the Compose files that belong in this plan. */
   readonly notesFor?: (plan: Plan) => LocalNotes;
   /** Runs once the plan is confirmed. */
@@ -61,9 +60,6 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
   const plan = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
-  // A manager of version 0.3 takes the selected services for the whole stack.
-  if (request.isPartial && plan.Changes.some(({ Action }) => Action === 'remove'))
-    throw cliError('stack-partial-unsupported');
   const isVerbose = flags.verbose === true || flags.showValues === true;
   print(...formatPlan(plan, { ...request.notesFor?.(plan), cluster: describeCluster(daemon), isVerbose }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
@@ -116,8 +112,7 @@ async function send(daemon: DaemonAddress, change: StackChange, query: PlanQuery
   const waiting = isDeploy ? 'Waiting for the manager, which is resolving the image tags.' : 'Waiting for the manager.';
   const notice = setTimeout(() => writeError(`${waiting}\n`), SLOW_REQUEST_MS);
   const isRepeatable = query['dry-run'] === true;
-  // The status 404 of a rollback means that the stack or the revision is unknown.
-  const options = { isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };
+  const options = { isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS };
   try {
     return await fetchApi(daemon, stackChangeRequest(change, query), options);
   } finally {

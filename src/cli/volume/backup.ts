@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
-import { type ApiTarget, callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { type ApiTarget, callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type BackupStatus, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import { describeVolumes, isHostPath, isJob, type Service } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
@@ -62,8 +62,8 @@ function printSaved(status: BackupStatus): void {
 export async function backUpEverything(flags: ConnectionOptions): Promise<void> {
   const daemon = await resolveDaemon(flags);
   // This rejects a cluster without a repository, and a user who cannot save its state.
-  await fetchApi(daemon, v1('GET /backup-repository'), { since: '0.3' });
-  const records = await fetchApi(daemon, v1('GET /volume-records'), { since: '0.4' });
+  await fetchApi(daemon, v1('GET /backup-repository'));
+  const records = await fetchApi(daemon, v1('GET /volume-records'));
   const services = await fetchApi<Service[]>(daemon, '/services');
   const failed: string[] = [];
   const save = async (name: string, start: ApiTarget<BackupStatus>) => {
@@ -135,7 +135,7 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
 
 export async function listBackups(flags: ConnectionOptions & ListFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const statuses = await fetchApi(daemon, v1('GET /backups'), { since: '0.3' });
+  const statuses = await fetchApi(daemon, v1('GET /backups'));
   const unprotected = await findUnprotected(daemon, statuses);
   if (flags.json) return printJson([...statuses, ...unprotected]);
   if (flags.quiet) return printPlain(...statuses.filter(({ ServiceID }) => ServiceID).map(({ Name }) => Name));
@@ -163,15 +163,12 @@ interface UnprotectedData extends Pick<VolumeRecordInfo, 'Name' | 'Hostname'> {
 }
 
 async function findUnprotected(daemon: DaemonAddress, statuses: readonly BackupStatus[]): Promise<UnprotectedData[]> {
-  const response = await callApi(daemon, v1('GET /volume-records'));
-  // Version 0.3 has no records.
-  if (!response.ok && response.status === 404) return [];
-  if (!response.ok) throw responseError(response);
+  const records = await fetchApi(daemon, v1('GET /volume-records'));
   const scheduled = new Set(statuses.filter(({ Schedule }) => Schedule).map(({ Name }) => Name));
   // A rehearsal has no schedules. The request fails unless this cluster was restored.
   const restore = scheduled.size === 0 ? await callApi(daemon, v1('GET /cluster-restore')) : undefined;
   const isRehearsal = restore?.ok === true && restore.body.IsRehearsal;
-  return response.body.flatMap((record) => {
+  return records.flatMap((record) => {
     const { Name, Hostname, LastBackup } = record;
     const Problem = isRehearsal ? 'a rehearsal takes no backups' : protectionProblem(record, scheduled);
     return Problem === undefined

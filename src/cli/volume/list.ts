@@ -9,7 +9,7 @@ import { volumeCliError } from './errors.ts';
 /** Prints what the nodes have reported. It then fails if a node is missing, so that a script never takes a part for the whole. */
 export async function listVolumes(flags: ConnectionOptions & ListFlags & { readonly size: boolean }) {
   const request = v1('GET /volumes', { query: { sizes: flags.size && !flags.quiet } });
-  const listing = await fetchApi(await resolveDaemon(flags), request, { since: '0.3', timeoutMs: 0 });
+  const listing = await fetchApi(await resolveDaemon(flags), request, { timeoutMs: 0 });
   const rows = listing.Volumes.map(({ Name, Hostname, SizeBytes, Services, LastBackup }) => [
     Name,
     Hostname,

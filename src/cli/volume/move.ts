@@ -102,7 +102,7 @@ async function cancel(daemon: DaemonAddress, id: string): Promise<string> {
 }
 
 export async function listMoves(flags: ConnectionOptions & ListFlags): Promise<void> {
-  const moves = await fetchApi(await resolveDaemon(flags), v1('GET /moves'), { since: '0.3' });
+  const moves = await fetchApi(await resolveDaemon(flags), v1('GET /moves'));
   if (flags.json) return printJson(moves);
   if (flags.quiet) return printPlain(...moves.map(({ ID }) => ID));
   printTable(

@@ -14,7 +14,7 @@ interface DiscardFlags extends ConnectionOptions {
 
 /** Prints the records with these names, or all of them, as JSON. */
 export async function inspectVolumes(names: readonly string[], flags: ConnectionOptions): Promise<void> {
-  const records = await fetchApi(await resolveDaemon(flags), v1('GET /volume-records'), { since: '0.4' });
+  const records = await fetchApi(await resolveDaemon(flags), v1('GET /volume-records'));
   const unknown = names.find((name) => !records.some(({ Name }) => Name === name));
   if (unknown !== undefined)
     throw usageError(`the cluster has no record of a volume named ${unknown}; see: ruche volume ls`);
@@ -34,7 +34,7 @@ export async function discardVolumes(
       action === 'remove'
         ? v1('POST /volume-records/remove', { body })
         : v1('POST /volume-records/reset', { body: { ...body, To: flags.to } });
-    return fetchApi(daemon, request, { since: '0.4', timeoutMs: 0 });
+    return fetchApi(daemon, request, { timeoutMs: 0 });
   };
   const plans = await Array.fromAsync(new Set(names), async (Name) => ({ Name, ...(await submit({ Name })) }));
   printPlain(...plans.flatMap(({ Steps }) => Steps));

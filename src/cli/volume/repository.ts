@@ -58,7 +58,7 @@ export function registerRepository(backup: Command): void {
     .description('Show the location and the retention')
     .option('--json', 'Print the result as JSON')
     .action(async (flags: ConnectionOptions & { readonly json?: true }) => {
-      const info = await fetchApi(await resolveDaemon(flags), v1('GET /backup-repository'), { since: '0.3' });
+      const info = await fetchApi(await resolveDaemon(flags), v1('GET /backup-repository'));
       if (flags.json) return printJson(info);
       const maintenance = `Last pruned and checked: ${formatUtcTime(info.MaintainedAt)}`;
       const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
@@ -68,7 +68,7 @@ export function registerRepository(backup: Command): void {
   withConnection(repository.command('rm'))
     .description('Forget the repository and its credentials. Its snapshots remain')
     .action(async (flags: ConnectionOptions) => {
-      await fetchApi(await resolveDaemon(flags), v1('DELETE /backup-repository'), { since: '0.3' });
+      await fetchApi(await resolveDaemon(flags), v1('DELETE /backup-repository'));
       printPlain('The cluster has no backup repository now. The snapshots were not deleted.');
     });
 }
@@ -96,7 +96,6 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
     ...(clusterSchedule !== undefined && { ClusterSchedule: clusterSchedule }),
   };
   const info = await fetchApi(await resolveDaemon(flags), v1('POST /backup-repository', { body }), {
-    since: '0.3',
     timeoutMs: 0,
   });
   printPlain(

@@ -67,7 +67,7 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
 
 /** Returns all snapshots, or those of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
 async function snapshotsOf(daemon: DaemonAddress, name: string | undefined): Promise<readonly BackupSnapshot[]> {
-  const all = await fetchApi(daemon, v1('GET /snapshots'), { since: '0.3', timeoutMs: 0 });
+  const all = await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
   if (name === undefined) return all;
   const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
   return all.filter(({ Volume, Service = '', VolumeIDs = [] }) => {
@@ -103,7 +103,7 @@ export function selectSnapshots(
   const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);
   const ofReplica = ofBackup.filter((snapshot) => seriesOf(snapshot) === seriesOf(newest));
   const ids = new Set(ofReplica.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
-  // A snapshot without IDs is continued by the volumes that the same replica has had since the upgrade.
+  // A snapshot without IDs is continued by the volumes that the same replica has had since then.
   const hasSameData = (older: BackupSnapshot) =>
     older.VolumeIDs?.every((volumeId) => ids.has(volumeId)) ??
     (seriesOf(older) === seriesOf(newest) && !ofReplica.some(({ IsAfterReset }) => IsAfterReset));

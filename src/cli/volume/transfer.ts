@@ -11,7 +11,7 @@ import { type ImportSource, openDirectory, openImportSource } from './import-sou
 import { withByteProgress } from './output.ts';
 import { awaitRestore } from './restore.ts';
 
-const planOptions = { since: '0.4', timeoutMs: 0 };
+const planOptions = { timeoutMs: 0 };
 
 interface TransferFlags extends ConnectionOptions {
   readonly node?: string;

@@ -45,7 +45,7 @@ function printDamage({ Reason, Snapshots }: Damage): void {
 }
 
 async function verify(daemon: DaemonAddress, body: { Repair?: { Snapshots: string[] } }): Promise<Damage | undefined> {
-  const started = await fetchApi(daemon, v1('POST /backup-repository/verification', { body }), { since: '0.4' });
+  const started = await fetchApi(daemon, v1('POST /backup-repository/verification', { body }));
   // A verification that fails at once may have ended before the response.
   const id = started.PendingVerification ?? started.ServedVerification ?? '';
   const info = await cancelOnInterrupt(
@@ -71,6 +71,6 @@ async function follow(daemon: DaemonAddress, id: string): Promise<RepositoryInfo
 }
 
 async function cancel(daemon: DaemonAddress): Promise<string> {
-  await fetchApi(daemon, v1('DELETE /backup-repository/verification'), { since: '0.4' });
+  await fetchApi(daemon, v1('DELETE /backup-repository/verification'));
   return 'No verification is in progress now.';
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
-import { type ClusterInput, cluster, clusterObject } from '../../../test/support/store/fixtures.ts';
+import { type ClusterInput, cluster } from '../../../test/support/store/fixtures.ts';
 import { AssertionFailed } from '../../base/index.ts';
-import { LEVEL_0_4, type NodeId, RUN_LEASE_MS } from '../../model/index.ts';
+import { type NodeId, RUN_LEASE_MS } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { serviceLoops } from '../loops.ts';
 import { allocateLoop } from '../network/allocator/index.ts';
@@ -24,7 +24,7 @@ import { replicateLoop } from '../services/replicated/index.ts';
 import { updateLoop } from '../services/update/index.ts';
 import { runExpiryLoop } from '../stacks/run/index.ts';
 import { holdCreation, holdLoop } from '../volumes/holds/index.ts';
-import { volumeLocationLoop, volumeRecordLoop } from '../volumes/records/index.ts';
+import { volumeRecordLoop } from '../volumes/records/index.ts';
 import type { Loop, QuarantineReport } from './loop.ts';
 import { runSteps } from './steps.ts';
 import { QUARANTINE_MS } from './worklist.ts';
@@ -83,21 +83,6 @@ const onNode = (state: 'ready' | 'down', overrides: object): ClusterInput => ({
 
 const cases: Readonly<Record<string, Case>> = {
   enforce: { loop: enforceLoop, input: onNode('ready', {}), bad: 'bad', good: 'on good' },
-  volumes: {
-    loop: volumeLocationLoop,
-    input: {
-      nodes: 1,
-      storeTime: NOW,
-      services: ['bad', 'good'].map((id) => ({
-        id,
-        name: id,
-        spec: { TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } } },
-      })),
-      tasks: ['bad', 'good'].map((service) => ({ service, slot: 1, state: 'running', node: 'node1' })),
-    },
-    bad: 'bad',
-    good: 'good',
-  },
   orphan: { loop: orphanLoop, input: onNode('down', { internal: { DownSince: 0 } }), bad: 'bad', good: 'on good' },
   restart: { loop: restartLoop, input: twoTasks({ state: 'failed', node: 'node1' }), bad: 'bad', good: 'good' },
   replicate: { loop: replicateLoop, input: twoServices(), bad: 'bad', good: 'good' },
@@ -222,15 +207,27 @@ test('the allocator keeps allocating while one address owner cannot be read', ()
   expect(loop.nextDeadline()).toBeUndefined();
 });
 
+const volumeCase: Case = {
+  loop: volumeRecordLoop,
+  input: {
+    nodes: 1,
+    storeTime: NOW,
+    services: ['bad', 'good'].map((id) => ({
+      id,
+      name: id,
+      spec: { TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } } },
+    })),
+    tasks: ['bad', 'good'].map((service) => ({ service, slot: 1, state: 'running', node: 'node1' })),
+  },
+  bad: 'bad',
+  good: 'good',
+};
+
 test('volumes are still adopted while one service cannot be read', () => {
-  const testCase = cases.volumes ?? expect.unreachable();
-  const store = cluster(testCase.input);
+  const store = cluster(volumeCase.input);
   const loop = volumeRecordLoop();
   runSteps(loop.start(store));
-  const before = clusterObject();
-  const after = { ...before, Internal: { ...before.Internal, FeatureLevel: LEVEL_0_4 } };
-  loop.mark({ index: store.index, storeTime: NOW, changes: [{ table: 'cluster', id: after.ID, before, after }] });
-  const { reports, decided } = runPasses(loop, broken(store, testCase), NOW);
+  const { reports, decided } = runPasses(loop, broken(store, volumeCase), NOW);
   expect(reports).toContainEqual(expect.objectContaining({ loop: 'volume-records', key: 'bad#1' }));
   expect(decided).toContain('"good"');
 });

@@ -1,5 +1,5 @@
 import * as Type from 'typebox';
-import { type Feature, type FeatureLevel, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_4 } from '../cluster/feature-level.ts';
 
 export const roles = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof roles)[number];
@@ -35,27 +35,27 @@ export type ValuedPrivilegeName = (typeof valuedPrivileges)[number];
 
 /** An older manager cannot change any grant of a user or group that has a privilege that it does not know. */
 const privilegeLevels: Readonly<Record<ValuedPrivilegeName | (typeof plainPrivileges)[number], FeatureLevel>> = {
-  bind: LEVEL_0_2,
-  capability: LEVEL_0_2,
-  config: LEVEL_0_2,
-  containers: LEVEL_0_2,
-  devices: LEVEL_0_2,
-  host: LEVEL_0_3,
-  'host-address': LEVEL_0_3,
-  'host-device': LEVEL_0_3,
-  'host-namespace': LEVEL_0_3,
-  images: LEVEL_0_2,
-  label: LEVEL_0_2,
-  'log-driver': LEVEL_0_2,
-  network: LEVEL_0_2,
-  'network-options': LEVEL_0_2,
-  nodes: LEVEL_0_2,
-  port: LEVEL_0_2,
-  privileged: LEVEL_0_3,
-  secret: LEVEL_0_2,
-  'security-options': LEVEL_0_2,
-  volume: LEVEL_0_2,
-  'volume-options': LEVEL_0_2,
+  bind: LEVEL_0_4,
+  capability: LEVEL_0_4,
+  config: LEVEL_0_4,
+  containers: LEVEL_0_4,
+  devices: LEVEL_0_4,
+  host: LEVEL_0_4,
+  'host-address': LEVEL_0_4,
+  'host-device': LEVEL_0_4,
+  'host-namespace': LEVEL_0_4,
+  images: LEVEL_0_4,
+  label: LEVEL_0_4,
+  'log-driver': LEVEL_0_4,
+  network: LEVEL_0_4,
+  'network-options': LEVEL_0_4,
+  nodes: LEVEL_0_4,
+  port: LEVEL_0_4,
+  privileged: LEVEL_0_4,
+  secret: LEVEL_0_4,
+  'security-options': LEVEL_0_4,
+  volume: LEVEL_0_4,
+  'volume-options': LEVEL_0_4,
 };
 
 /** Something that an operator may do only with an explicit grant. docs/guides/users.md describes each one. */

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { type Grant, grantFeatures } from './grant.ts';
@@ -18,7 +18,7 @@ export interface User extends Meta {
 }
 
 export const userKind: Kind<User, 'subject'> = {
-  level: LEVEL_0_2,
+  level: LEVEL_0_4,
   features: (user) => grantFeatures(user.Spec.Grants),
   nameOf: (user) => user.Spec.Name,
   lookupIgnoresCase: true,
@@ -36,7 +36,6 @@ export interface Credential extends Meta {
     readonly ExpiresAt: Instant;
     /** The token that was used to log in. This credential is valid only while that token exists. */
     readonly TokenID?: string;
-    /** The limits of a token that is narrower than its user. A login with that token has a copy. */
     readonly Scope?: TokenScope;
     /** For a certificate, the `Generation` of the CA that has signed it. It is absent for the first CA. */
     readonly CAGeneration?: number;
@@ -48,9 +47,7 @@ export interface Credential extends Meta {
 }
 
 export const credentialKind: Kind<Credential, 'user' | 'digest'> = {
-  level: LEVEL_0_2,
-  // An older manager would give the token all grants of its user.
-  features: ({ Spec }) => (Spec.Scope ? [{ name: 'a token that is narrower than its user', level: LEVEL_0_3 }] : []),
+  level: LEVEL_0_4,
   indexes: { user: ({ Spec }) => Spec.UserID, digest: ({ Internal }) => Internal.Digest },
 };
 
@@ -102,11 +99,7 @@ export interface SsoProvider {
 }
 
 export const httpsEndpointKind: Kind<HttpsEndpoint> = {
-  level: LEVEL_0_2,
-  *features({ Spec, Internal }) {
-    // An older manager would keep accepting the certificates of the previous CA.
-    if (Internal.Rotation) yield { name: "the rotation of the endpoint's CA", level: LEVEL_0_3 };
-    yield* grantFeatures(Spec.GroupGrants.flatMap(({ Grants }) => Grants));
-  },
+  level: LEVEL_0_4,
+  features: ({ Spec }) => grantFeatures(Spec.GroupGrants.flatMap(({ Grants }) => Grants)),
   indexes: {},
 };

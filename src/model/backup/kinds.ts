@@ -1,6 +1,6 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -65,8 +65,7 @@ export interface BackupRepository extends Meta {
 }
 
 export const backupRepositoryKind: Kind<BackupRepository> = {
-  level: LEVEL_0_3,
-  features: ({ Internal }) => (Internal.Verification ? [{ name: 'verifying the backups', level: LEVEL_0_4 }] : []),
+  level: LEVEL_0_4,
   indexes: {},
 };
 
@@ -86,7 +85,7 @@ export interface SavedSnapshot {
   readonly NodeID: NodeId;
   /** The archived volume, or the volumes of the task that wrote a dump. */
   readonly Volumes: readonly string[];
-  /** The IDs of their records. Version 0.3 has stored none. */
+  /** The IDs of their records, if they have any. */
   readonly VolumeIDs?: readonly string[];
   readonly SizeBytes: number;
   /** The size of an earlier snapshot of the same data, if that was much larger. */
@@ -125,7 +124,7 @@ export interface BackupRecord extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_3, indexes: {} };
+export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_4, indexes: {} };
 
 /** Returns the first 12 digits of an image ID. */
 export const shortImageId = (id: string): string => id.replace('sha256:', '').slice(0, 12);
@@ -146,7 +145,7 @@ export interface BackupSnapshot {
   /** It is 0 for a global service. */
   readonly Slot?: number;
   readonly Volume?: string;
-  /** The IDs of the records whose data it has. Version 0.3 has stored none. */
+  /** The IDs of the records whose data it has. It is absent if that data had no record. */
   readonly VolumeIDs?: readonly string[];
   /** One of those records has replaced an earlier one, so the snapshot does not continue those without IDs. */
   readonly IsAfterReset?: boolean;
@@ -238,11 +237,7 @@ export interface VolumeRestore extends Meta {
 }
 
 export const volumeRestoreKind: Kind<VolumeRestore> = {
-  level: LEVEL_0_3,
-  *features({ Spec }) {
-    if (isImport(Spec)) yield { name: 'importing a volume', level: LEVEL_0_4 };
-    if (Spec.Dump !== undefined) yield { name: 'restoring a dump', level: LEVEL_0_4 };
-  },
+  level: LEVEL_0_4,
   indexes: {},
 };
 

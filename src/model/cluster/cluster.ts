@@ -112,7 +112,7 @@ export interface ClusterInternal extends InternalMeta {
   readonly LastForcedRotation?: number;
   /** The `SWMKEY-1-…` key. Present while autolock is enabled. */
   readonly UnlockKey?: string;
-  /** The key of `signTask`. A cluster gets it with feature level 2, and it never changes. */
+  /** The key of `signTask`. It never changes. */
   readonly LogKey?: string;
   /** Incremented by a restore and by force-new-cluster. Agents reject messages from an older epoch. */
   readonly Epoch: number;

@@ -1,19 +1,16 @@
 import type { Cluster } from './cluster.ts';
 
-/** The feature level of everything that Ruche 0.2 understands. */
-export const LEVEL_0_2 = 1;
-/** The feature level of the kinds, labels and fields that Ruche 0.3 adds. */
-export const LEVEL_0_3 = 2;
-/** The feature level of the kinds, labels and fields that Ruche 0.4 adds. */
+/** The feature level of everything that Ruche 0.4, the first published version, understands. */
 export const LEVEL_0_4 = 3;
+/** The feature level of the kinds, labels and fields that Ruche 0.5 adds. */
+export const LEVEL_0_5 = 4;
 
-export type FeatureLevel = typeof LEVEL_0_2 | typeof LEVEL_0_3 | typeof LEVEL_0_4;
+export type FeatureLevel = typeof LEVEL_0_4 | typeof LEVEL_0_5;
 
 /** The first release that supports each feature level. */
 export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = {
-  [LEVEL_0_2]: '0.2',
-  [LEVEL_0_3]: '0.3',
   [LEVEL_0_4]: '0.4',
+  [LEVEL_0_5]: '0.5',
 };
 
 /** Something that a cluster may store only from a certain feature level on. */
@@ -28,8 +25,6 @@ export interface RucheVersion {
   readonly Version: string;
   readonly OldestLevel: number;
   readonly NewestLevel: number;
-  /** The `NewestLevel` that the node reported, if the leader has lowered that field. `rucheVersionOf` restores it. */
-  readonly ReportedLevel?: number;
 }
 
 /**
@@ -37,20 +32,20 @@ export interface RucheVersion {
  * that older versions would not understand needs a new level, and is only used once `ClusterInternal.FeatureLevel` has
  * reached it. See docs/checklists/new-feature-level.md.
  */
-export const featureLevels = { OldestLevel: 1, NewestLevel: 3 } as const satisfies Partial<RucheVersion>;
+export const featureLevels = {
+  OldestLevel: LEVEL_0_4,
+  NewestLevel: LEVEL_0_5,
+} as const satisfies Partial<RucheVersion>;
 
 /** Reports whether the cluster has reached a feature level. Control loops check this before they use a new feature. */
 export function hasFeatureLevel(view: { cluster(): Cluster | undefined }, level: FeatureLevel): boolean {
   return (view.cluster()?.Internal.FeatureLevel ?? 0) >= level;
 }
 
-/**
- * The cluster label with which an administrator keeps the feature level from rising. It has no `ruche.` prefix, because
- * it must be set before an upgrade, and Ruche 0.2 rejects unknown labels with that prefix.
- */
+/** The cluster label with which an administrator keeps the feature level from rising. */
 export const HOLD_LABEL = 'ruche-hold-feature-level';
 
-/** Ruche 0.2 does not validate the label. Raising the level cannot be undone, so every value but `false` holds it. */
+/** Raising the level cannot be undone, so every value but `false` holds it. */
 export function isFeatureLevelHeld({ Spec }: Pick<Cluster, 'Spec'>): boolean {
   return (Spec.Labels?.[HOLD_LABEL] ?? 'false') !== 'false';
 }

@@ -1,5 +1,5 @@
 import type { Static } from 'typebox';
-import { LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -14,7 +14,6 @@ import {
   isValidDataSize,
   type PayloadIndex,
   type PayloadInternal,
-  payloadFeatures,
   payloadIndexes,
 } from '../secret/payload.ts';
 
@@ -38,10 +37,9 @@ export interface Config extends Meta {
 const configApiSchema = struct('Config', { ...metaFields, Spec: always(configSpecSchema) });
 
 export const configKind: Kind<Config, PayloadIndex> = {
-  level: LEVEL_0_2,
+  level: LEVEL_0_4,
   nameOf: (config) => config.Spec.Name,
   lookupIgnoresCase: true,
-  features: payloadFeatures,
   indexes: payloadIndexes,
   present: (config, apiMinor) => toApiObject(configApiSchema, config, apiMinor),
   events: {},

@@ -1,4 +1,4 @@
-import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
   accessLogType,
@@ -24,8 +24,8 @@ export const routeProtocols = ['http', 'h2c'] as const;
 
 export const LETS_ENCRYPT_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory';
 
-const routeOption = { scope: 'service', level: LEVEL_0_3, privilege: 'none', hasGroups: true } as const;
-const setting = { scope: 'cluster', level: LEVEL_0_3, privilege: 'none' } as const;
+const routeOption = { scope: 'service', level: LEVEL_0_4, privilege: 'none', hasGroups: true } as const;
+const setting = { scope: 'cluster', level: LEVEL_0_4, privilege: 'none' } as const;
 
 /** The entries of the label registry for HTTP routes and for the proxy that serves them. */
 export const ingressLabels = {

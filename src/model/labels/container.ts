@@ -5,9 +5,9 @@ import { findLabel, isReservedLabel, type LabelName, type Labels, type LabelValu
 import { checkContainerOptions, coversPort } from './option-checks.ts';
 
 /*
- * Ruche 0.2 stores any `ruche.` container label, and ignores it. Such a label was neither validated nor authorized for
- * what it means in a later version, so it must never take effect. A container label therefore counts only if it is listed
- * in `ContainerSpec.EnabledLabels`, which no client can write.
+ * A stored `ruche.` container label may be one that was never validated or authorized, such as the copy of a service label.
+ * It must never take effect. A container label therefore counts only if it is listed in `ContainerSpec.EnabledLabels`, which
+ * no client can write.
  *
  * A client that scales or updates a service sends all its labels back. An ignored label stays ignored in that case.
  * Otherwise, an administrator would enable it unknowingly, and an unknown label would block every change.

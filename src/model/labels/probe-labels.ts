@@ -1,4 +1,4 @@
-import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { durationType, type LabelType, positiveDurationType } from './value-types.ts';
 
@@ -41,8 +41,7 @@ const thresholdType: LabelType<number> = {
   parse: (text) => (/^[1-9]\d{0,2}$/.test(text) ? Number(text) : undefined),
 };
 
-const probe = { scope: 'container', level: LEVEL_0_3, privilege: 'none' } as const;
-const primaryProbe = { ...probe, level: LEVEL_0_4 } as const;
+const probe = { scope: 'container', level: LEVEL_0_4, privilege: 'none' } as const;
 
 /** The part of the label registry that defines probes. See docs/guides/probes.md. */
 export const probeLabels = {
@@ -76,25 +75,25 @@ export const probeLabels = {
     description: 'Sets how long a liveness probe waits for the connection, and then for the response.',
   },
   'ruche.probe.primary': {
-    ...primaryProbe,
+    ...probe,
     type: targetType,
     description:
       "Checks whether the task is the primary of a replicated application. The service's name, ports and routes lead only to that task, and connections to a former primary are reset.",
   },
   'ruche.probe.primary.failure-threshold': {
-    ...primaryProbe,
+    ...probe,
     type: thresholdType,
     default: '2',
     description: 'Sets how many primary probes in a row must fail before the task is no longer the primary.',
   },
   'ruche.probe.primary.interval': {
-    ...primaryProbe,
+    ...probe,
     type: periodType,
     default: '1s',
     description: 'Sets the time from the end of one primary probe to the start of the next.',
   },
   'ruche.probe.primary.timeout': {
-    ...primaryProbe,
+    ...probe,
     type: periodType,
     default: '2s',
     description: 'Sets how long a primary probe waits for the connection, and then for the response.',

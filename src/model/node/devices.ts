@@ -48,16 +48,10 @@ function parseNeeds(container: ContainerSpec): HostNeeds | undefined {
   return devices.length + addresses.length + gpus.length === 0 ? undefined : { devices, addresses, gpus };
 }
 
-/** A manager of version 0.2.0 stores a node's report of its devices without validating it, so it may be anything. */
-function storedList<T>(list: readonly T[] | undefined): ReadonlyArray<T | null> {
-  return Array.isArray(list) ? list : [];
-}
-
 /** Names what is missing on a node, such as `device /dev/fuse`. GPUs that other tasks have reserved count as present. */
 export function unmetNeeds(needs: HostNeeds | undefined, node: Node): readonly string[] {
   if (needs === undefined) return [];
-  const { Devices: reported, Ranges = [] } = node.Description?.Internal ?? {};
-  const Devices = storedList(reported);
+  const { Devices = [], Ranges = [] } = node.Description?.Internal ?? {};
   // A list that was cut off does not prove that a device is missing.
   const devices = Devices.length >= MAX_REPORTED_DEVICES ? [] : needs.devices.filter((path) => !Devices.includes(path));
   const addresses = needs.addresses.filter(
@@ -97,7 +91,7 @@ export function selectGpus(
   );
   const hasName = ({ Kind, Value }: NamedResource, name: string) =>
     Value === name ||
-    storedList(Internal?.CdiAliases).some((each) => each?.Alias === name && each.Kind === Kind && each.Value === Value);
+    (Internal?.CdiAliases ?? []).some((each) => each.Alias === name && each.Kind === Kind && each.Value === Value);
   const selected = new Set<NamedResource>();
   for (const request of requests.toSorted((a, b) => selectionOrder[a.select] - selectionOrder[b.select])) {
     const ofKind = all.filter(({ Kind }) =>

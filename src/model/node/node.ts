@@ -150,7 +150,7 @@ export interface NodeInternal extends InternalMeta {
   readonly IsIsolated?: true;
   /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
-  /** The store time at which the node last reconnected after it was down or disconnected. Set from `LEVEL_0_4` on. */
+  /** The store time at which the node last reconnected after it was down or disconnected. */
   readonly ReturnedAt?: number;
   /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */
   readonly MarkedDown?: {

@@ -21,6 +21,5 @@ test.each([
   '{"Version": 1, "Components": 1}',
   '{"Version": "1.1.5\\n", "Components": [null]}',
 ])('ignores the malformed report %s', (json) => {
-  expect(runcWarning(JSON.parse(json))).toBeUndefined();
   expect(dockerRuncReport(JSON.parse(json))).toBeUndefined();
 });

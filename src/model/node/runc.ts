@@ -32,9 +32,8 @@ export function isHardenedRunc(version: string): boolean {
   return minor > 3 || (minor === 3 && patch >= 3) || (minor === 2 && patch >= 8);
 }
 
-/** Describes a runc with known escapes. It ignores a malformed report, which an older manager stores without validation. */
-export function runcWarning(stored: RuncReport | undefined): { Message: string; Fix: string } | undefined {
-  const report = runcReport(stored?.Version, stored?.Engine === 'docker' ? 'docker' : 'embedded');
+/** Describes a runc with known escapes. */
+export function runcWarning(report: RuncReport | undefined): { Message: string; Fix: string } | undefined {
   if (report === undefined || isHardenedRunc(report.Version)) return undefined;
   return {
     Message: `runc ${report.Version} has known container escapes (CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881), so an operator or a hostile image may become root on the node`,

@@ -1,16 +1,19 @@
 import type { RucheError } from '../../base/index.ts';
 import type { ClusterInternal } from '../cluster/cluster.ts';
-import type { RucheVersion } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, type RucheVersion } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { NodeDescription } from './node.ts';
 
-/** Returns the version that a node last reported. Versions that report nothing support level 1. */
+const UNKNOWN_VERSION: RucheVersion = { Version: 'unknown', OldestLevel: LEVEL_0_4, NewestLevel: LEVEL_0_4 };
+
+/** Returns the version that a node last reported. A node without a report keeps the feature level from rising. */
 export function rucheVersionOf(description: NodeDescription | undefined): RucheVersion {
-  const stored = description?.Internal?.Ruche ?? { Version: '0.1.0', OldestLevel: 1, NewestLevel: 1 };
-  const { ReportedLevel } = stored;
-  // Managers store the unknown fields of a description without validating them.
-  if (ReportedLevel === undefined || !Number.isSafeInteger(ReportedLevel)) return stored;
-  return { ...stored, NewestLevel: ReportedLevel };
+  return description?.Internal?.Ruche ?? UNKNOWN_VERSION;
+}
+
+/** @throws {RucheError} `state-too-old` if the cluster is from before Ruche 0.4, whose formats no code reads. */
+export function requireReadableState({ FeatureLevel: level }: Pick<ClusterInternal, 'FeatureLevel'>): void {
+  if (level < LEVEL_0_4) throw modelError('state-too-old', { level });
 }
 
 /** Returns an error, which names the version to install, if a version does not support the cluster's feature level. */

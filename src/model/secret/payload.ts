@@ -1,5 +1,4 @@
 import { type Author, STACK_LABEL } from '../access/grant.ts';
-import { type Feature, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import { bytes, map, string, struct } from '../json/schema.ts';
 import type { InternalMeta } from '../meta.ts';
@@ -53,10 +52,6 @@ export const payloadIndexes = {
   replaces: ({ Internal }: PayloadObject) => Internal.Rotation?.Replaces,
   rotationOf: ({ Internal }: PayloadObject) => Internal.Rotation?.Of,
 };
-
-export function payloadFeatures({ Internal }: PayloadObject): readonly Feature[] {
-  return Internal.Rotation === undefined ? [] : [{ name: 'a rotation', level: LEVEL_0_3 }];
-}
 
 /** Returns the names under which a privilege covers a secret or config. A rotation does not take a privilege away. */
 export function grantableNames({ Spec, Internal }: PayloadObject): readonly string[] {

@@ -1,5 +1,5 @@
 import type { Static } from 'typebox';
-import { LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -14,7 +14,6 @@ import {
   isValidDataSize,
   type PayloadIndex,
   type PayloadInternal,
-  payloadFeatures,
   payloadIndexes,
 } from './payload.ts';
 
@@ -50,10 +49,9 @@ const secretApiSchema = struct('Secret', {
 });
 
 export const secretKind: Kind<Secret, PayloadIndex> = {
-  level: LEVEL_0_2,
+  level: LEVEL_0_4,
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
-  features: payloadFeatures,
   indexes: payloadIndexes,
   present: (secret, apiMinor) => toApiObject(secretApiSchema, secret, apiMinor),
   events: {},

@@ -26,7 +26,7 @@ export interface ClusterImage {
  * Which image the tasks of one service version run. It is stored beside the spec, so clients read back the reference
  * that they wrote.
  *
- * A version has none if its reference is a digest or an image ID, or if it was created before feature level 0.3.
+ * A version has none if its reference is a digest or an image ID.
  */
 export type ServiceImage =
   /**

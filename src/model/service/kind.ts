@@ -1,5 +1,5 @@
 import { STACK_LABEL } from '../access/grant.ts';
-import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
 import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
@@ -44,20 +44,10 @@ type ServiceIndex =
   | 'has';
 
 export const serviceKind: Kind<Service, ServiceIndex> = {
-  level: LEVEL_0_2,
+  level: LEVEL_0_4,
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
-    ...((service.Internal.Image ?? service.Internal.PreviousImage)
-      ? [{ name: 'a pinned image', level: LEVEL_0_3 } as const]
-      : []),
-    ...(service.UpdateStatus?.Reason === undefined
-      ? []
-      : [{ name: 'the reason for an update status', level: LEVEL_0_4 } as const]),
-    ...(service.Internal.Canary === undefined ? [] : [{ name: 'a canary', level: LEVEL_0_3 } as const]),
-    ...(service.Internal.RouteTransfer === undefined ? [] : [{ name: 'moving a route', level: LEVEL_0_4 } as const]),
-    ...(service.Internal.Run === undefined ? [] : [{ name: 'a one-off task', level: LEVEL_0_3 } as const]),
-    ...(service.Internal.Rebalance === undefined ? [] : [{ name: 'rebalancing', level: LEVEL_0_3 } as const]),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {

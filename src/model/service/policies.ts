@@ -4,7 +4,6 @@ import { containerLabelValue } from '../labels/container.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import { probesOf } from '../task/probes.ts';
-import { reasonOf } from '../task/reasons.ts';
 import type { Task } from '../task/task.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
 import { hasRequiredData } from './local-volumes.ts';
@@ -186,7 +185,7 @@ export function hasComposeStartup(spec: { readonly Labels?: Labels | undefined }
 
 /** Reports whether a task has done the work of a service that may complete, so that it is not restarted. */
 export function hasCompleted(spec: { readonly Labels?: Labels | undefined }, { Status }: Task): boolean {
-  return Status.State === 'complete' && reasonOf(Status) === 'completed' && labelValue(spec, 'ruche.may-complete');
+  return Status.State === 'complete' && Status.Reason === 'completed' && labelValue(spec, 'ruche.may-complete');
 }
 
 export interface Reservations {

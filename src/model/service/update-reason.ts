@@ -9,14 +9,3 @@ export interface UpdateReason {
   /** Why the availability budget holds the update back, and the message to restore afterward. */
   readonly Blocked?: { readonly Cause: string; readonly FormerMessage: string };
 }
-
-/** Returns the reason for an update's message. If none is stored, it comes from the wording of Ruche 0.2 and 0.3. */
-export function updateReasonOf(
-  status: { readonly Message: string; readonly Reason?: UpdateReason } | undefined,
-): UpdateReason {
-  if (status === undefined) return {};
-  if (status.Reason !== undefined) return status.Reason;
-  const taskId = /(?:termination of|because) task (\w+)/.exec(status.Message)?.[1];
-  const hasFallenBack = status.Message.includes('(start-first fell back to stop-first');
-  return { ...(taskId !== undefined && { FailedTask: taskId as TaskId }), ...(hasFallenBack && { FellBack: true }) };
-}

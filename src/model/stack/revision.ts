@@ -1,4 +1,4 @@
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkSpec } from '../network/network.ts';
@@ -63,4 +63,4 @@ export interface StackRevision extends Meta {
 
 export const stackRevisionId = (stack: string, number: number): string => `${stackId(stack)}:${number}`;
 
-export const stackRevisionKind: Kind<StackRevision> = { level: LEVEL_0_3, indexes: {} };
+export const stackRevisionKind: Kind<StackRevision> = { level: LEVEL_0_4, indexes: {} };

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -141,9 +141,12 @@ export interface StoredStack extends Meta {
   readonly History: readonly RevisionRecord[];
   /** The deployment of the last entry of `History`. */
   readonly Deployment: Deployment;
-  /** Where version 0.3 has seen the volumes. From the next feature level on, they become volume records, and the list stays empty. */
-  readonly Volumes: readonly StackVolumeSite[];
-  /** The first revision that was deployed with volume records. Earlier ones do not treat anonymous volumes and host paths as data. */
+  /** Always empty. It is still written, because a manager of version 0.4 requires the field. */
+  readonly Volumes: readonly [];
+  /**
+   * The first revision that was deployed with all its services. Earlier ones keep services of `docker stack deploy`, whose
+   * anonymous volumes and host paths do not count as data.
+   */
   readonly TracksDataSince?: number;
   readonly Internal: InternalMeta;
 }
@@ -154,17 +157,10 @@ export function isInProgress(state: DeploymentState): boolean {
   return state === 'deploying' || state === 'rolling-back';
 }
 
-export const stackKind: Kind<StoredStack, 'has'> = {
-  level: LEVEL_0_3,
-  features: ({ Deployment, TracksDataSince }) => [
-    ...(TracksDataSince === undefined ? [] : [{ name: 'volume records', level: LEVEL_0_4 } as const]),
-    ...(Deployment.Stopping === undefined ? [] : [{ name: 'counting stopping tasks', level: LEVEL_0_4 } as const]),
-    ...(Deployment.Services.some(({ FailingBefore }) => FailingBefore !== undefined)
-      ? [{ name: 'tolerating earlier failures', level: LEVEL_0_4 } as const]
-      : []),
-  ],
+export const stackKind: Kind<StoredStack> = {
+  level: LEVEL_0_4,
   nameOf: (stack) => stack.Spec.Name,
-  indexes: { has: ({ Volumes }) => (Volumes?.length > 0 ? 'volumes' : undefined) },
+  indexes: {},
   events: {
     attributes: ({ History: before }, { History: after }) => ({
       ...changedAttribute('revision', before.at(-1)?.Number.toString(), after.at(-1)?.Number.toString()),

@@ -1,5 +1,5 @@
 /**
- * The errors that end with what a command has printed in a container. Stored failures and the reports of older nodes quote
+ * The errors that end with what a command has printed in a container. Stored failures and the reports of nodes quote
  * them as plain text, so the same table both writes them and finds them again. Add a wording instead of changing one.
  */
 const wordings = {

@@ -1,6 +1,6 @@
 /**
- * The typed counterparts of the two texts in a task's status. Decisions read them through `reasonOf` and `errorReasonOf`,
- * and never read the texts. A newer node may report a reason that is not listed here.
+ * The typed counterparts of the two texts in a task's status. Decisions read `Status.Reason` and `errorReasonOf`,
+ * and never the texts. A newer node may report a reason that is not listed here.
  */
 
 /** What `Status.Message` says, if it says more than the state. */
@@ -48,18 +48,13 @@ export type TaskErrorReason =
   | 'drain-blocked'
   | 'other';
 
-/** Returns the reason for a status message. It also works for statuses that were stored before Ruche 0.4. */
-export function reasonOf(status: { readonly Message: string; readonly Reason?: TaskReason }): TaskReason | undefined {
-  return status.Reason ?? classifyText(status.Message, knownMessages);
-}
-
-/** Returns the reason for an error, if there is one. It also works for the errors of older nodes and of a Docker Engine. */
+/** Returns the reason for an error, if there is one. */
 export function errorReasonOf(status: {
   readonly Err?: string;
   readonly ErrReason?: TaskErrorReason;
 }): TaskErrorReason | undefined {
   if (!status.Err) return undefined;
-  return status.ErrReason ?? classifyText(status.Err, knownErrors) ?? 'other';
+  return status.ErrReason ?? 'other';
 }
 
 /** Reports whether an error says that the container has run and exited, and quotes its exit code. */
@@ -70,35 +65,4 @@ export function isExitReason(reason: TaskErrorReason | undefined): boolean {
 /** Reports whether a message is about the health check, which implies that the container has started. */
 export function isHealthReason(reason: TaskReason | undefined): boolean {
   return reason === 'health-check-pending' || reason === 'health-check-failed';
-}
-
-/**
- * The wordings of Ruche 0.2 and 0.3, and of Docker. The first match wins. Do not add patterns for new reasons. A cluster
- * below the feature level of 0.4 stores only the texts, so nodes must keep these wordings while they support such a level.
- */
-type KnownTexts<Reason> = ReadonlyArray<readonly [RegExp, Reason]>;
-
-const knownMessages: KnownTexts<TaskReason> = [
-  [/^waiting for addresses and ports$/, 'allocation-pending'],
-  [/^starting: the health check has not succeeded yet$/, 'health-check-pending'],
-  [/^the health check failed/, 'health-check-failed'],
-  [/^the host restarted$/, 'host-restarted'],
-  [/^task rejected (by constraint enforcer|because of disk pressure)$/, 'evicted'],
-  [/^moved to another node because of a node condition$/, 'moved'],
-];
-
-const knownErrors: KnownTexts<TaskErrorReason> = [
-  [/^task: non-zero exit \(-?\d+\)$/, 'exit'],
-  [/^task: non-zero exit \(-?\d+\): out of memory$/, 'exit-out-of-memory'],
-  [/^task: non-zero exit \(-?\d+\): dockerexec: unhealthy container/, 'exit-unhealthy'],
-  [/^task: non-zero exit/, 'exit-aborted'],
-  [/^the container exited/, 'host-shutdown'],
-  [/^dockerexec: unhealthy container/, 'unhealthy'],
-  [/^No such container/, 'container-missing'],
-  [/^waiting for the (managers to resolve|registry of) /, 'image-pending'],
-  [/^(No such image|pulling )/, 'image-unavailable'],
-];
-
-function classifyText<Reason>(text: string, known: KnownTexts<Reason>): Reason | undefined {
-  return known.find(([pattern]) => pattern.test(text))?.[1];
 }

@@ -6,7 +6,7 @@ import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
 import { parseInstant } from '../timestamp.ts';
 import type { VolumeBinding } from '../volume/volume-record.ts';
-import { reasonOf, type TaskErrorReason, type TaskReason } from './reasons.ts';
+import type { TaskErrorReason, TaskReason } from './reasons.ts';
 import { type DesiredState, isTerminal, type TaskState } from './states.ts';
 
 export interface ContainerStatus {
@@ -45,7 +45,6 @@ export interface PortCheckStatus extends ProbeStatus {
 }
 
 export interface ProbeStatuses extends Readonly<Partial<Record<ProbeKind, ProbeStatus>>> {
-  /** Managers request this check from `LEVEL_0_4` on. */
   readonly Ports?: PortCheckStatus;
 }
 
@@ -192,7 +191,7 @@ export const MOVED_MESSAGE = 'moved to another node because of a node condition'
 export function endedOnItsOwn({ Status }: Task): boolean {
   const { State } = Status;
   if (State !== 'complete' && State !== 'failed' && State !== 'rejected') return false;
-  const reason = reasonOf(Status);
+  const reason = Status.Reason;
   return reason !== 'evicted' && reason !== 'host-restarted';
 }
 

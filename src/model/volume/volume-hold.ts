@@ -1,4 +1,4 @@
-import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 
@@ -21,7 +21,6 @@ export interface VolumeHold extends Meta {
 }
 
 export const volumeHoldKind: Kind<VolumeHold, 'slot' | 'stack'> = {
-  level: LEVEL_0_3,
-  features: ({ Spec }) => (Spec.Stack === undefined ? [] : [{ name: 'holding a stack', level: LEVEL_0_4 }]),
+  level: LEVEL_0_4,
   indexes: { slot: ({ Spec }) => distinctKeys(Spec.Slots), stack: ({ Spec }) => Spec.Stack },
 };

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -61,7 +61,7 @@ export interface VolumeMove extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const volumeMoveKind: Kind<VolumeMove> = { level: LEVEL_0_3, indexes: {} };
+export const volumeMoveKind: Kind<VolumeMove> = { level: LEVEL_0_4, indexes: {} };
 
 export function isMoveFinished({ Status: { Phase } }: VolumeMove): boolean {
   return Phase === 'complete' || Phase === 'failed';

@@ -210,7 +210,6 @@ export class MemberImages implements ImagesPort {
     } catch (error) {
       signal.throwIfAborted();
       const code = error instanceof RucheError ? error.code : undefined;
-      if (code === 'method-unknown') return await wholeArchive();
       if (isMiss(error)) return { isAvailable: false };
       log.warn({ image: id, manager, reason: messageOf(error) }, 'failed to fetch image from a manager');
       if (error instanceof Error && code === 'image-transfer-failed') return { isAvailable: false, failure: error };

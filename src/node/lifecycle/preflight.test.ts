@@ -65,26 +65,29 @@ test('accepts a supported feature level, and a node without one', async () => {
   await requireSupportedLevel(stateDirectory, '0.1.0');
   await writeMemberAtLevel();
   await requireSupportedLevel(stateDirectory, '0.1.0');
-  await writeMemberAtLevel(1);
+  await writeMemberAtLevel(3);
   await requireSupportedLevel(stateDirectory, '0.1.0');
 });
 
 test.each([
-  [7, 'feature level 7, but Ruche 0.1.0 only supports levels up to 3: install Ruche 0.7.0 or later'],
-  [
-    0,
-    'feature level 0, but Ruche 0.1.0 only supports levels 1 and above: upgrade all nodes to a version between 0.7.0 and 0.1.0',
-  ],
-])('rejects the unsupported level %i and names the version to install', async (level, message) => {
-  await writeMemberAtLevel(level);
-  await expect(requireSupportedLevel(stateDirectory, '0.1.0')).rejects.toThrow(message);
+  'manager',
+  'worker',
+] as const)('rejects a %s whose level is too high, and names the version to install', async (role) => {
+  await writeMemberAtLevel(7, role);
+  await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
+    'feature level 7, but Ruche 0.5.0 only supports levels up to 4: install Ruche 0.7.0 or later',
+  );
 });
 
-test('rejects a worker for a level that is too high, but not for a low one, which may have risen since', async () => {
-  await writeMemberAtLevel(7, 'worker');
-  await expect(requireSupportedLevel(stateDirectory, '0.1.0')).rejects.toThrow('install Ruche 0.7.0');
-  await writeMemberAtLevel(0, 'worker');
-  await requireSupportedLevel(stateDirectory, '0.1.0');
+test.each([
+  ['manager', 1],
+  ['manager', 2],
+  ['worker', 2],
+] as const)('refuses the state of a %s at level %i, which is from before Ruche 0.4', async (role, level) => {
+  await writeMemberAtLevel(level, role);
+  await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
+    'created before Ruche 0.4, which cannot be upgraded',
+  );
 });
 
 test("a manager records the swarm's feature level in its member file", async () => {
@@ -93,7 +96,7 @@ test("a manager records the swarm's feature level in its member file", async () 
     const node = await nodes.open('node1');
     await node.init(initAt(uniqueListenAddress()), new AbortController().signal);
     const { memberFile } = new SwarmDirectory(join(nodes.directory, 'node1'));
-    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 3, featureVersion: '0.0.0' });
+    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 4, featureVersion: '0.0.0' });
   } finally {
     await nodes.dispose();
   }

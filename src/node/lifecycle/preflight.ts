@@ -1,5 +1,5 @@
 import { RucheError } from '../../base/index.ts';
-import { featureLevelError } from '../../model/index.ts';
+import { featureLevelError, requireReadableState } from '../../model/index.ts';
 import type { NodeConfig } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import { type Member, readMember } from './member-file.ts';
@@ -31,6 +31,7 @@ export async function requireSupportedLevel(stateDirectory: string, version: str
   if (member?.featureLevel === undefined) return;
   const { featureLevel: FeatureLevel, featureVersion } = member;
   const cluster = { FeatureLevel, ...(featureVersion !== undefined && { FeatureVersion: featureVersion }) };
+  requireReadableState(cluster);
   const levelError = featureLevelError(cluster, rucheVersion(version));
   // The level can rise while a worker is down, so only the managers know whether it is still too low.
   const mayHaveRisen = member.role === 'worker' && levelError?.code === 'version-too-new';

@@ -105,7 +105,7 @@ export const registryCredentials = callMethod({
   timeoutMs: 10_000,
 });
 
-/** Streams a whole image from a manager to a node, in `docker save` format. Version 0.2 has no other way. */
+/** Streams a whole image from a manager to a node, in `docker save` format. */
 export const imageArchive = streamMethod({
   name: 'image.archive',
   callers: ['worker', 'manager'],

@@ -54,7 +54,7 @@ const assignedTask = object(
     HasSlot: bool,
     /** The required data of the task. */
     Volumes: list(plainObject<VolumeBinding>()),
-    /** The result of `signTask`, for a task that may still get a container. Older agents ignore it. */
+    /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
   },
 );
@@ -185,10 +185,10 @@ const trust = object(
 export type Trust = Static<typeof trust>;
 
 const retry = object({ manager: nodeId, afterMs: count });
-/** Where and when an agent should open its next session. Agents of version 0.3 ignore it, and use their own backoff. */
+/** Where and when an agent should open its next session. */
 export type SessionRetry = Static<typeof retry>;
 
-/** Present while managers are behind. The agent waits this much longer for them. Agents of version 0.3 ignore it. */
+/** Present while managers are behind. The agent waits this much longer for them. */
 const extraTimeoutMs = count;
 
 const managers = list(remoteManager);
@@ -228,7 +228,7 @@ export const agentMessageSchemas = {
       address: ipAddress,
       /** The fence of the assignments that the agent already has. */
       appliedFence: fence,
-      /** The endpoint records that the agent already has. Managers of version 0.2 ignore this and send all records. */
+      /** The endpoint records that the agent already has. */
       recordDigests: list(recordDigest, MAX_RECORD_DIGESTS),
     },
   ),
@@ -293,7 +293,7 @@ export const managerMessageSchemas = {
   assignments: object({ assignments }),
   /** No node sends new connections to these tasks anymore, so they can be stopped. */
   drained: object({ tasks: list(taskId) }),
-  /** A `CertificateUpdate` for the HTTP proxy. Only ingress nodes receive it, so the cluster has the level of 0.3. */
+  /** A `CertificateUpdate` for the HTTP proxy. Only ingress nodes receive it. */
   certificates: object(
     { put: list(object({ Host: text, Pem: text })) },
     { hosts: list(text), passwordFiles: list(object({ Secret: text, Data: text })) },

@@ -1,12 +1,15 @@
 import { expect, test } from 'vitest';
 import { ImageWorld, registryPin } from '../../../test/support/control/image-world.ts';
-import { type ContainerId, LEVEL_0_2 } from '../../model/index.ts';
+import type { ContainerId } from '../../model/index.ts';
 import { imageProblems } from './image-problems.ts';
 
-/** Creates a service from before the upgrade, whose two tasks report images that consist of these digits. */
+/** Creates a service whose tag no manager could resolve, and whose two tasks report images that consist of these digits. */
 function running(...digits: string[]) {
-  const world = new ImageWorld(LEVEL_0_2);
-  world.create('app:1');
+  const world = new ImageWorld();
+  world.create('app:1', { pin: registryPin('0') });
+  const stored = world.stored();
+  const Internal = { ...stored.Internal, Image: { State: 'unresolved', Reason: 'no route to host' } as const };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'service', object: { ...stored, Internal } }] }]);
   for (const [index, task] of world.running(world.stored().ID).entries()) {
     const ContainerStatus = { ContainerID: 'c' as ContainerId, ImageID: `sha256:${digits[index]?.repeat(64)}` };
     const object = { ...task, Status: { ...task.Status, ContainerStatus } };
@@ -24,7 +27,6 @@ test('reports replicas with different images until a forced update pins the tag'
       Hint: expect.stringContaining('docker service update --force web'),
     },
   ]);
-  world.upgrade();
   world.update((spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }), {
     pin: registryPin('3'),
   });

@@ -3,7 +3,6 @@ import type { Problem } from '../../contract/index.ts';
 import { isDirty, isKnownToRun } from '../../control/replicas/tasks/index.ts';
 import {
   imageReferenceOf,
-  isMutableReference,
   labelValue,
   nameOf,
   pinDigest,
@@ -43,11 +42,8 @@ export function imageProblems(view: View, service: Service): Problem[] {
     problems.push({ Reason: 'image', Message, Hint, Current: true, Count });
   if (Image?.State === 'pinned' && Image.Warning !== undefined)
     add(Image.Warning, `To resolve the tag again, run ${force}.`, 0);
-  if (Image?.State !== 'pinned' && isMutableReference(reference)) {
-    const cause =
-      Image?.State === 'unresolved'
-        ? `No manager could resolve the tag (${Image.Reason}), so each node did. Fix that, and run ${force}.`
-        : `The service was created before Ruche 0.3 pinned images. Once all nodes are upgraded, run ${force}.`;
+  if (Image?.State === 'unresolved') {
+    const cause = `No manager could resolve the tag (${Image.Reason}), so each node did. Fix that, and run ${force}.`;
     const tasks = [...view.tasksOfService(service.ID)].filter(
       (task) => isKnownToRun(view, task) && !isDirty(view, service, task),
     );
@@ -58,7 +54,7 @@ export function imageProblems(view: View, service: Service): Problem[] {
         cause,
         differing.length,
       );
-    const warnings = tasks.flatMap((task) => reportedText(task, 'ImageWarning') ?? []);
+    const warnings = tasks.flatMap(({ Status }) => Status.ContainerStatus?.ImageWarning ?? []);
     if (warnings[0] !== undefined) add(warnings[0], cause, warnings.length);
   }
   if (ImageWatchError !== undefined && labelValue(service.Spec, 'ruche.image.watch') !== undefined)
@@ -66,13 +62,7 @@ export function imageProblems(view: View, service: Service): Problem[] {
   return problems;
 }
 
-/** A manager of version 0.2 stores these fields without validating them, so a worker may have sent any type. */
-function reportedText({ Status }: Task, field: 'ImageID' | 'ImageWarning'): string | undefined {
-  const value = Status.ContainerStatus?.[field];
-  return typeof value === 'string' ? value : undefined;
-}
-
-const imageIdOf = (task: Task) => reportedText(task, 'ImageID');
+const imageIdOf = ({ Status }: Task) => Status.ContainerStatus?.ImageID;
 
 /** Returns the tasks of each architecture that has several images. One tag has another image for each architecture. */
 function findDifferingTasks(view: View, tasks: readonly Task[]): readonly Task[] {

@@ -17,7 +17,6 @@ import {
   nameOf,
   parseInstant,
   probeProblem,
-  reasonOf,
   type Service,
   serviceModeKind,
   type Task,
@@ -197,7 +196,7 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
 /** Explains a task that has failed or has not started yet. The most specific cause comes first. */
 function causeOfNotRunning(view: View, task: Task, now: Instant): Cause {
   const { State, Message, Err = '' } = task.Status;
-  const reason = reasonOf(task.Status);
+  const reason = task.Status.Reason;
   const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message);
   if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
     return { Reason: 'health', Message };
@@ -215,7 +214,7 @@ function causeOfWait(view: View, task: Task, now: Instant): Cause | undefined {
   if (probeCause !== undefined) return probeCause;
   const node = view.get('node', task.NodeID ?? '');
   const conditions = node === undefined ? [] : conditionsAgainst(view, node, task);
-  if (node !== undefined && conditions.length > 0 && !isHealthReason(reasonOf(task.Status))) {
+  if (node !== undefined && conditions.length > 0 && !isHealthReason(task.Status.Reason)) {
     const text = `waiting for ${nameOf('node', node)} (${describeConditions(conditions)})`;
     return {
       Reason: 'start',
@@ -300,8 +299,8 @@ function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): s
   if (State === 'new' || State === 'pending') return 'the task has not been scheduled yet';
   if (State === 'assigned') return 'the node has not accepted the task yet';
   if (State === 'accepted' || State === 'preparing') return 'the node is pulling the image or creating the container';
-  if (reasonOf(Status) === 'post-start-pending') return Message;
-  if (DesiredState !== 'ready') return isHealthReason(reasonOf(Status)) ? Message : 'the container is starting';
+  if (Status.Reason === 'post-start-pending') return Message;
+  if (DesiredState !== 'ready') return isHealthReason(Status.Reason) ? Message : 'the container is starting';
   return (Internal.StartAt ?? now) > now
     ? 'the restart delay has not passed yet'
     : 'the previous task is still stopping';

@@ -1,5 +1,4 @@
 import { assert, formatBytes, type Instant, messageOf, type RucheError } from '../../base/index.ts';
-import { LEVEL_0_2, LEVEL_0_3 } from '../../model/index.ts';
 import { packAssign, unpackAssign } from '../assign.ts';
 import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type Transaction } from '../change.ts';
 import { storeError } from '../errors.ts';
@@ -31,23 +30,19 @@ export type EntryHeader = Pick<Entry, 'epoch' | 'storeTime'>;
  * Encodes one transaction. Transactions are encoded separately, so that their sizes are known before they are batched
  * into an entry.
  *
- * @param featureLevel The cluster's feature level, which determines the formats that all managers can read.
  * @throws `transaction-too-large` above `MAX_TRANSACTION_BYTES` or `MAX_CHANGES`.
  */
-export function encodeTransaction(transaction: Transaction, featureLevel: number = LEVEL_0_2): Uint8Array {
+export function encodeTransaction(transaction: Transaction): Uint8Array {
   const { preconditions, changes } = transaction;
   const size = sizeOf(transaction);
   if (size > MAX_CHANGES) {
     throw storeError('transaction-too-large', { size: `${size} changes`, limit: `${MAX_CHANGES} changes` });
   }
-  const packsRanges = featureLevel >= LEVEL_0_3;
   const packed = changes.map((change) => {
     if (change.kind === 'assign') return packAssign(change);
-    return packsRanges && change.kind === 'put'
-      ? { ...change, object: packPorts(change.table, change.object) }
-      : change;
+    return change.kind === 'put' ? { ...change, object: packPorts(change.table, change.object) } : change;
   });
-  const body = packer.pack([packsRanges ? packPreconditions(preconditions) : preconditions, packed]);
+  const body = packer.pack([packPreconditions(preconditions), packed]);
   if (body.length > MAX_TRANSACTION_BYTES) {
     throw storeError('transaction-too-large', {
       size: `${formatBytes(body.length)}`,

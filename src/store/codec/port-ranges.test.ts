@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { LEVEL_0_2, LEVEL_0_3, type PortConfig, portKey, type Service } from '../../model/index.ts';
+import { LEVEL_0_4, type PortConfig, portKey, type Service } from '../../model/index.ts';
 import type { Transaction } from '../change.ts';
 import { perTable, type Tables } from '../tables.ts';
 import { decodeEntry, encodeTransaction, joinEntry } from './entry.ts';
@@ -33,8 +33,7 @@ const publishing = (ports: PortConfig[]): Transaction => ({
 const decode = (bytes: Uint8Array) => decodeEntry(joinEntry({ epoch: 1, storeTime: 0 }, [bytes])).transactions[0];
 
 test('a range of 10,000 ports takes about as many bytes as one port', () => {
-  const sizeOf = (count: number) =>
-    encodeTransaction(publishing(range(10_000, count, ['tcp', 'udp'])), LEVEL_0_3).length;
+  const sizeOf = (count: number) => encodeTransaction(publishing(range(10_000, count, ['tcp', 'udp']))).length;
   expect(sizeOf(10_000)).toBeLessThan(1.1 * sizeOf(1));
 });
 
@@ -45,7 +44,7 @@ test('decodes any mix of ranges to the same transaction', () => {
   fc.assert(
     fc.property(fc.array(fc.oneof(ranges, fc.constant([{ TargetPort: 80 }])), { maxLength: 5 }), (lists) => {
       const transaction = publishing(lists.flat());
-      expect(decode(encodeTransaction(transaction, LEVEL_0_3))).toEqual(transaction);
+      expect(decode(encodeTransaction(transaction))).toEqual(transaction);
     }),
     { numRuns: 40 },
   );
@@ -56,21 +55,17 @@ test('rejects a range that has no start or passes the last port', () => {
     expect(() => unpackPorts('template', { EndpointSpec: { Ports } })).toThrow('malformed');
 });
 
-test.each([
-  [LEVEL_0_2, false],
-  [LEVEL_0_3, true],
-])('packs entries and snapshots only if every node can read them (level %i)', async (FeatureLevel, isPacked) => {
+test('packs the ports of every kind in a snapshot', async () => {
   const ports = range(1, 500, ['udp']);
-  expect(encodeTransaction(publishing(ports), FeatureLevel).length < 2_000).toBe(isPacked);
   const tables = {
     ...perTable(() => []),
-    cluster: [{ Internal: { FeatureLevel } }],
+    cluster: [{ Internal: { FeatureLevel: LEVEL_0_4 } }],
     service: [serviceWith(ports)],
     template: [{ EndpointSpec: { Ports: ports } }],
     task: [{ Status: { PortStatus: { Ports: ports } } }],
   };
   const chunks = [...snapshotSlices({ index: 1, storeTime: 0, tables } as unknown as CapturedState)];
-  expect(Buffer.concat(chunks).length < 2_000).toBe(isPacked);
+  expect(Buffer.concat(chunks).length).toBeLessThan(2_000);
   const read: Partial<Record<keyof Tables, unknown[]>> = {};
   await readSnapshot(ReadableStream.from(chunks), (table, object) => {
     read[table] = [object];

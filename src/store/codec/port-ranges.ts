@@ -1,5 +1,5 @@
 /**
- * The compact form of port ranges in log entries and snapshots, from feature level 0.3.
+ * The compact form of port ranges in log entries and snapshots.
  *
  * The Docker API lists every port of a range, and a service has up to four copies of that list, so a range of 10,000
  * ports would not fit in an entry. In a packed list, the pair `[count, period]` stands for `count` items, each of which

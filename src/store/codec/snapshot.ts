@@ -1,5 +1,5 @@
 import type { Instant, RucheError } from '../../base/index.ts';
-import { kindNames, LEVEL_0_2, LEVEL_0_3 } from '../../model/index.ts';
+import { type Cluster, kindNames, requireReadableState } from '../../model/index.ts';
 import type { Rows } from '../contents.ts';
 import { storeError } from '../errors.ts';
 import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
@@ -46,13 +46,12 @@ export function captureState(rows: Rows, index: number, storeTime: Instant): Cap
 /** Lazily encodes a snapshot. Each chunk takes a few milliseconds, so the caller should yield between chunks. */
 export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
   yield headerChunk(state);
-  const packsRanges = (state.tables.cluster[0]?.Internal.FeatureLevel ?? LEVEL_0_2) >= LEVEL_0_3;
   let objects = 0;
   for (const table of kindNames) {
     const rows: readonly Tables[TableName][] = state.tables[table];
     for (let from = 0; from < rows.length; ) {
       const slice = sliceFrom(rows, from);
-      const packed = packsRanges ? slice.map((object) => packPorts(table, object)) : slice;
+      const packed = slice.map((object) => packPorts(table, object));
       yield new Uint8Array(packer.pack({ table, objects: packed }));
       from += slice.length;
       objects += slice.length;
@@ -61,7 +60,7 @@ export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
   yield new Uint8Array(packer.pack({ objects }));
 }
 
-/** Passes each object of a snapshot to `put`, table by table. Throws `snapshot-version` or `snapshot-corrupt`. */
+/** Passes each object of a snapshot to `put`, table by table. Throws `snapshot-version`, `snapshot-corrupt` or `state-too-old`. */
 export async function readSnapshot(
   chunks: AsyncIterable<Uint8Array>,
   put: (table: TableName, object: Tables[TableName]) => void,
@@ -84,7 +83,10 @@ export async function readSnapshot(
     }
     if (!isTableName(slice.table) || !Array.isArray(slice.objects))
       throw corruptSnapshot('a slice has an invalid table or object list');
-    // The cast is safe because a manager wrote this data and the WAL verifies its integrity.
+    // The casts are safe because a manager wrote this data and the WAL verifies its integrity.
+    // The cluster is the first table, so a state that is too old is refused before its unknown tables are reached.
+    if (slice.table === 'cluster')
+      for (const { Internal } of slice.objects as Cluster[]) requireReadableState(Internal);
     for (const object of slice.objects) put(slice.table, unpackPorts(slice.table, object as Tables[TableName]));
     objects += slice.objects.length;
   }

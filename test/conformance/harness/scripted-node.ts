@@ -70,7 +70,8 @@ function nextStatus(view: View, task: Task, now: number): TaskStatus | undefined
     Mounts = [],
   } = view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
   if (compareStates(State, 'ready') < 0) {
-    if (!images.has(Image)) return withStatus('rejected', 'preparing', { Err: `No such image: ${Image}` });
+    if (!images.has(Image))
+      return withStatus('rejected', 'preparing', { Err: `No such image: ${Image}`, ErrReason: 'image-unavailable' });
     const missing = Mounts.find((mount) => mount.Type === 'bind' && mount.Source?.startsWith('/nosuch'));
     if (missing === undefined) return withStatus('ready', 'prepared');
     const Err = `invalid mount config for type "bind": bind source path does not exist: ${missing.Source}`;
@@ -90,7 +91,7 @@ function nextStatus(view: View, task: Task, now: number): TaskStatus | undefined
   const ContainerStatus = { ContainerID: fakeContainerId(task), PID: 0, ExitCode };
   return script === 'completes'
     ? withStatus('complete', 'finished', { ContainerStatus })
-    : withStatus('failed', 'started', { ContainerStatus, Err: 'task: non-zero exit (3)' });
+    : withStatus('failed', 'started', { ContainerStatus, Err: 'task: non-zero exit (3)', ErrReason: 'exit' });
 }
 
 function inferScript(command: readonly string[]): Script {

@@ -10,7 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
-import { LEVEL_0_4 } from '../../../src/model/index.ts';
+import { LEVEL_0_5 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -20,7 +20,6 @@ import { buildPreviousRelease, withRelease } from '../../support/previous-releas
 import { runningTaskIds, startOldCluster } from '../../support/upgrade-lab.ts';
 
 const DOMAIN = 'shop.test';
-/** Version 0.4 does not give an operator this port by default. */
 const PORT = 81;
 const REQUEST_INTERVAL_MS = 100;
 
@@ -61,15 +60,15 @@ async function visit(host: string, ca: string): Promise<string> {
   return `${routed} ${await published.text()} ${fingerprint}`;
 }
 
-describe('an application that version 0.3.0 has deployed', withRelease('0.3.0'), () => {
+describe('an application that version 0.4.0 has deployed', withRelease('0.4.0'), () => {
   test('keeps its volumes, ports, routes, certificates and backups in an upgrade', requiresRestic, async () => {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
-    const oldRelease = { version: '0.3.0', program: await buildPreviousRelease('0.3.0') };
+    const oldRelease = { version: '0.4.0', program: await buildPreviousRelease('0.4.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 1);
     const socket = swarm.socketOf('node1');
-    const { ruche, tryRuche, docker, snapshots } = commandsOn(() => socket);
+    const { ruche, snapshots } = commandsOn(() => socket);
     const oldRuche = (line: string) =>
       succeed(process.execPath, [oldRelease.program, ...line.split(' ')], { env: { DOCKER_HOST: `unix://${socket}` } });
     const inside = (service: string, script: string) => ruche(`exec -n shop_${service} sh -c`, [script]);
@@ -100,16 +99,12 @@ describe('an application that version 0.3.0 has deployed', withRelease('0.3.0'),
 
     const tasks = await runningTaskIds(swarm);
     for (const host of swarm.hosts) await install(newRelease, host);
-    await expect.poll(featureLevel).toBe(LEVEL_0_4);
-    await expect.poll(() => tryRuche('volume inspect shop_data')).toMatchObject({ status: 0 });
+    await expect.poll(featureLevel).toBe(LEVEL_0_5);
     expect(await runningTaskIds(swarm)).toEqual(tasks);
 
-    // Only the service whose anonymous volume becomes data is restarted.
-    const otherTasks = await docker('service ps --quiet shop_db shop_web');
-    const plan = await ruche(deploy);
-    expect(plan).toContain('shop_files: /data is the volume shop_files.data');
-    expect(plan).toMatch(/update shop_files: replaces 1 task/);
-    expect(await docker('service ps --quiet shop_db shop_web')).toBe(otherTasks);
+    // The new version reads the same file in the same way.
+    await ruche(deploy);
+    expect(await runningTaskIds(swarm)).toEqual(tasks);
     for (const service of ['db', 'files']) expect(await inside(service, 'cat /data/row')).toBe('current');
     ended.abort();
     await Promise.all(clients);

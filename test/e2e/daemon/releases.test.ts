@@ -18,8 +18,6 @@ test('a released version has a fixture, which `npm run release-fixture` records'
 
 describe.each(releases)('an upgrade from version %s', (release) => {
   const fixture = join(RELEASES, release);
-  /** Since version 0.3.0, a fixture has a deployed stack with a route, a registry login and a destination for notifications. */
-  const hasStack = release !== '0.2.0';
 
   /** Starts a daemon on the state that a script creates, and checks its objects and its user. */
   async function startAfter(script: string) {
@@ -36,13 +34,11 @@ describe.each(releases)('an upgrade from version %s', (release) => {
     const shell = (line: string) => shellOn(daemon, network, line);
     const fingerprint = /sha256:\w+/.exec(await shell('ruche endpoint enable'))?.[0];
     await shell(`echo "$PASSWORD" | ruche login 127.0.0.1 --fingerprint ${fingerprint} -u alice --password-file -`);
-    if (hasStack) {
-      expect(await shell('ruche registry ls')).toMatch(/^registry\.example\.com .* deploy\b/m);
-      expect(await shell('ruche notify ls')).toMatch(/^ops /m);
-      // The exit status is 2, because the route has no task.
-      expect(await shell('ruche ingress status || test $? = 2')).toContain('app.example.com');
-      expect(await shell('ruche stack history app')).toMatch(/^1 .* succeeded\n2\* .* succeeded$/m);
-    }
+    expect(await shell('ruche registry ls')).toMatch(/^registry\.example\.com .* deploy\b/m);
+    expect(await shell('ruche notify ls')).toMatch(/^ops /m);
+    // The exit status is 2, because the route has no task.
+    expect(await shell('ruche ingress status || test $? = 2')).toContain('app.example.com');
+    expect(await shell('ruche stack history app')).toMatch(/^1 .* succeeded\n2\* .* succeeded$/m);
     return { daemon, shell };
   }
 
@@ -56,16 +52,14 @@ describe.each(releases)('an upgrade from version %s', (release) => {
     expect(await shell('docker service ps job --format {{.CurrentState}}')).toMatch(/^Complete .*$/);
   });
 
-  if (hasStack) {
-    test('rolls a stack back to a revision of that version', async () => {
-      const { daemon, shell } = await startAfter(`tar -xzf ${fixture}/state.tar.gz`);
-      await shell('ruche stack rollback --yes app 1');
-      // The recorded command does not open the port of its route, so its task would never be ready.
-      await shell('docker service update --detach --replicas 1 --args "/busybox httpd -f" app_site');
-      await waitForReplicas(daemon, 'app_site');
-      expect(await shell('ruche exec -n app_site /busybox cat /run/secrets/key')).toBe('first');
-    });
-  }
+  test('rolls a stack back to a revision of that version', async () => {
+    const { daemon, shell } = await startAfter(`tar -xzf ${fixture}/state.tar.gz`);
+    await shell('ruche stack rollback --yes app 1');
+    // The recorded command does not open the port of its route, so its task would never be ready.
+    await shell('docker service update --detach --replicas 1 --args "/busybox httpd -f" app_site');
+    await waitForReplicas(daemon, 'app_site');
+    expect(await shell('ruche exec -n app_site /busybox cat /run/secrets/key')).toBe('first');
+  });
 
   test('restores its backup', async () => {
     const { shell } = await startAfter(

@@ -7,9 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
-import { setHeartbeat } from '../../support/heartbeat.ts';
 import { send, type Target } from '../../support/ingress/client.ts';
 import {
   appAt,
@@ -23,7 +21,6 @@ import {
 } from '../../support/ingress/random-releases.ts';
 import { routeLabels } from '../../support/ingress/records.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
-import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const BUNDLE = 'dist/ruche.mjs';
@@ -246,43 +243,5 @@ describe('a release', LONG, () => {
       );
       expect(await Promise.all(URLS.map(get))).toEqual(expected);
     }
-  });
-});
-
-describe('an upgrade from 0.3.0', {
-  ...LONG,
-  ...withRelease('0.3.0'),
-}, () => {
-  const name = `routes-old-${process.pid}`;
-  const lab = (program: string, line: string) =>
-    succeed(process.execPath, [program, 'lab', ...line.split(' '), '--lab', name]);
-  let previous: string;
-
-  beforeAll(async () => {
-    previous = await buildPreviousRelease('0.3.0');
-    await lab(previous, 'up --managers 1 --workers 1');
-    swarm = await LabSwarm.attach(name);
-    await importBusybox({ socket: swarm.socketOf('node1') });
-    await setHeartbeat(swarm.socketOf('node1'), 'long');
-  }, 700_000);
-  afterAll(() => lab(BUNDLE, 'down'));
-
-  test('restarts no task and loses no request, even if the service has a dead route and a wrong port label', async () => {
-    await ruche('ingress enable', previous);
-    const web = app('v1', { 'dead.host': 'dead.test', 'dead.port': 81, 'dead.tls': 'off' });
-    expect(await deploy({ web }, '2m', previous)).toMatchObject({ status: 0 });
-    await expect.poll(() => visit()).toBe('v1');
-    // That version ignores this change.
-    await docker('service update --detach --label-add ruche.http.port=82 shop_web');
-    const tasks = await taskIds();
-    const upgrade = async () => {
-      for (const host of swarm.hosts) await lab(BUNDLE, `restart ${host}`);
-      const status = async () => (await ruche('status')).stdout;
-      await expect.poll(status).toContain('serves dead.test/, shop.test/: the proxy cannot connect');
-      return { tasks: await taskIds() };
-    };
-    expect(await underTraffic(upgrade)).toMatchObject({ tasks, seen: ['v1'] });
-    const moved = app('v2', { listen: 4000, port: 4000, startSeconds: 4 });
-    expect(await underTraffic(() => deploy({ web: moved }))).toMatchObject({ status: 0, seen: ['v1', 'v2'] });
   });
 });

@@ -1,4 +1,4 @@
-// Applies the records of a hostile node to real kernels. A manager of version 0.2 forwards them without checking.
+// Applies the records of a hostile node to real kernels. Nodes must not rely on the managers' checks.
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,25 +1,23 @@
-// The data of Compose projects, on one node that starts with version 0.3. The tests build on each other.
+// The data of Compose projects, on one node. The tests build on each other.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandsOn } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
-import { succeed, waitFor } from '../../support/command.ts';
+import { succeed } from '../../support/command.ts';
 import { IDLE, runInTask, trackFiles, writeProjectFile } from '../../support/compose/project-directory.ts';
 import { setHeartbeat } from '../../support/heartbeat.ts';
 import { lab } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
-import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
 
 const LAB = `data-${process.pid}`;
 
-describe('a cluster that is upgraded from 0.3', withRelease('0.3.0'), () => {
+describe('the data of Compose projects', () => {
   let root: string;
   let swarm: LabSwarm;
-  let oldProgram: string;
   const socket = () => swarm.socketOf('node1');
-  const { ruche, tryRuche } = commandsOn(socket);
+  const { ruche } = commandsOn(socket);
   const write = (path: string, content: string, mode?: number) => writeProjectFile(root, path, content, mode);
   const inside = async (stack: string, script: string) =>
     (await runInTask(socket(), `${stack}_app`, script)).replaceAll('\n', ' ');
@@ -32,8 +30,7 @@ describe('a cluster that is upgraded from 0.3', withRelease('0.3.0'), () => {
 
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'ruche-e2e-data-'));
-    oldProgram = await buildPreviousRelease('0.3.0');
-    await succeed(process.execPath, [oldProgram, 'lab', 'up', '--lab', LAB, '--managers', '1', '--workers', '0']);
+    await succeed(process.execPath, ['dist/ruche.mjs', 'lab', 'up', '--lab', LAB, '--managers', '1', '--workers', '0']);
     swarm = await LabSwarm.attach(LAB);
     await setHeartbeat(socket(), 'long');
     await importImages({ socket: socket() }, { 'app:1': ['VOLUME /declared'] });
@@ -43,23 +40,17 @@ describe('a cluster that is upgraded from 0.3', withRelease('0.3.0'), () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  test('a stack that 0.3 deployed keeps its data through a deployment and a rollback to its old revision', async () => {
+  test('a stack keeps its data through a deployment and a rollback', async () => {
     write('old/conf/site', 'site\n');
     write('old/conf/key', 'key\n', 0o600);
     write('old/settings', 'settings\n');
     write('host/row', '');
     const mounts = ['data:/named', '/anonymous', `${root}/host:/host`, './conf:/conf:ro', './settings:/settings'];
-    await succeed(process.execPath, [oldProgram, ...project('old', mounts).split(' ')], {
-      env: { DOCKER_HOST: `unix://${socket()}` },
-    });
+    await ruche(project('old', mounts));
     await inside('old', 'for name in named anonymous declared host; do echo $name > /$name/row; done');
     const read = () => inside('old', 'cat /*/row /conf/* /settings');
     const expected = 'anonymous declared host named key site settings';
 
-    await swarm.restart();
-    await waitFor('the volume is adopted', async () => (await tryRuche('volume inspect old_data')).status === 0);
-    await ruche(project('old', mounts));
-    expect(await read()).toBe(expected);
     // The directory ./data must not be taken for the volume "data".
     await ruche(project('old', [...mounts, './data:/relative']));
     expect(await read()).toBe(expected);

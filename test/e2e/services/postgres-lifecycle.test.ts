@@ -68,7 +68,7 @@ function startWriter(swarm: LabSwarm, database: string) {
   };
 }
 
-describe('PostgreSQL under writes', withRelease('0.3.0'), () => {
+describe('PostgreSQL under writes', withRelease('0.4.0'), () => {
   test('keeps every committed row through an upgrade, a rename, a removal, a drain and a move', {
     ...requiresPostgres,
     timeout: 1_200_000,
@@ -79,9 +79,9 @@ describe('PostgreSQL under writes', withRelease('0.3.0'), () => {
       await rm(directory, { recursive: true });
     }, WAIT_MS);
     const up = ['lab', 'up', '--lab', LAB, '--managers', '1', '--workers', '2'];
-    await succeed(process.execPath, [await buildPreviousRelease('0.3.0'), ...up], { timeoutMs: WAIT_MS });
+    await succeed(process.execPath, [await buildPreviousRelease('0.4.0'), ...up], { timeoutMs: WAIT_MS });
     const swarm = await LabSwarm.attach(LAB);
-    const { ruche, tryRuche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));
+    const { ruche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));
     const deploy = async (suffix: string) => {
       await writeFile(join(directory, 'compose.json'), composeFile(suffix));
       return await ruche(`deploy --name shop -f ${directory}/compose.json --pull never --yes`);
@@ -96,11 +96,6 @@ describe('PostgreSQL under writes', withRelease('0.3.0'), () => {
 
     const first = await runningTask('shop_named');
     await labOk(['restart', '--lab', LAB], { timeoutMs: WAIT_MS });
-    await waitFor(
-      'the volume is adopted',
-      async () => (await tryRuche('volume inspect shop_data')).status === 0,
-      WAIT_MS,
-    );
     await deploy('');
     expect(await runningTask('shop_named')).toEqual(first);
     await expectAllRows('the upgrade');

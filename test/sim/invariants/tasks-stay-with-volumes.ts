@@ -9,7 +9,6 @@ import {
   type Task,
   type VolumeRecord,
   volumeAffinityOf,
-  volumeLocationId,
 } from '../../../src/model/index.ts';
 import type { Commit, View } from '../../../src/store/index.ts';
 import { DATA_STACK } from '../workload/data.ts';
@@ -31,7 +30,7 @@ export const tasksStayWithVolumes: Invariant = {
     /** The last task that ran in each slot, tracked independently of the records in the store. */
     const lastRan = new Map<string, { readonly task: Task; readonly seenAt: number }>();
     const record = (task: Task, seenAt: number) => {
-      const key = volumeLocationId(task.ServiceID, task.Slot);
+      const key = `${task.ServiceID}:${task.Slot}`;
       const hasRun = runningSince(task) !== undefined || task.Status.State === 'complete';
       if (hasRun && task.Version.Index > (lastRan.get(key)?.task.Version.Index ?? 0))
         lastRan.set(key, { task, seenAt });
@@ -47,7 +46,7 @@ export const tasksStayWithVolumes: Invariant = {
             discarded.add(changed.id);
           if (changed.table !== 'task' || changed.after === undefined || !hasVolume(view, changed.after)) continue;
           const task = changed.after;
-          const last = lastRan.get(volumeLocationId(task.ServiceID, task.Slot));
+          const last = lastRan.get(`${task.ServiceID}:${task.Slot}`);
           // The scheduler may have decided before it could see a status that was committed just before its decision.
           const isKnown = last !== undefined && commit.storeTime - last.seenAt > 2_000;
           if (isKnown && isNewAssignment(changed.before, task) && hasData(last.task))

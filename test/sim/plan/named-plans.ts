@@ -1,4 +1,3 @@
-import { LEVEL_0_4 } from '../../../src/model/index.ts';
 import { clusterPlan } from './cluster-plan.ts';
 import { defaultPlan } from './default-plan.ts';
 import type { Fault } from './fault.ts';
@@ -73,7 +72,7 @@ export const lifecyclePlan: Plan = {
 export const stackPlan: Plan = {
   ...clusterPlan(3),
   name: 'stacks',
-  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_4 },
+  cluster: clusterPlan(3).cluster,
   faultPhaseMs: 180_000,
   workload: { everyMs: 20_000, services: [0, 2], membershipEveryMs: 60_000, stackEveryMs: 9_000 },
 };
@@ -82,7 +81,7 @@ export const stackPlan: Plan = {
 export const budgetPlan: Plan = {
   ...clusterPlan(3),
   name: 'budget',
-  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_4 },
+  cluster: clusterPlan(3).cluster,
   workload: { ...clusterPlan(3).workload, hasBudgets: true },
 };
 
@@ -90,7 +89,7 @@ export const budgetPlan: Plan = {
 const automationPlan: Plan = {
   ...clusterPlan(3),
   name: 'automation',
-  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_4 },
+  cluster: clusterPlan(3).cluster,
   workload: { ...clusterPlan(3).workload, hasAutomation: true },
 };
 
@@ -101,7 +100,7 @@ const automationPlan: Plan = {
 export const singleWriterPlan: Plan = {
   ...basePlan,
   name: 'single-writer',
-  cluster: { ...withWorkers(2), featureLevel: LEVEL_0_4 },
+  cluster: withWorkers(2),
   faultPhaseMs: 300_000,
   workload: { everyMs: 10_000, services: 4, isExclusive: true },
   faults: [
@@ -122,7 +121,7 @@ export const singleWriterPlan: Plan = {
 export const dataPlan: Plan = {
   ...basePlan,
   name: 'data',
-  cluster: { ...withWorkers(2), featureLevel: LEVEL_0_4 },
+  cluster: withWorkers(2),
   faultPhaseMs: 240_000,
   workload: { everyMs: 20_000, services: 1, dataEveryMs: 4_000 },
   faults: [
@@ -138,7 +137,7 @@ export const dataPlan: Plan = {
 const affinityPlan: Plan = {
   ...defaultPlan,
   name: 'affinity',
-  cluster: { ...defaultPlan.cluster, featureLevel: LEVEL_0_4 },
+  cluster: defaultPlan.cluster,
   workload: { ...defaultPlan.workload, hasAffinity: true },
 };
 

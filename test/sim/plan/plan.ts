@@ -76,7 +76,6 @@ export const planSchema = Type.Object(
         slowFollowerEntries: Type.Optional(Type.Integer({ minimum: 1 })),
         historyLimit: Type.Integer(),
         /** The feature level that the hosts support at the start. The default is the first one. */
-        featureLevel: Type.Optional(Type.Integer({ minimum: 1 })),
       },
       { additionalProperties: false },
     ),

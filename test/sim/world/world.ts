@@ -19,7 +19,7 @@ import { Network } from './network.ts';
 import type { Observer } from './observer.ts';
 import { buildNode, Registrar } from './registrar.ts';
 import type { Seams } from './seams.ts';
-import { installRequiredVersion, versionForLevel } from './versions.ts';
+import { installRequiredVersion } from './versions.ts';
 
 /** Delay before systemd restarts a daemon that has exited. */
 const RESTART_DELAY: Micros = ms(1_000);
@@ -124,7 +124,6 @@ export class World {
         },
         count,
       });
-      if (plan.cluster.featureLevel !== undefined) host.version = versionForLevel(plan.cluster.featureLevel);
       this.hosts.set(name, host);
     }
     const initialManagers = [...this.hosts.values()]

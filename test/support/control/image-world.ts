@@ -1,13 +1,6 @@
 import { expect } from 'vitest';
 import { type ServiceRequest, serviceCreation, serviceRollback, serviceUpdate } from '../../../src/control/index.ts';
-import {
-  type FeatureLevel,
-  type ImagePin,
-  LEVEL_0_3,
-  pinOf,
-  type Service,
-  type ServiceSpec,
-} from '../../../src/model/index.ts';
+import { type ImagePin, pinOf, type Service, type ServiceSpec } from '../../../src/model/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { World } from './world.ts';
@@ -25,20 +18,13 @@ const ROLLOUT_SECONDS = 60;
 export class ImageWorld extends World {
   readonly #random = new SeededRandom(56);
 
-  constructor(level: FeatureLevel = LEVEL_0_3) {
+  constructor() {
     super();
     this.addNodes(2);
-    this.upgrade(level);
   }
 
   get writeContext() {
     return { now: this.view.storeTime, random: this.#random };
-  }
-
-  upgrade(FeatureLevel: FeatureLevel = LEVEL_0_3): void {
-    const cluster = this.view.cluster() ?? expect.unreachable('no cluster');
-    const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel } };
-    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
   }
 
   stored(): Service {

@@ -18,10 +18,10 @@ import {
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import {
   type ContainerSpec,
+  featureLevels,
   type ImagePin,
   imageReferenceOf,
   isInProgress,
-  LEVEL_0_4,
   type RevisionRecord,
   type Service,
   type ServiceSpec,
@@ -62,7 +62,7 @@ export function job(key: string, image: string, options: ServiceOptions = {}): R
  * `job:2` complete, `job:bad` and `crash:1` exit with 1, `missing:1` cannot be pulled, and `slow:1` takes a minute to start.
  */
 export class StackWorld extends World {
-  constructor(seed?: number, level: number = LEVEL_0_4) {
+  constructor(seed?: number, level: number = featureLevels.NewestLevel) {
     super(seed);
     this.addNodes(3);
     this.setFeatureLevel(level);

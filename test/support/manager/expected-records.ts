@@ -8,9 +8,7 @@ import {
 import {
   candidateNodes,
   type EndpointRecord,
-  hasFeatureLevel,
   INGRESS,
-  LEVEL_0_4,
   type Network,
   type NodeId,
   type ServiceId,
@@ -28,7 +26,7 @@ export function* recordsForNetwork(view: View, network: Network, nodeId: NodeId)
   const networkEntry = networkRecord(view, network);
   if (networkEntry === undefined) return;
   yield networkEntry;
-  const candidates = hasFeatureLevel(view, LEVEL_0_4) ? candidateNodes(view.cluster()?.Spec, view.list('node')) : [];
+  const candidates = candidateNodes(view.cluster()?.Spec, view.list('node'));
   const hosts = new Set(candidates.map(({ ID }) => ID));
   for (const record of workloadRecords(view, network)) {
     if (record.Kind === 'task') hosts.add(record.NodeID);

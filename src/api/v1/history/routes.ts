@@ -166,7 +166,7 @@ function describeGap({ After, From, Until }: Gap, isCopying: boolean): Period {
       Until,
       Reason: 'this manager did not record that period, and it could not copy it from another one',
     };
-  const Reason = 'no current manager recorded that period, as is normal after an upgrade from Ruche 0.2 or a restore';
+  const Reason = 'no current manager recorded that period, as is normal after a restore';
   return { From, Until, Reason, IsStart: true };
 }
 

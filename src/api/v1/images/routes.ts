@@ -1,8 +1,7 @@
 import type { UploadRequest } from '../../../contract/index.ts';
 import { controlError, uploadCreation } from '../../../control/index.ts';
-import { imageUploadId, isImageName, LEVEL_0_3, normalImageTag } from '../../../model/index.ts';
+import { imageUploadId, isImageName, normalImageTag } from '../../../model/index.ts';
 import { catalogImages, describeUpload, visibleUses } from '../../../status/index.ts';
-import { requireFeature } from '../../../store/index.ts';
 import { requestedStack } from '../../access/requests.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
@@ -50,7 +49,7 @@ function parseName(text: string): string {
 }
 
 async function requireUploads({ swarm, imageCopies }: ApiPorts, { signal }: Exchange): Promise<ImagesPort> {
-  requireFeature(await consistentView(swarm, signal), { name: 'uploading an image', level: LEVEL_0_3 });
+  await consistentView(swarm, signal);
   const port = imageCopies?.();
   if (port === undefined) throw apiError('manager-not-ready');
   return port;

@@ -1,7 +1,6 @@
 import type { RegistryLoginRequest } from '../../../contract/index.ts';
 import { controlError, registryLoginCreation } from '../../../control/index.ts';
 import {
-  LEVEL_0_3,
   parseRegistryHost,
   type RegistryAccount,
   registryCredentialsOf,
@@ -9,7 +8,6 @@ import {
   registryServerAddress,
 } from '../../../model/index.ts';
 import { describeLogin, registryLogins } from '../../../status/index.ts';
-import { requireFeature } from '../../../store/index.ts';
 import { requestedStack } from '../../access/requests.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
@@ -51,7 +49,7 @@ async function login({ swarm, registries }: ApiPorts, exchange: Exchange, reques
   const Registry = parseRegistry(request.Registry);
   const id = registryLoginId(Stack, Registry);
   exchange.subject = { id, name: Registry };
-  requireFeature(await consistentView(swarm, signal), { name: 'a registry login', level: LEVEL_0_3 });
+  await consistentView(swarm, signal);
   if (registries === undefined) throw apiError('manager-not-ready');
   // The password is stored instead of an identity token from the registry, because that token may expire.
   const account = await accountOf(registries, { ...request, Registry }, signal);

@@ -72,12 +72,15 @@ function describeRun(view: View, service: Service): RunStatus {
   return { ...identity, TaskID: task.ID, Container: taskName(view, task), ...(Node && { Node }), ...stateOf(task) };
 }
 
-function stateOf(task: Task): Pick<RunStatus, 'State' | 'Message' | 'ExitCode'> {
+function stateOf(task: Task): Pick<RunStatus, 'State' | 'Message' | 'ExitCode' | 'OutOfMemory'> {
   const { State, Message, Err, ContainerStatus } = task.Status;
   const isOwnExit = endedOnItsOwn(task) && (State === 'complete' || isExitReason(errorReasonOf(task.Status)));
   const detail = Err === undefined ? {} : { Message: Err };
-  if (isOwnExit)
-    return { State: 'exited', ExitCode: State === 'complete' ? 0 : ContainerStatus?.ExitCode || 1, ...detail };
+  if (isOwnExit) {
+    const ExitCode = State === 'complete' ? 0 : ContainerStatus?.ExitCode || 1;
+    const isOutOfMemory = errorReasonOf(task.Status) === 'exit-out-of-memory';
+    return { State: 'exited', ExitCode, ...(isOutOfMemory && { OutOfMemory: true }), ...detail };
+  }
   if (isTerminal(State) && State !== 'shutdown') return { State: 'aborted', Message: Err ?? Message };
   // A command can exit with 0 after a stop signal, although it has not done its work.
   if (State === 'shutdown' || (task.DesiredState !== 'ready' && task.DesiredState !== 'complete'))

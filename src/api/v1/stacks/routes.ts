@@ -17,14 +17,13 @@ import {
   clockOffsetMs,
   encodeJson,
   isInProgress,
-  LEVEL_0_3,
   proxySettings,
   type RevisionRecord,
   STACK_NAME,
   type StoredStack,
   stackId,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
@@ -80,7 +79,7 @@ async function deploy(
   exchange: Exchange,
   body: RequestOf<'POST /stacks/{name}/deploy'>,
 ) {
-  requireFeature(requireManager(ports.swarm).view(), { name: 'deploying a stack', level: LEVEL_0_3 });
+  requireManager(ports.swarm);
   // The specs together may cost as much to check as one spec of the Docker API.
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
     throw apiError('body-too-large', { limitBytes: MAX_SPEC_BYTES });

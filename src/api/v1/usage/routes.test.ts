@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type AccessApi, startAccessApi } from '../../../../test/support/access.ts';
 
 let api: AccessApi;
-let isOldVersion = false;
+const isOldVersion = false;
 beforeAll(async () => {
   api = await startAccessApi(undefined, {
     usage: {
@@ -26,11 +26,6 @@ test.each([
   const { StepSeconds, Samples } = await read(window);
   expect(StepSeconds).toBe(step);
   expect(Date.parse(Samples[1].Time) - Date.parse(Samples[0].Time)).toBe((window - step) * 1_000);
-});
-
-test('a node that ignores the step is reported as missing, and its samples are not taken for means', async () => {
-  isOldVersion = true;
-  expect(await read(7_200)).toMatchObject({ Samples: [], Missing: [{ Error: expect.stringContaining('one hour') }] });
 });
 
 test.each(['services/shop_web/usage?window=604801', 'tasks/shop_web.1/usage?window=3601'])('rejects %s', (path) =>

@@ -172,8 +172,6 @@ async function gather(
         const report = clock.now() < deadline ? await usage.queryUsage(ID, query) : undefined;
         if (report === undefined)
           missing.push({ ID, Error: 'the node was not queried, because other nodes took too long' });
-        else if (report.stepMs !== query.stepMs)
-          missing.push({ ID, Error: 'the node or its manager runs a version that keeps only one hour' });
         else add(report, ID);
       } catch (error) {
         missing.push({ ID, Error: messageOf(error) });

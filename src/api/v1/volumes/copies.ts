@@ -8,18 +8,10 @@ import {
   replicasWithVolumes,
   volumeMountsOn,
 } from '../../../control/index.ts';
-import { isHostPath, LEVEL_0_4, type Permissions, type VolumeRecord } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
-import type { Exchange } from '../../http/exchange.ts';
-import { consistentView } from '../../manager/manager-access.ts';
+import { isHostPath, type Permissions, type VolumeRecord } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findVolumes } from './inventory.ts';
-
-export async function viewWithRecords({ swarm }: ApiPorts, { signal }: Exchange): Promise<View> {
-  const view = await consistentView(swarm, signal);
-  requireFeature(view, { name: 'volume records', level: LEVEL_0_4 });
-  return view;
-}
 
 type Copy = Pick<VolumeRecord, 'Name' | 'NodeID' | 'Hostname' | 'Stack'>;
 

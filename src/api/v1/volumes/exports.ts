@@ -14,10 +14,11 @@ import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { json, prefetchFirst } from '../../http/response.ts';
+import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
-import { chooseCopy, findCopies, replicasMounting, viewWithRecords } from './copies.ts';
+import { chooseCopy, findCopies, replicasMounting } from './copies.ts';
 
 /** Each export keeps a process for as long as its client reads. */
 const MAX_EXPORTS_PER_USER = 2;
@@ -57,7 +58,7 @@ async function planExport(ports: ApiPorts, exchange: Exchange) {
   const [Name, Node] = [exchange.query.get('name') ?? '', exchange.query.get('node')];
   if (!VOLUME_NAME.test(Name))
     throw invalid('that is not the name of a volume; to save a host path, copy it from its node');
-  const view = await viewWithRecords(ports, exchange);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const { copies, volumes } = await findCopies(ports, view, Name, exchange.signal);
   const current = [...view.find('volumeRecord', 'volume', Name)].filter((record) => !isLeftBehind(record));
   // What a move has left behind is exported only if the request names its node.

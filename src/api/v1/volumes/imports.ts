@@ -27,7 +27,6 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
-import { viewWithRecords } from './copies.ts';
 import { describeRestore } from './restores.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
@@ -54,7 +53,7 @@ function decide(view: View, { query, identity }: Exchange): RestorePlan {
 }
 
 async function describeImport(ports: ApiPorts, exchange: Exchange): Promise<TransferPlan> {
-  const view = await viewWithRecords(ports, exchange);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const { spec, services, restarted, moved, warnings } = decide(view, exchange);
   const { NodeID, Hostname } = spec;
   const name = exchange.query.get('name');

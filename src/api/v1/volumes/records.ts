@@ -34,7 +34,7 @@ import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
-import { chooseCopy, findCopies, replicasMounting, viewWithRecords } from './copies.ts';
+import { chooseCopy, findCopies, replicasMounting } from './copies.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 /** Deleting a volume visits every file. */
@@ -82,7 +82,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
 async function removeVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {
   const { signal, identity } = exchange;
   const { Name } = request;
-  const view = await viewWithRecords(ports, exchange);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const { copies, volumes } = await findCopies(ports, view, Name, signal);
   const copy = chooseCopy(view, copies, request, identity?.permissions);
   const { NodeID } = copy;
@@ -123,7 +123,7 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
 async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {
   const { swarm, clock, random } = ports;
   const { signal, identity } = exchange;
-  const view = await viewWithRecords(ports, exchange);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const record = chooseCopy(view, resettableRecords(view, request), request, identity?.permissions);
   const users = servicesOfRecord(view, record);
   const reference = authorizeVolumeAccess(view, identity?.permissions, record, users);

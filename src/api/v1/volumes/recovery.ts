@@ -21,12 +21,11 @@ import {
   CLUSTER_RESTORE_ID,
   type ClusterRestore,
   clockOffsetMs,
-  LEVEL_0_4,
   nameOf,
   parseInstant,
 } from '../../../model/index.ts';
 import { describeRecoveries } from '../../../status/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -194,7 +193,6 @@ async function recoverNode(ports: ApiPorts, exchange: Exchange, isDryRun: boolea
     throw invalid(`${nameOf('node', node)} is not down, so it has newer data than its backups; use --move-to instead`);
   };
   const initial = await consistentView(swarm, signal);
-  requireFeature(initial, { name: 'recovering a node', level: LEVEL_0_4 });
   findLostNode(initial);
   const ClusterID = initial.cluster()?.ID ?? '';
   const { all, warnings } = await listForRecovery(ports, repositoryAccess(initial), signal);

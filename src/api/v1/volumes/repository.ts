@@ -11,14 +11,13 @@ import {
   type BackupLocation,
   clockOffsetMs,
   DEFAULT_RETENTION,
-  LEVEL_0_3,
   newId,
   parseBackupLocation,
   parseCron,
   type RepositoryCredentials,
   timestamp,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
@@ -53,7 +52,6 @@ async function setRepository(ports: ApiPorts, exchange: Exchange, request: Repos
   const Location = location.text;
   exchange.subject = { id: undefined, name: Location };
   const view = await consistentView(ports.swarm, signal);
-  requireFeature(view, { name: 'a backup repository', level: LEVEL_0_3 });
   requireNoRehearsal(view);
   const stored = findRepository(view);
   const current = stored?.Spec.Location === Location ? stored : undefined;

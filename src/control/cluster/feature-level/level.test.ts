@@ -32,61 +32,50 @@ function createCluster(
 
 test('raises the level when the last node is upgraded, and records the version that supports it', () => {
   const { world, managers, workers } = createCluster(3, 2);
-  for (const node of [...managers, ...workers].slice(0, -1)) install(world, node, '0.2.0', [1, 2]);
-  expect(levelOf(world)).toEqual([1, undefined]);
-  install(world, workers[1] as Node, '0.2.1', [1, 2]);
-  expect(levelOf(world)).toEqual([2, '0.2.0']);
-});
-
-test('gives an upgraded cluster a key for log signatures, which later levels keep', () => {
-  const { world, managers } = createCluster(1, 0);
-  const keyOf = () => world.view.cluster()?.Internal.LogKey;
-  expect(keyOf()).toBeUndefined();
-  install(world, managers[0] as Node, '0.3.0', [1, 2]);
-  const key = keyOf();
-  expect(key).toMatch(/^\w{50}$/);
-  install(world, managers[0] as Node, '0.4.0', [1, 3]);
-  expect([levelOf(world), keyOf()]).toEqual([[3, '0.4.0'], key]);
+  for (const node of [...managers, ...workers].slice(0, -1)) install(world, node, '0.5.0', [3, 4]);
+  expect(levelOf(world)).toEqual([3, undefined]);
+  install(world, workers[1] as Node, '0.5.1', [3, 4]);
+  expect(levelOf(world)).toEqual([4, '0.5.0']);
 });
 
 test('a down manager blocks the level from rising, but a down worker does not', () => {
   const { world, managers, workers } = createCluster(3, 1);
   const [first, second, third] = managers as [Node, Node, Node];
   const [worker] = workers as [Node];
-  for (const node of [first, second]) install(world, node, '0.2.0', [1, 2]);
+  for (const node of [first, second]) install(world, node, '0.5.0', [3, 4]);
   for (const { ID } of [third, worker]) world.setState(ID, 'down');
   world.run(0);
-  expect(levelOf(world)).toEqual([1, undefined]);
+  expect(levelOf(world)).toEqual([3, undefined]);
   world.removeNode(third.ID);
   world.run(0);
-  expect(levelOf(world)).toEqual([2, '0.2.0']);
+  expect(levelOf(world)).toEqual([4, '0.5.0']);
 });
 
 test('raises the level to the highest that all nodes support, and never lowers it', () => {
   const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
-  install(world, first, '0.5.0', [2, 5]);
-  install(world, second, '0.3.0', [1, 3]);
-  expect(levelOf(world)).toEqual([3, '0.3.0']);
-  install(world, second, '0.1.0', [1, 1]);
-  expect(levelOf(world)).toEqual([3, '0.3.0']);
+  install(world, first, '0.8.0', [4, 7]);
+  install(world, second, '0.6.0', [3, 5]);
+  expect(levelOf(world)).toEqual([5, '0.6.0']);
+  install(world, second, '0.4.0', [3, 3]);
+  expect(levelOf(world)).toEqual([5, '0.6.0']);
 });
 
 test('a new leader determines the supported levels from the store', () => {
   const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
-  install(world, first, '0.2.0', [1, 2]);
+  install(world, first, '0.5.0', [3, 4]);
   world.changeLeader();
-  install(world, second, '0.2.0', [1, 2]);
-  expect(levelOf(world)).toEqual([2, '0.2.0']);
+  install(world, second, '0.5.0', [3, 4]);
+  expect(levelOf(world)).toEqual([4, '0.5.0']);
 });
 
 test('does not raise the level if a manager is downgraded concurrently', () => {
   const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
-  install(world, first, '0.2.0', [1, 2]);
+  install(world, first, '0.5.0', [3, 4]);
   const node = world.node(second.ID);
-  const Ruche = { Version: '0.2.0', OldestLevel: 1, NewestLevel: 2 };
+  const Ruche = { Version: '0.5.0', OldestLevel: 3, NewestLevel: 4 };
   world.changeNode(second.ID, () => ({ ...node, Description: { Internal: { Ruche } } }));
   const decided = world.decide();
   expect(decided).toHaveLength(1);
@@ -95,7 +84,7 @@ test('does not raise the level if a manager is downgraded concurrently', () => {
   world.apply(decided);
   expect(world.dropped).toBe(1);
   world.run(1);
-  expect(levelOf(world)).toEqual([1, undefined]);
+  expect(levelOf(world)).toEqual([3, undefined]);
 });
 
 function setHold(world: World, value: string): void {
@@ -108,24 +97,10 @@ function setHold(world: World, value: string): void {
 test('keeps a held level across a change of leader, and raises it when the hold ends', () => {
   const { world, managers, workers } = createCluster(3, 1);
   setHold(world, 'true');
-  for (const node of [...managers, ...workers]) install(world, node, '0.3.0', [1, 2]);
+  for (const node of [...managers, ...workers]) install(world, node, '0.6.0', [3, 4]);
   world.changeLeader();
   world.run(0);
-  expect(levelOf(world)).toEqual([1, undefined]);
+  expect(levelOf(world)).toEqual([3, undefined]);
   setHold(world, 'false');
-  expect(levelOf(world)).toEqual([2, '0.3.0']);
-});
-
-test('stores no newer level for a manager during a hold, so that a leader with Ruche 0.2 cannot raise the level', () => {
-  const { world, managers } = createCluster(1, 0);
-  const [manager] = managers as [Node];
-  const storedLevel = () => world.node(manager.ID).Description?.Internal?.Ruche?.NewestLevel;
-  setHold(world, 'true');
-  install(world, manager, '0.3.0', [1, 2]);
-  expect(storedLevel()).toBe(1);
-  install(world, manager, '0.3.1', [1, 2]);
-  expect(storedLevel()).toBe(1);
-  install(world, manager, '0.2.0', [1, 1]);
-  setHold(world, 'false');
-  expect(levelOf(world)).toEqual([1, undefined]);
+  expect(levelOf(world)).toEqual([4, '0.6.0']);
 });

@@ -1,11 +1,8 @@
-import type { Random } from '../../../base/index.ts';
 import {
   type Cluster,
   isFeatureLevelHeld,
-  LEVEL_0_2,
   type Node,
   type NodeId,
-  newLogKey,
   type RucheVersion,
   rucheVersionOf,
 } from '../../../model/index.ts';
@@ -60,7 +57,7 @@ export function featureLevelLoop(): Loop {
     mark(commit) {
       for (const changed of commit.changes) if (affectsLevel(changed)) marked.add(changed.id as NodeId);
     },
-    reconcile(view, { random, work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
+    reconcile(view, { work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
       if (isStarting) for (const { ID } of view.list('node')) marked.add(ID);
       isStarting = false;
       for (const id of marked) {
@@ -71,18 +68,11 @@ export function featureLevelLoop(): Loop {
       const cluster = view.cluster();
       const level = Math.min(...newest.keys());
       if (cluster === undefined || managers.size === 0) return [];
-      if (isFeatureLevelHeld(cluster))
-        return cluster.Internal.FeatureLevel === LEVEL_0_2 ? hideNewerLevels(view, managers) : [];
-      if (level <= cluster.Internal.FeatureLevel) return [];
-      return [raise(view, withLogKey(cluster, random), level, [...managers])];
+      if (isFeatureLevelHeld(cluster) || level <= cluster.Internal.FeatureLevel) return [];
+      return [raise(view, cluster, level, [...managers])];
     },
     nextDeadline: () => (marked.size > 0 || isStarting ? Number.NEGATIVE_INFINITY : undefined),
   };
-}
-
-/** A cluster that Ruche 0.2 has created has no key. */
-function withLogKey(cluster: Cluster, random: Random): Cluster {
-  return { ...cluster, Internal: { ...cluster.Internal, LogKey: cluster.Internal.LogKey ?? newLogKey(random) } };
 }
 
 /** Most node writes change none of these fields. */
@@ -94,27 +84,6 @@ function affectsLevel({ table, before, after }: Changed): boolean {
     before.Status.State !== after.Status.State ||
     affectsMembership(before) !== affectsMembership(after)
   );
-}
-
-/**
- * Makes the hold effective for Ruche 0.2, which does not know it. A manager that returns to that version can become the
- * leader before it has reported the version. It would then find that all nodes support a newer level, raise the level
- * and stop. To prevent this, the stored `NewestLevel` of each manager is lowered to the level of Ruche 0.2.
- */
-function hideNewerLevels(view: View, managers: Iterable<NodeId>): Transaction[] {
-  const transactions: Transaction[] = [];
-  for (const id of managers) {
-    const node = view.get('node', id);
-    const stored = node?.Description?.Internal?.Ruche;
-    if (node === undefined || stored === undefined || stored.NewestLevel <= LEVEL_0_2) continue;
-    const Ruche = { ...stored, NewestLevel: LEVEL_0_2, ReportedLevel: stored.NewestLevel };
-    const Description = { ...node.Description, Internal: { ...node.Description?.Internal, Ruche } };
-    transactions.push({
-      preconditions: [unchanged('node', node)],
-      changes: [{ kind: 'put', table: 'node', object: { ...node, Description } }],
-    });
-  }
-  return transactions;
 }
 
 /** The preconditions fail if a manager reports another version, or the level is held, before the change commits. */

@@ -2,10 +2,8 @@ import { formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   type ClusterRestore,
-  hasFeatureLevel,
   isHostPath,
   isNodeLocal,
-  LEVEL_0_4,
   type Mount,
   nameOf,
   proxySettings,
@@ -60,10 +58,6 @@ export function planClusterRestore(
   request: Pick<ClusterRestore['Spec'], 'Location' | 'SavedAt' | 'IsRehearsal'>,
   snapshots: readonly BackupSnapshot[],
 ): ClusterRestorePlan {
-  if (!hasFeatureLevel(view, LEVEL_0_4))
-    throw impossible(
-      'the backup is from before version 0.4; restore it with "ruche restore", as the guide "Back up the cluster state to a file" describes',
-    );
   const { recoveries, warnings } = planRecoveries(view, [...view.list('volumeRecord')], snapshots, (record) =>
     isOnlyGlobalCopy(view, record),
   );

@@ -61,7 +61,7 @@ export function planRecoveries(
 
 function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
   const { ID, Name, NodeID, Claims, Replaces } = record;
-  // The snapshots of version 0.3 have no volume IDs.
+  // A snapshot of data that had no record at the time has no volume IDs.
   const matchesByName = (snapshot: BackupSnapshot) => {
     if (snapshot.NodeID !== NodeID || Replaces !== undefined) return false;
     if (snapshot.Kind === 'files') return snapshot.Volume === Name;

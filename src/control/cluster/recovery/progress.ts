@@ -105,7 +105,7 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
   }
   try {
     const volumes = Snapshot.Kind === 'dump' ? [Name] : undefined;
-    // A snapshot of version 0.3 does not name its record.
+    // A snapshot that was matched by its name does not name the record.
     const snapshots = [{ ...Snapshot, VolumeIDs: [record.ID] }];
     const { spec } = planRestore(view, { snapshots, node, name: undefined, volumes });
     checkRestoreCanStart(view, spec);

@@ -5,7 +5,6 @@ import {
   type BackupSnapshot,
   type ContainerId,
   DEFAULT_RETENTION,
-  LEVEL_0_4,
   type Node,
   type NodeId,
   type ServiceSpec,
@@ -48,7 +47,6 @@ function database(Labels: Record<string, string> = {}, replicas = 1, Source = 'd
 
 function start(spec: ServiceSpec) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_4);
   const nodes = world.addNodes(2);
   const now = () => world.clock.now();
   const apply = (transaction: Transaction | undefined) => world.apply(transaction === undefined ? [] : [transaction]);

@@ -8,9 +8,7 @@ import {
   type CronSchedule,
   clockOffsetMs,
   cronType,
-  hasFeatureLevel,
   isRehearsal,
-  LEVEL_0_4,
   labelValue,
   type Meta,
   nextOccurrence,
@@ -47,11 +45,11 @@ export function requireNoRehearsal(view: View): void {
   if (isRehearsal(view)) throw backupError('backup-in-rehearsal');
 }
 
-/** Returns the cron expression for backups of the cluster state, unless they are off. A leader of version 0.3 has no default. */
+/** Returns the cron expression for backups of the cluster state, unless they are off. */
 export function clusterScheduleOf(view: View): string | undefined {
   const repository = findRepository(view);
   if (repository === undefined || isRehearsal(view)) return undefined;
-  const { ClusterSchedule = hasFeatureLevel(view, LEVEL_0_4) ? '@daily' : '' } = repository.Spec;
+  const { ClusterSchedule = '@daily' } = repository.Spec;
   return ClusterSchedule || undefined;
 }
 

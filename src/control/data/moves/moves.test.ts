@@ -5,7 +5,6 @@ import { baseError } from '../../../base/index.ts';
 import {
   DEFAULT_RETENTION,
   isMoveFinished,
-  LEVEL_0_4,
   type Mount,
   type Node,
   nameOf,
@@ -47,7 +46,6 @@ const lostConnection = () => baseError('deadline-exceeded', { what: 'the transfe
  */
 function start(...specs: ServiceSpec[]) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_4);
   const source = world.addNode();
   const [db = expect.unreachable(), ...others] = specs.map((spec) => world.createService(spec).ID);
   world.run(10);

@@ -159,6 +159,7 @@ describe('tasks', () => {
         Timestamp: expect.any(String),
         State: 'new',
         Message: 'waiting for addresses and ports',
+        Reason: 'allocation-pending',
         Err: 'no available IP addresses in network small (10.1.0.0/29): scale down, or move services to a network with a larger --subnet',
       })),
     );

@@ -3,10 +3,8 @@ import {
   type CheckedPort,
   checkedPortOf,
   type HttpRoute,
-  hasFeatureLevel,
   httpRoutes,
   isJob,
-  LEVEL_0_4,
   type ProbeOrigin,
   probeOrigins,
   probesOf,
@@ -66,9 +64,9 @@ function routesOfVersion(view: View, { ID, Spec, Internal }: Service, specVersio
   return httpRoutes((newest ?? own).ServiceLabels);
 }
 
-/** Returns the ports that the task's node checks. Older managers would misread the result, so there are none until they are gone. */
+/** Returns the ports that the task's node checks. */
 export function checkedPorts(view: View, service: Service, task: Task): readonly CheckedPort[] {
-  return hasFeatureLevel(view, LEVEL_0_4) ? (taskRouting(view, service, task)?.ports ?? []) : [];
+  return taskRouting(view, service, task)?.ports ?? [];
 }
 
 /** Reports whether the task's node has confirmed the ports of all its routes. A node that cannot check them reports that. */

@@ -2,10 +2,8 @@
 import {
   filterRouteAddresses,
   type HttpRoute,
-  hasFeatureLevel,
   hasRouteAddress,
   httpRoutes,
-  LEVEL_0_4,
   matchRoute,
   type RouteAddress,
   type RouteTransfer,
@@ -46,7 +44,6 @@ export function routeHolder(
  * @param owners Only a deployment knows that another service will take an address that this one gives up.
  */
 export function startTransfer(view: View, service: Service, owners?: RouteOwners): Service {
-  if (!hasFeatureLevel(view, LEVEL_0_4)) return service;
   const before = view.get('service', service.ID);
   const served = before === undefined ? [] : servedRoutes(before);
   const labeled = httpRoutes(service.Spec.Labels);

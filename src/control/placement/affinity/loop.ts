@@ -149,8 +149,8 @@ export function affinityLoop(): Loop {
 function relocatedServices({ table, before, after }: Changed): ServiceId[] {
   if (table === 'volumeRecord')
     return [...(before?.Claims ?? []), ...(after?.Claims ?? [])].map(({ ServiceID }) => ServiceID);
-  const object = table === 'task' || table === 'volumeLocation' ? (after ?? before) : undefined;
-  return object === undefined ? [] : [object.ServiceID];
+  const task = table === 'task' ? (after ?? before) : undefined;
+  return task === undefined ? [] : [task.ServiceID];
 }
 
 /** Returns whether all tasks of the service are ready, and no related task is stopping. Otherwise a move is in progress. */

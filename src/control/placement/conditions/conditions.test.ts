@@ -3,12 +3,9 @@ import { only } from '../../../../test/support/control/drain-scenario.ts';
 import { globalWeb, toImageWith, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import {
-  type Cluster,
   type ConditionType,
   conditionsOf,
   conditionTypes,
-  LEVEL_0_2,
-  LEVEL_0_3,
   type NodeDescription,
   type NodeId,
   type ServiceSpec,
@@ -43,11 +40,8 @@ function reportStatus(world: World, task: Task, status: Partial<TaskStatus>): vo
   world.apply([replaceTask(task, { ...task, Status: { ...task.Status, ...status } })]);
 }
 
-function threeNodes(FeatureLevel = LEVEL_0_3) {
+function threeNodes() {
   const world = new World();
-  const cluster = world.view.cluster() as Cluster;
-  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel } };
-  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
   return { world, a: world.addNode().ID, b: world.addNode().ID, c: world.addNode().ID };
 }
 
@@ -264,29 +258,11 @@ describe('reports of unreachable peers', () => {
     expect(isolated(world)).toEqual([]);
   });
 
-  test('have no effect until the cluster has the feature level', () => {
-    const { world, a, b, c } = threeNodes(LEVEL_0_2);
-    reachNone(world, a, b, c);
-    world.run(1);
-    expect(isolated(world)).toEqual([]);
-  });
-
   test('do not count peers that are down', () => {
     const { world, a, b, c } = threeNodes();
     reachNone(world, a, b, c);
     world.run(1);
     world.changeNode(b, (node) => ({ ...node, Status: { State: 'down' } }));
-    world.run(1);
-    expect(isolated(world)).toEqual([]);
-  });
-
-  test.each<object>([
-    { Conditions: 5, UnreachablePeers: 5 },
-    { Conditions: [null, 'x', { Type: 'disk-stalled', Message: {} }], UnreachablePeers: null },
-    { Conditions: [{ Type: 'haunted', Message: '' }], UnreachablePeers: { Nodes: [{}, 1], ReachesNone: true } },
-  ])('are ignored, like conditions, if an older manager stored them malformed: %j', (Internal) => {
-    const { world, a } = threeNodes();
-    report(world, a, Internal);
     world.run(1);
     expect(isolated(world)).toEqual([]);
   });

@@ -1,4 +1,4 @@
-import { hasFeatureLevel, LEVEL_0_3, type Node, type NodeId, unreachablePeersOf } from '../../../model/index.ts';
+import { type Node, type NodeId, unreachablePeersOf } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { Loop } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
@@ -49,7 +49,7 @@ export function isolationLoop(): Loop {
 }
 
 function decideIsolation(view: View, node: Node | undefined): Decision {
-  if (node === undefined || !hasFeatureLevel(view, LEVEL_0_3)) return settled;
+  if (node === undefined) return settled;
   const peers = new Set(unreachablePeersOf(node)?.Nodes);
   const witnesses = [...peers].filter((id) => isWitness(view.get('node', id)));
   const isIsolated = reachesNoPeer(node) && witnesses.length >= MIN_UNREACHABLE_PEERS;

@@ -15,7 +15,7 @@ import { StagedView } from '../../runtime/staged-view.ts';
 import { eachInSteps, type Steps } from '../../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../../runtime/worklist.ts';
 import { findHold } from '../../volumes/holds/index.ts';
-import { hasSlotHistory, hasVolumeRecords, hostnameOfData, mountsLocalVolumes } from '../../volumes/records/index.ts';
+import { hostnameOfData } from '../../volumes/records/index.ts';
 import { hasAffinityRules, RuleGraph, relatedServices } from '../affinity/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
@@ -317,14 +317,11 @@ class Scheduler implements Loop {
     if (group.add(task, mayBeQueued, this.#nodeSet.taskGeneration)) this.#queue.mark(group);
   }
 
-  /** Gives a task its own group if it may have data on a node. Without volume records, the first task of a slot has none. */
+  /** Gives a task its own group if it may have data on a node. */
   #enqueueWithVolumes(view: View, task: Task, request: Request): boolean {
     let group = this.#withVolumes.get(task.ID);
     if (group === undefined) {
-      const mayHaveData = hasVolumeRecords(view)
-        ? needsBindings(view, task)
-        : mountsLocalVolumes(view, task) && hasSlotHistory(view, task);
-      if (task.NodeID !== undefined || !mayHaveData) return false;
+      if (task.NodeID !== undefined || !needsBindings(view, task)) return false;
       group = new Group(request, ++this.#lastOrder, task.ID);
       group.followsVolumes = true;
       this.#withVolumes.set(task.ID, group);

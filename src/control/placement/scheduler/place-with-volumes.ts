@@ -4,13 +4,7 @@ import type { Precondition, View } from '../../../store/index.ts';
 import { PENDING_MESSAGE, put, specUnchanged, taskUnchanged, withDesiredState } from '../../replicas/tasks/index.ts';
 import { type Decision, settled } from '../../runtime/worklist.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import {
-  areClaimsOutdated,
-  effectiveSpec,
-  hasOtherMember,
-  hasVolumeRecords,
-  hostnameOfData,
-} from '../../volumes/records/index.ts';
+import { areClaimsOutdated, effectiveSpec, hasOtherMember, hostnameOfData } from '../../volumes/records/index.ts';
 import type { Candidate } from './candidate.ts';
 import {
   assignWithVolumes,
@@ -33,8 +27,7 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
   const view = pass.boundView();
   const service = view.get('service', task.ServiceID);
   if (service === undefined) return settled;
-  if (hasVolumeRecords(view) && areClaimsOutdated(view, task, context))
-    return { transactions: [], recheckAt: context.now + CLAIMS_POLL_MS };
+  if (areClaimsOutdated(view, task, context)) return { transactions: [], recheckAt: context.now + CLAIMS_POLL_MS };
   const plan = planVolumeAffinity(view, {
     service,
     task,

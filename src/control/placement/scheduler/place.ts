@@ -5,7 +5,7 @@ import { type LoopContext, MAX_OBJECTS_PER_PASS } from '../../runtime/loop.ts';
 import type { StagedView } from '../../runtime/staged-view.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { bindVolumes, effectiveSpec, hasVolumeRecords } from '../../volumes/records/index.ts';
+import { bindVolumes, effectiveSpec } from '../../volumes/records/index.ts';
 import { AffinityCheck, describeGroup, type Relations } from '../affinity/index.ts';
 import { AffinityChooser, locateInServiceStates } from './affinity-chooser.ts';
 import type { Assignments } from './assignments.ts';
@@ -264,12 +264,11 @@ export function assignIndividually(
 }
 
 export function needsBindings(view: View, task: Task): boolean {
-  return hasVolumeRecords(view) && recordedMounts(effectiveSpec(view, task)).length > 0;
+  return recordedMounts(effectiveSpec(view, task)).length > 0;
 }
 
 /** Like `assignIndividually`, but the same transaction binds the task to the volume records of its node. */
 export const assignWithVolumes: typeof assignIndividually = (pass, task, candidate, ...rest) => {
-  if (!hasVolumeRecords(pass.view)) return assignIndividually(pass, task, candidate, ...rest);
   const bound = bindVolumes(pass.boundView(), task, candidate.node, pass.context);
   const transaction = allOf([assignIndividually(pass, bound.task, candidate, ...rest), bound.transaction]);
   pass.boundView().add(transaction);

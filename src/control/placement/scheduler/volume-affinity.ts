@@ -30,7 +30,6 @@ import {
   findStartingSite,
   findVolumeRecord,
   findVolumeSite,
-  hasVolumeRecords,
   hostnameOfData,
   locateData,
   replicatingService,
@@ -76,7 +75,7 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   const { service, task } = query;
   // A one-off task has a constraint for the node of the replica that it stands in for.
   if (service.Internal.Run !== undefined) return undefined;
-  const restore = hasVolumeRecords(view) ? findAwaitedRestore(view, task) : undefined;
+  const restore = findAwaitedRestore(view, task);
   if (restore !== undefined) return planForRestore(restore);
   const site = findVolumeSite(view, service.ID, task.Slot);
   const declared = site === undefined ? findDeclaredSite(view, task) : undefined;
@@ -85,8 +84,7 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
     return afterFormerWriters(view, query, records, planForDeclaredSite(view, query, declared));
   }
   if (volumeAffinityOf(service.Spec) === 'none') return undefined;
-  const plan = hasVolumeRecords(view) ? planForRecords(view, query) : site && planForSite(view, query, site);
-  return plan ?? planForStartingSite(view, query);
+  return planForRecords(view, query) ?? planForStartingSite(view, query);
 }
 
 function planForRestore(restore: VolumeRestore): VolumePlan {
@@ -216,9 +214,7 @@ function planForLostNode(view: View, query: VolumeQuery, site: VolumeSite, reaso
   const rejoined = findRejoinedHost(view, site, query);
   if (rejoined === undefined) return moveOrWait(query, site, reason);
   if (volumeAffinityOf(Spec) !== 'require') return { kind: 'follow-host', site, candidate: rejoined };
-  const command = hasVolumeRecords(view)
-    ? `ruche volume reset ${site.Volumes.join(' ')} --to ${rejoined.node.ID}`
-    : `docker service update --label-add ruche.volume.affinity=prefer ${Spec.Name}`;
+  const command = `ruche volume reset ${site.Volumes.join(' ')} --to ${rejoined.node.ID}`;
   const advice = `a new node has the same hostname, and if it still has the data, run "${command}"`;
   return { kind: 'await-node', site, reason: `${reason}; ${advice}` };
 }

@@ -22,7 +22,6 @@ export function orphanLoop(): Loop {
   const decide = (view: View, id: NodeId, context: LoopContext): Decision => {
     const node = view.get('node', id);
     if (!isDown(node)) return settled;
-    // An older version wrote the node without `DownSince`, so the countdown starts now.
     const orphanAt = (node.Internal.DownSince ?? context.now) + ORPHAN_TIMEOUT_MS;
     if (context.now < orphanAt) return { transactions: [], recheckAt: orphanAt };
     const transactions: Transaction[] = [];

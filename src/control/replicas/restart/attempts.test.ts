@@ -16,7 +16,7 @@ const moves: Record<string, (world: World, task: Task & { NodeID: NodeId }) => v
   'a changed label': (world, { NodeID }) =>
     world.changeNode(NodeID, (node) => ({ ...node, Spec: { ...node.Spec, Labels: { excluded: 'true' } } })),
   'a reboot': (world, task) => {
-    const status = { State: 'failed', Message: interruptionMessages.reboot } as const;
+    const status = { State: 'failed', Message: interruptionMessages.reboot, Reason: 'host-restarted' } as const;
     world.apply([replaceTask(task, withObservedStatus(task, status, { now: world.clock.now() }))]);
   },
 };

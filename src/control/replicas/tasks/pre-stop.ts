@@ -1,4 +1,4 @@
-import { preStopTimeoutMs, reasonOf, type Task } from '../../../model/index.ts';
+import { preStopTimeoutMs, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isLive } from './slot.ts';
 
@@ -7,5 +7,5 @@ export function awaitsPreStop(view: View, task: Task): boolean {
   const { Status, ServiceID, Internal, JobIteration } = task;
   if (isLive(task) || Status.State !== 'running' || Status.IsFailing || JobIteration !== undefined) return false;
   const container = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec;
-  return preStopTimeoutMs(container) > 0 && reasonOf(Status) !== 'pre-stop-ended';
+  return preStopTimeoutMs(container) > 0 && Status.Reason !== 'pre-stop-ended';
 }

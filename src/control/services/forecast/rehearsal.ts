@@ -11,7 +11,7 @@ import type { LoopContext, QuarantineReport } from '../../runtime/loop.ts';
 import { pipeline } from '../../runtime/pipeline.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { MAX_CHANGES_PER_PASS } from '../../runtime/worklist.ts';
-import { volumeLocationLoop, volumeRecordLoop } from '../../volumes/records/index.ts';
+import { volumeRecordLoop } from '../../volumes/records/index.ts';
 import { globalLoop } from '../global/index.ts';
 import { replicateLoop } from '../replicated/index.ts';
 import { updateLoop } from '../update/index.ts';
@@ -35,7 +35,6 @@ export class Rehearsal {
   readonly #random: Random;
   #now: Instant;
   readonly #loops = pipeline('forecast', [
-    volumeLocationLoop(),
     volumeRecordLoop(),
     restartLoop(),
     affinityLoop(),

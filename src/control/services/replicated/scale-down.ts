@@ -10,7 +10,6 @@ import {
 import { isDirty, isKnownReady, isLive, isPrimary, needsPrimary, slotKey } from '../../replicas/tasks/index.ts';
 import type { OffsetSet } from '../../runtime/offset-set.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
-import { hasVolumeRecords } from '../../volumes/records/index.ts';
 import type { SlotReader } from './occupied-slots.ts';
 
 interface Replica {
@@ -29,7 +28,7 @@ export function chooseSurplus(
   if (needsPrimary(service)) return leastUsefulMembers(reader, occupied, surplus);
   // Readiness must not decide which replica's data stays.
   const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
-  return hasRequiredData(service.Spec) && hasVolumeRecords(reader.view)
+  return hasRequiredData(service.Spec)
     ? slotsWithNewestData(reader, service, occupied, surplus)
     : surplusSlots(reader, occupied, surplus, sparedSlots(reader, service, occupied), keepsServing);
 }

@@ -1,5 +1,5 @@
 /** Updates of services with an availability budget. */
-import { maxUnavailable, nameOf, type Service, updateReasonOf } from '../../../model/index.ts';
+import { maxUnavailable, nameOf, type Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { AvailabilityBudget } from '../../replicas/budget/index.ts';
@@ -51,7 +51,7 @@ export function updateObstacle(service: Service): string | undefined {
 export function recordObstacle(service: Service, Cause: string | undefined): Transaction | undefined {
   const status = service.UpdateStatus;
   if (status === undefined || Cause === updateObstacle(service)) return undefined;
-  const { Blocked, ...reason } = updateReasonOf(status);
+  const { Blocked, ...reason } = status.Reason ?? {};
   const FormerMessage = Blocked?.FormerMessage ?? status.Message;
   const explanation =
     Cause === undefined

@@ -79,7 +79,7 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   if (completeAt === undefined || context.now < completeAt)
     return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
   if (Canary !== undefined) return decideCanary(view, service, Canary, context.now);
-  return { transactions: [completeRollout(view, service, context)] };
+  return { transactions: [completeRollout(service, context)] };
 }
 
 /**

@@ -32,7 +32,7 @@ import { monitoredTask } from './monitored-task.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { specToRestore } from './spec-change.ts';
-import { explanation, pauseRollout, recordFailures, rollBack, withFailures } from './status.ts';
+import { pauseRollout, recordFailures, rollBack, withFailures } from './status.ts';
 
 /** Returns the changed task if it reached a terminal state or first lost its readiness while it was still live. */
 export function failedTaskIn(changed: Changed): Task | undefined {
@@ -136,7 +136,7 @@ export function handleFailures(
   const { Failed, Slots } = updated.Internal.Rollout ?? { Failed: failures, Slots: failures.length };
   if (Failed.length / Math.max(1, Slots) <= policy.maxFailureRatio) return recordFailures(service, failures);
   const cause = describeCause(last);
-  const explain = (message: string) => explanation(view, message, { FailedTask: last });
+  const explain = (Message: string) => ({ Message, Reason: { FailedTask: last } });
   const pause = (message: string) => pauseRollout(updated, explain(message));
   // As in Docker Swarm, the message begins with "update paused" even if this pauses a rollback.
   if (policy.failureAction === 'pause') return pause(`update paused ${cause}`);

@@ -69,7 +69,7 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
     if (!admit(service, rollout, key)) continue;
     transactions.push(stopFirst(view, service, blocked, old, context));
   }
-  if (transactions.length > 0 || rollout.hasVolumeFallback) transactions.push(...recordFallback(view, service));
+  if (transactions.length > 0 || rollout.hasVolumeFallback) transactions.push(...recordFallback(service));
   return { transactions };
 }
 

@@ -1,17 +1,13 @@
 import {
   desiredReplicas,
-  hasFeatureLevel,
-  LEVEL_0_4,
   type Service,
   type ServiceSpec,
   type TaskId,
-  type UpdateReason,
   type UpdateStatus,
-  updateReasonOf,
   withAutoscaledReplicas,
   withScalingRecord,
 } from '../../../model/index.ts';
-import type { Transaction, View } from '../../../store/index.ts';
+import type { Transaction } from '../../../store/index.ts';
 import { isPaused, isRolling, timestampOf } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
@@ -50,11 +46,6 @@ export function startRollout(service: Service, slots: number, surplus: number, c
 
 type Explanation = Pick<UpdateStatus, 'Message' | 'Reason'>;
 
-/** Pairs a message with its reason, if the cluster's feature level allows that. */
-export function explanation(view: View, Message: string, Reason: UpdateReason): Explanation {
-  return hasFeatureLevel(view, LEVEL_0_4) ? { Message, Reason } : { Message };
-}
-
 /** Replaces the message and its reason together. */
 export function withExplanation({ Reason: _old, ...status }: UpdateStatus, next: Explanation): UpdateStatus {
   return { ...status, ...next };
@@ -64,22 +55,24 @@ const FALLBACK_NOTE = ' (start-first fell back to stop-first, because an old tas
 
 /** Reports whether the current update has stopped an old task first, against its order. */
 export function hasFallenBack(service: Service): boolean {
-  return updateReasonOf(service.UpdateStatus).FellBack === true;
+  return service.UpdateStatus?.Reason?.FellBack === true;
 }
 
 /** Adds to the status message that a slot was updated with stop-first, unless the message already has that note. */
-export function recordFallback(view: View, service: Service): readonly Transaction[] {
+export function recordFallback(service: Service): readonly Transaction[] {
   if (!isRolling(service) || hasFallenBack(service)) return [];
   const status = statusOf(service);
-  const noted = explanation(view, status.Message + FALLBACK_NOTE, { ...updateReasonOf(status), FellBack: true });
+  const noted = { Message: status.Message + FALLBACK_NOTE, Reason: { ...status.Reason, FellBack: true } } as const;
   return [putIfUnchanged('service', { ...service, UpdateStatus: withExplanation(status, noted) })];
 }
 
 /** Marks the update or rollback as completed. */
-export function completeRollout(view: View, service: Service, context: LoopContext): Transaction {
+export function completeRollout(service: Service, context: LoopContext): Transaction {
   const rolledBack = service.UpdateStatus?.State === 'rollback_started';
   const Message = `${rolledBack ? 'rollback' : 'update'} completed`;
-  const outcome = hasFallenBack(service) ? explanation(view, Message + FALLBACK_NOTE, { FellBack: true }) : { Message };
+  const outcome: Explanation = hasFallenBack(service)
+    ? { Message: Message + FALLBACK_NOTE, Reason: { FellBack: true } }
+    : { Message };
   const UpdateStatus: UpdateStatus = {
     ...withExplanation(statusOf(service), outcome),
     State: rolledBack ? 'rollback_completed' : 'completed',

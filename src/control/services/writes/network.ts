@@ -4,12 +4,10 @@ import {
   checkEffective,
   findNetworkConflict,
   formatPrefix,
-  hasFeatureLevel,
   INGRESS,
   ignoredOverlayOptions,
   isClusterWide,
   isEncrypted,
-  LEVEL_0_3,
   type Network,
   type NetworkClaim,
   type NetworkId,
@@ -48,7 +46,7 @@ export function networkCreation(view: View, requested: NetworkSpec, context: Wri
     preconditions: [
       { kind: 'absent', table: 'network', id },
       { kind: 'nameFree', table: 'network', name },
-      ...(needsOwnSubnets ? claimPreconditions(view, Spec) : []),
+      ...(needsOwnSubnets ? claimPreconditions(Spec) : []),
     ],
     changes: [{ kind: 'put', table: 'network', object, newVersion: true }],
   };
@@ -109,14 +107,11 @@ function claimOf(spec: NetworkSpec): NetworkClaim {
   };
 }
 
-/**
- * Returns the precondition that keeps a concurrent creation from taking the same subnet, VXLAN ID or ingress role. Ruche
- * 0.2 does not know it. At that level, both creations succeed, and the allocator makes the second one wait for a taken subnet or ID.
- */
-function claimPreconditions(view: View, spec: NetworkSpec): readonly Precondition[] {
+/** Returns the precondition that keeps a concurrent creation from taking the same subnet, VXLAN ID or ingress role. */
+function claimPreconditions(spec: NetworkSpec): readonly Precondition[] {
   const claim = claimOf(spec);
   const isEmpty = claim.subnets.length === 0 && claim.vxlanIds.length === 0 && !claim.isIngress;
-  if (isEmpty || !hasFeatureLevel(view, LEVEL_0_3)) return [];
+  if (isEmpty) return [];
   return [{ kind: 'networkFree', table: 'network', ...claim }];
 }
 

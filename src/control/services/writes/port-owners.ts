@@ -65,7 +65,7 @@ export function isPortPublished(view: View, port: PortConfig): boolean {
 
 /**
  * Rejects a spec that would compete with another stack for a port. Stacks that already compete for it may continue to,
- * because earlier versions allowed that. The services without a stack count as one stack.
+ * so that their services can still be updated. The services without a stack count as one stack.
  *
  * @throws {RucheError} `port-in-other-stack`
  */

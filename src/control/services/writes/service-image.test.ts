@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterPin, ImageWorld, registryPin } from '../../../../test/support/control/image-world.ts';
-import { LEVEL_0_2, type ServiceSpec } from '../../../model/index.ts';
+import type { ServiceSpec } from '../../../model/index.ts';
 
 const [MONDAY, TUESDAY] = [clusterPin('1'), clusterPin('2')];
 
@@ -64,17 +64,4 @@ test('remembers the digest that the client had pinned when the reference becomes
   world.create(`app:1@sha256:${'a'.repeat(64)}`);
   world.update(withTask({ ContainerSpec: { Image: 'docker.io/library/app:1' } }));
   expect(world.stored().Internal.Image).toMatchObject({ State: 'resolving', LastPin: registryPin('a') });
-});
-
-test('pins a service from before the upgrade only when its tasks are replaced anyway', () => {
-  const world = new ImageWorld(LEVEL_0_2);
-  world.create('app:1', { latestPin: MONDAY });
-  expect(world.stored().Internal.Image).toBeUndefined();
-  const tasks = world.runningIds();
-  world.upgrade();
-  world.update(scaled, { latestPin: TUESDAY });
-  expect(world.runningIds()).toEqual(expect.arrayContaining(tasks));
-  expect(world.stored().Internal.Image).toBeUndefined();
-  world.update(withEnv, { latestPin: TUESDAY });
-  expect(world.runningPins()).toEqual([TUESDAY, TUESDAY, TUESDAY]);
 });

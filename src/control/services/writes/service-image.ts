@@ -1,13 +1,11 @@
 import type { Random } from '../../../base/index.ts';
 import {
   currentPinOf,
-  hasFeatureLevel,
   haveSameContainers,
   type ImagePin,
   imageReferenceOf,
   isMutableReference,
   isUploadPin,
-  LEVEL_0_3,
   labelValue,
   newId,
   normalImageTag,
@@ -18,7 +16,6 @@ import {
   type ServiceSpec,
   tagOfReference,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 
 /** What the caller of a write knows about the image tag of its spec. Both are ignored for a digest or an image ID. */
@@ -42,7 +39,6 @@ export interface KnownImage {
  * @throws {RucheError} If the spec has `ruche.image.watch`, but its image has no tag.
  */
 export function chooseImage(
-  view: View,
   service: Service | undefined,
   spec: ServiceSpec,
   known: KnownImage,
@@ -51,7 +47,7 @@ export function chooseImage(
   const reference = imageReferenceOf(spec);
   if (labelValue(spec, 'ruche.image.watch') !== undefined && tagOfReference(reference) === undefined)
     throw controlError('image-watch-without-tag', { image: reference });
-  if (!hasFeatureLevel(view, LEVEL_0_3) || !isMutableReference(reference)) return undefined;
+  if (!isMutableReference(reference)) return undefined;
   if (known.pin !== undefined) return { State: 'pinned', Pin: known.pin };
   const LastPin = service && lastPinOfTag(service, reference);
   // A resolution that fails falls back to the last pin, so that is left out too.

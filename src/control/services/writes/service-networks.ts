@@ -3,7 +3,6 @@ import {
   isClusterWide,
   isPredefinedNetwork,
   joinsIngress,
-  LEVEL_0_3,
   modelError,
   type Network,
   type PortConfig,
@@ -13,7 +12,7 @@ import {
   type ServiceSpec,
   taskNetworks,
 } from '../../../model/index.ts';
-import { type Precondition, packedPortCount, requireFeature, type View } from '../../../store/index.ts';
+import { type Precondition, packedPortCount, type View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { ingressNetwork } from './network.ts';
 import { checkEphemeralPorts, checkPortOwners, isPortPublished } from './port-owners.ts';
@@ -90,9 +89,8 @@ function checkReachable(view: View, spec: ServiceSpec): void {
 const MAX_PORT_ENTRIES = 3_500;
 
 /** The request would fit in the log, but the allocator's later write would not, and the ports would stay closed. */
-function checkPortCount(view: View, { EndpointSpec: { Ports = [] } = {} }: ServiceSpec): void {
+function checkPortCount({ EndpointSpec: { Ports = [] } = {} }: ServiceSpec): void {
   if (Ports.length <= MAX_PORT_ENTRIES) return;
-  requireFeature(view, { name: `a service with more than ${MAX_PORT_ENTRIES} ports`, level: LEVEL_0_3 });
   if (packedPortCount(Ports) > MAX_PORT_ENTRIES)
     throw modelError('spec-unusable', {
       reason: `a service may have at most ${MAX_PORT_ENTRIES} separate ports: publish a range such as 10000-19999:10000-19999`,
@@ -102,7 +100,7 @@ function checkPortCount(view: View, { EndpointSpec: { Ports = [] } = {} }: Servi
 /** Rejects ports that are in use or unreachable, and ingress ports when there is no ingress network. */
 export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId): void {
   checkReachable(view, spec);
-  checkPortCount(view, spec);
+  checkPortCount(spec);
   const portOwners = new Map<ServiceId, Service>();
   for (const port of fixedPorts(spec))
     for (const service of view.find('service', 'port', portKey(port))) portOwners.set(service.ID, service);

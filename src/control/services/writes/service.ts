@@ -103,7 +103,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
   const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
-  const image = chooseImage(view, undefined, spec, request, context.random);
+  const image = chooseImage(undefined, spec, request, context.random);
   const service: Service = {
     ID: id,
     ...initialMeta(view, context.now),
@@ -152,7 +152,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   if (withData !== accepted) checkDataLabels(withData);
   const resolved = resolveSpec(view, withData, service.ID, request);
   const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
-  const image = chooseImage(view, service, spec, request, context.random);
+  const image = chooseImage(service, spec, request, context.random);
   const now = timeOfDay(view, context.now);
   const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec, spec, Date.parse(now));
   const { credentials, skipsCanary } = request;

@@ -3,15 +3,8 @@ import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { routeLabels } from '../../../../test/support/ingress/records.ts';
 import { registerLabel } from '../../../../test/support/labels.ts';
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
-import {
-  type ContainerSpec,
-  LEVEL_0_2,
-  LEVEL_0_3,
-  type NetworkSpec,
-  type ServiceSpec,
-  VXLAN_OPTION,
-} from '../../../model/index.ts';
-import { checkFeatureLevel, type Store, type Transaction } from '../../../store/index.ts';
+import { type ContainerSpec, type NetworkSpec, type ServiceSpec, VXLAN_OPTION } from '../../../model/index.ts';
+import type { Transaction } from '../../../store/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import {
   networkCreation,
@@ -49,7 +42,7 @@ function setUp() {
 }
 
 test('accepts a long range of ports, but not as many separate ports as would keep the allocator from writing', () => {
-  const { store, create } = setUp();
+  const { create } = setUp();
   const publishing = (step: number) => {
     const Ports = Array.from({ length: 4_000 }, (_, index) => ({
       PublishedPort: 1 + index * step,
@@ -58,10 +51,6 @@ test('accepts a long range of ports, but not as many separate ports as would kee
     }));
     return web({}, { EndpointSpec: { Ports } });
   };
-  expect(() => create(publishing(1))).toThrow('until the whole cluster uses Ruche 0.3');
-  const stored = store.cluster() ?? expect.unreachable('no cluster');
-  const object = { ...stored, Internal: { ...stored.Internal, FeatureLevel: LEVEL_0_3 } };
-  write(store, [{ kind: 'put', table: 'cluster', object }]);
   expect(() => create(publishing(1))).not.toThrow();
   expect(() => create(publishing(2))).toThrow('at most 3500 separate ports');
 });
@@ -193,11 +182,6 @@ test('only the first route of a service and the removal of the last one replace 
   expect(replacesTasks({})).toBe(true);
 });
 
-function setFeatureLevel(store: Store, FeatureLevel: number): void {
-  const before = store.cluster() ?? expect.unreachable('no cluster');
-  write(store, [put('cluster', { ...before, Internal: { ...before.Internal, FeatureLevel } })]);
-}
-
 const subnet = (Subnet: string): NetworkSpec => ({ IPAM: { Config: [{ Subnet }] } });
 const vxlanIds = (list: string): NetworkSpec => ({ Options: { [VXLAN_OPTION]: list } });
 
@@ -207,16 +191,8 @@ test.each<[string, NetworkSpec, NetworkSpec, string]>([
   ['the ingress role', { Ingress: true }, { Ingress: true }, 'ingress network'],
 ])('creates only one of two concurrent networks with %s', (_what, first, second, error) => {
   const { store, context, apply } = setUp();
-  setFeatureLevel(store, LEVEL_0_3);
   const create = (Name: string, spec: NetworkSpec) => networkCreation(store, { Name, ...spec }, context).transaction;
   const unrelated = create('c', { ...subnet('10.8.0.0/24'), ...vxlanIds('78') });
   expect(apply(create('a', first), create('b', second), unrelated)).toEqual([true, false, true]);
   expect(() => create('b', second)).toThrow(error);
-});
-
-test('creates a network with a chosen subnet before the cluster has the level of 0.3', () => {
-  const { store, context } = setUp();
-  setFeatureLevel(store, LEVEL_0_2);
-  const { transaction } = networkCreation(store, { Name: 'a', ...subnet('10.9.0.0/24') }, context);
-  expect(() => checkFeatureLevel(store, transaction)).not.toThrow();
 });

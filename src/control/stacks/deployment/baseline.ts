@@ -3,10 +3,8 @@ import type { Instant } from '../../../base/index.ts';
 import {
   clockOffsetMs,
   creationTime,
-  hasFeatureLevel,
   httpRoutes,
   isJob,
-  LEVEL_0_4,
   maxUnavailable,
   type RevisionContent,
   type Service,
@@ -34,7 +32,6 @@ export function takeBaseline(
   now: Instant,
 ): ReadonlyMap<string, Faults> {
   const baseline = new Map<string, Faults>();
-  if (!hasFeatureLevel(view, LEVEL_0_4)) return baseline;
   const recorded = new Map(previous?.Services.map((service) => [nameOfSpec(service.Spec), service]));
   const unchanged = changes.filter(
     ({ name, live, desired }) =>

@@ -24,12 +24,10 @@ import {
   type ServiceSpec,
   type StoredStack,
   stackId,
-  type Task,
   taskNetworks,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
-import { isLive } from '../../replicas/tasks/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
@@ -84,7 +82,7 @@ export function candidateOfRequest(view: View, request: AcceptedRequest, context
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
       const accepted = acceptContainerLabels(markVolumeClaims(resolved, context.permissions, live?.Spec), live?.Spec);
       const Spec = live ? keepDeclaredSites(view, live, keepResolvedImage(accepted, live.Spec, service.Pin)) : accepted;
-      const Pin = choosePin(view, Spec, service.Pin, live);
+      const Pin = choosePin(Spec, service.Pin, live);
       const Credentials = service.Credentials ?? (live && reusableCredentials(live, Spec));
       return { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
     }),
@@ -380,25 +378,10 @@ function keepResolvedImage(spec: ServiceSpec, live: ServiceSpec, known: ImagePin
 }
 
 /** Unless the caller has resolved the tag, a service keeps its image while its reference is the same. */
-function choosePin(
-  view: View,
-  spec: ServiceSpec,
-  known: ImagePin | undefined,
-  live: Service | undefined,
-): ImagePin | undefined {
+function choosePin(spec: ServiceSpec, known: ImagePin | undefined, live: Service | undefined): ImagePin | undefined {
   const reference = imageReferenceOf(spec);
   if (!isMutableReference(reference)) return undefined;
-  if (known !== undefined && live !== undefined && runsWithoutPin(view, live, spec, known)) return undefined;
   return known ?? (reference === imageReferenceOf(live?.Spec) ? pinOf(live?.Internal.Image) : undefined);
-}
-
-/** A service from before image pins may already run the image. A pin would then replace its tasks for nothing. */
-function runsWithoutPin(view: View, live: Service, spec: ServiceSpec, pin: ImagePin): boolean {
-  if (live.Internal.Image !== undefined || pin.Source !== 'cluster' || !haveSameContainers(live.Spec, spec))
-    return false;
-  const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
-  const hasImage = ({ Status }: Task) => pin.Images.some(({ ID }) => ID === Status.ContainerStatus?.ImageID);
-  return tasks.length > 0 && tasks.every(hasImage);
 }
 
 /** The credentials of a service may be someone else's, so they must not go to another registry. */

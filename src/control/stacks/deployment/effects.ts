@@ -31,13 +31,7 @@ import type { View } from '../../../store/index.ts';
 import { mayRunGlobal } from '../../replicas/restart/index.ts';
 import { isLive, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
-import {
-  hasVolumeRecords,
-  implicitMounts,
-  locateReplica,
-  servicesOfRecord,
-  targetOf,
-} from '../../volumes/records/index.ts';
+import { implicitMounts, locateReplica, servicesOfRecord, targetOf } from '../../volumes/records/index.ts';
 import { matches, type ServiceChange } from './compare.ts';
 import { checkedSlots } from './existing-data.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
@@ -104,12 +98,11 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
       return isAbandoned ? `${name}: ${data} keeps its data, but the stack no longer uses it` : [];
     });
   });
-  return [...unmounted, ...changes.flatMap((change) => scaledDownData(view, change, changes, sites))];
+  return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, sites))];
 }
 
 /** A service may have fewer replicas than there are copies of its data, including the copies that it takes over. */
 function scaledDownData(
-  view: View,
   change: ServiceChange,
   changes: readonly ServiceChange[],
   sites: readonly StackVolumeSite[],
@@ -122,8 +115,7 @@ function scaledDownData(
     if (live === undefined) return [];
     const before = desiredReplicas(live.Spec);
     if (name === change.name && action !== 'replace' && before > 0 && after >= before) return [];
-    // Without records, a stack also remembers the slots that it has given up.
-    const own = sites.filter(({ Service, Slot }) => Service === name && (hasVolumeRecords(view) || Slot <= before));
+    const own = sites.filter(({ Service }) => Service === name);
     const copies = new Set(own.map(({ Name, NodeID }) => `${Name} ${NodeID}`));
     // The scheduler chooses which replicas stop, so only the number of copies is known.
     if (copies.size <= after * writtenVolumes(live.Spec).size) return [];
@@ -211,8 +203,7 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
       afterRemovals.add({ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: live.ID }] });
   return changes.flatMap((change) => {
     const { name, action, desired } = change;
-    if (desired === undefined || action === 'none' || !hasVolumeRecords(view) || !hasRequiredData(desired.Spec))
-      return [];
+    if (desired === undefined || action === 'none' || !hasRequiredData(desired.Spec)) return [];
     const { Spec } = desired;
     const records = plannedRecords(afterRemovals, change);
     return dataMounts(Spec).map((mount) => {

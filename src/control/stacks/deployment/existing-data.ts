@@ -24,7 +24,6 @@ import {
   describeSplit,
   findVolumeRecord,
   hasRun,
-  hasVolumeRecords,
   hostnameOfData,
   isForeign,
   isLeftBehind,
@@ -71,7 +70,6 @@ interface VolumeLookup {
 
 /** Returns the volumes to look up on the nodes: those that may exist without a record, and external ones that several replicas use. */
 export function volumesToLookUp(view: View, stack: string, specs: readonly ServiceSpec[]): VolumeLookup[] {
-  if (!hasVolumeRecords(view)) return [];
   const liveServices = servicesOfStack(view, stack);
   // A name that depends on the node is not known before the task has one.
   const hasFixedNames = (spec: ServiceSpec) =>

@@ -68,8 +68,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
     recordPins(view, stack, batch);
     return running === undefined ? ended : { ...ended, Current: running };
   }
-  const isForgotten =
-    ForgetsVolumes === true || stack.Volumes.length + stackVolumeSites(view, stack.Spec.Name).length === 0;
+  const isForgotten = ForgetsVolumes === true || stackVolumeSites(view, stack.Spec.Name).length === 0;
   for (const dropped of isForgotten ? stack.History : stack.History.slice(0, -1)) {
     const id = stackRevisionId(stack.Spec.Name, dropped.Number);
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id }] });

@@ -5,8 +5,6 @@ import {
   type RevisionService,
   type Service,
   type ServiceSpec,
-  type StackVolumeSite,
-  stackId,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -49,11 +47,7 @@ export function* predictFit(
   { stack, preparations }: Pick<Candidate, 'stack' | 'preparations'>,
   changes: readonly ServiceChange[],
 ): Generator<undefined, Fit> {
-  const volumes = forecast.view.get('stack', stackId(stack))?.Volumes ?? [];
-  const routeOwners = plannedRouteOwners(
-    forecast.view,
-    changes.flatMap(({ desired }) => desired ?? []),
-  );
+  const routeOwners = plannedRouteOwners(changes.flatMap(({ desired }) => desired ?? []));
   const prepared = preparations.map((transaction) => () => transaction);
   const unplaced = new Map<string, string>();
   const stopsFirst: string[] = [];
@@ -75,18 +69,18 @@ export function* predictFit(
     });
 
   const serviceWrites = removedFirst(changes).map(({ name }) => removal(name));
-  for (const { desired } of portReleases(forecast.view, changes))
-    if (desired !== undefined) serviceWrites.push(write(desired, false, volumes, routeOwners));
+  for (const { desired } of portReleases(changes))
+    if (desired !== undefined) serviceWrites.push(write(desired, false, routeOwners));
   const services: string[] = [];
   for (const { name, action, startsTasks, desired } of changes) {
     if (desired === undefined) continue;
     if (!isJob(desired.Spec)) {
       services.push(name);
       if (action === 'replace') serviceWrites.push(removal(name));
-      if (action !== 'none') serviceWrites.push(write(desired, action === 'restart', volumes, routeOwners));
+      if (action !== 'none') serviceWrites.push(write(desired, action === 'restart', routeOwners));
     } else if (startsTasks) {
       // A job frees its resources when it ends, so it must fit only beside the services that come before it.
-      const standIn = write({ ...desired, Spec: asService(desired.Spec) }, false, volumes, routeOwners);
+      const standIn = write({ ...desired, Spec: asService(desired.Spec) }, false, routeOwners);
       yield* predict([...serviceWrites, removal(name), standIn], [name]);
     }
   }
@@ -96,15 +90,10 @@ export function* predictFit(
 }
 
 /** The write is that of a rollback, which does not stop at a canary. */
-function write(
-  desired: RevisionService,
-  restarts: boolean,
-  volumes: readonly StackVolumeSite[],
-  routeOwners: RouteOwners | undefined,
-): Write {
+function write(desired: RevisionService, restarts: boolean, routeOwners: RouteOwners | undefined): Write {
   return (view, context) => {
     const [live] = view.byName('service', nameOfSpec(desired.Spec));
-    return writeService(view, { live, desired, restarts, isRollback: true, routeOwners, volumes }, context).transaction;
+    return writeService(view, { live, desired, restarts, isRollback: true, routeOwners }, context).transaction;
   };
 }
 

@@ -65,7 +65,7 @@ function releasedVolumes({ live, desired }: SpecChange): ReadonlySet<string> {
 
 /** Returns the names of the local volumes and of the host paths with data that a service writes to. */
 export function writtenVolumes(spec: ServiceSpec = {}): ReadonlySet<string> {
-  // Version 0.3 has not set the label for host paths.
+  // A service of `docker stack deploy` lacks the label that makes its host paths count as data.
   const Labels = { 'ruche.volume.affinity': 'require', ...spec.Labels };
   return new Set(writtenDataNames({ ...spec, Labels }));
 }

@@ -29,7 +29,6 @@ import {
   anonymousPaths,
   effectiveSpec,
   hasRun,
-  hasVolumeRecords,
   implicitMounts,
   isAnonymous,
   mountsOf,
@@ -140,7 +139,7 @@ class Namer {
     if (live === undefined) return;
     for (const path of anonymousPaths(live, this.#images.get(name)?.volumes ?? [])) {
       const isCovered = mountsOf(spec).some((mount) => targetOf(mount) === path && !isAnonymous(mount));
-      if (isCovered && scratchReason(this.#view, live, path) === undefined)
+      if (isCovered && scratchReason(live, path) === undefined)
         this.questions.push(
           `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied`,
         );
@@ -185,7 +184,7 @@ class Namer {
     const name = nameOfSpec(spec);
     const live = this.#live.get(name);
     const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
-    const reason = scratchReason(this.#view, spec, path);
+    const reason = scratchReason(spec, path);
     const hasBuiltFiles = this.#images.get(name)?.withBuiltFiles.includes(path);
     if (reason !== undefined) {
       // The data of a service that has no named volume yet is deleted with its container.
@@ -231,7 +230,7 @@ class Namer {
   }
 
   #hasAnonymousData(spec: ServiceSpec, path: string): boolean {
-    return scratchReason(this.#view, spec, path) === undefined && anonymousPaths(spec, [path]).includes(path);
+    return scratchReason(spec, path) === undefined && anonymousPaths(spec, [path]).includes(path);
   }
 
   #mount(spec: ServiceSpec, Source: string, Target: string): Mount {
@@ -245,12 +244,12 @@ class Namer {
   }
 }
 
-function scratchReason(view: View, spec: ServiceSpec, path: string): string | undefined {
+function scratchReason(spec: ServiceSpec, path: string): string | undefined {
   if (SCRATCH_PATHS.some((scratch) => isWithinPath(path, scratch))) return 'that path is for temporary files';
   if (serviceModeKind(spec) !== 'replicated') return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
   if (hasSeveralReplicas(spec)) return 'the service can have several replicas';
   if (volumeAffinityOf(spec) === 'none') return 'the service has ruche.volume.affinity=none';
-  return hasVolumeRecords(view) ? undefined : 'the cluster has not finished its upgrade';
+  return undefined;
 }
 
 function hasSeveralReplicas(spec: ServiceSpec): boolean {

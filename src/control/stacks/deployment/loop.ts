@@ -1,16 +1,14 @@
 import { messageOf, unreachable } from '../../../base/index.ts';
-import { equalCanonical, type ServiceId, type StoredStack, stackId } from '../../../model/index.ts';
-import type { Changed, Transaction, View } from '../../../store/index.ts';
+import { equalCanonical, type StoredStack } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
-import { type Decision, earliest, QUARANTINE_MS, settled, Worklist } from '../../runtime/worklist.ts';
+import { type Decision, QUARANTINE_MS, settled, Worklist } from '../../runtime/worklist.ts';
 import { Batch } from './batch.ts';
 import { failDeployment } from './failure.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
-import { stackOfSpec } from './find.ts';
 import { cleanUp, removeServices } from './finish.ts';
 import { RolloutStep } from './rollout.ts';
-import { rememberVolumes } from './volumes.ts';
 
 /**
  * How often a deployment in progress is examined, in milliseconds. Each step reads all tasks of the stack, so reacting to
@@ -22,26 +20,13 @@ const STEP_INTERVAL_MS = 100;
 const INTERVAL_PER_TASK_MS = 0.1;
 
 /**
- * Creates the loop that advances deployments, and that records where the volumes of stacks are. It keeps nothing that a
+ * Creates the loop that advances deployments. It keeps nothing that a
  * new leader would need. It runs outside the service pipeline, because the loops there expect stored services.
  */
 export function stackLoop(): Loop {
   const stacks = new Worklist<string>('stack');
-  /** The services whose volumes have a new location. */
-  const relocated = new Worklist<ServiceId>('stack');
   /** Why the Raft log rejected the last step of a stack. */
   const rejections = new Map<string, string>();
-
-  const markChanged = (changed: Changed) => {
-    if (changed.table === 'stack') stacks.mark(changed.id);
-    if (changed.table === 'volumeLocation' && changed.after !== undefined) relocated.mark(changed.after.ServiceID);
-  };
-
-  const markStackOf = (view: View, id: ServiceId): Decision => {
-    const name = stackOfSpec(view.get('service', id)?.Spec ?? {});
-    if (name !== undefined) stacks.mark(stackId(name));
-    return settled;
-  };
 
   const decide = (view: View, id: string, context: LoopContext): Decision => {
     const stored = view.get('stack', id);
@@ -51,12 +36,11 @@ export function stackLoop(): Loop {
     // Only a rollout can fail. Any other rejection has been reported, and the step is tried again later.
     if (rejection !== undefined && stored.Deployment.Phase !== 'rollout')
       return { transactions: [], recheckAt: context.now + QUARANTINE_MS };
-    const stack = { ...stored, Volumes: rememberVolumes(view, stored.Spec.Name, stored.Volumes) };
     const batch = new Batch(view);
     const { next: advanced, scanned = 0 } =
       rejection === undefined
-        ? advance(view, stack, batch, context)
-        : { next: failDeployment(view, stack, { Message: rejection }, context.now) };
+        ? advance(view, stored, batch, context)
+        : { next: failDeployment(view, stored, { Message: rejection }, context.now) };
     const next = advanced && requestFailureLog(view, advanced, context.now);
     const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
     const isIdle = isUnchanged && stored.Deployment.Phase === 'ended';
@@ -70,14 +54,15 @@ export function stackLoop(): Loop {
   return {
     name: 'stack',
     start(view) {
-      for (const state of [stacks, relocated, rejections]) state.clear();
+      for (const state of [stacks, rejections]) state.clear();
       return eachInSteps(view.list('stack'), ({ ID }) => stacks.mark(ID));
     },
-    dependsOn: ({ table }) => table === 'stack' || table === 'volumeLocation',
-    mark: (commit) => commit.changes.forEach(markChanged),
+    dependsOn: ({ table }) => table === 'stack',
+    mark({ changes }) {
+      for (const { table, id } of changes) if (table === 'stack') stacks.mark(id);
+    },
     reconcile(view, context) {
       const out: Transaction[] = [];
-      relocated.decide(context, out, (id) => markStackOf(view, id));
       stacks.decide(context, out, (id) => decide(view, id, context));
       return out;
     },
@@ -86,7 +71,7 @@ export function stackLoop(): Loop {
       rejections.set(first.id, `the cluster cannot store the services: ${messageOf(error)}`);
       context.onQuarantined?.({ loop: 'stack', key: first.id, error, until: context.now + QUARANTINE_MS });
     },
-    nextDeadline: () => earliest(stacks.nextDeadline(), relocated.nextDeadline()),
+    nextDeadline: () => stacks.nextDeadline(),
   };
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../../test/support/control/route-world.ts';
-import { Labels, type RequestedService, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { LEVEL_0_3, type ServiceSpec } from '../../../model/index.ts';
+import { Labels, type RequestedService, service } from '../../../../test/support/control/stack-world.ts';
+import type { ServiceSpec } from '../../../model/index.ts';
 
 const A = 'a.test/';
 const Networks = ['one', 'two'].map((key) => ({ Name: `shop_${key}`, Driver: 'overlay', Labels }));
@@ -106,13 +106,6 @@ describe('renaming a service with a published port', () => {
     const world = new RouteWorld();
     world.deploy([web(1, spec)]);
     expect(world.deploy([routed('site', 'app:2', [A], spec)]).State).toBe('succeeded');
-  });
-
-  test('is refused with advice while managers of version 0.3 may lead', () => {
-    const world = new StackWorld(1, LEVEL_0_3);
-    world.createNetwork({ Name: 'ingress', Ingress: true });
-    world.deploy([service('web', 'app:1', port())]);
-    expect(() => world.start([service('site', 'app:1', port())])).toThrow('docker service rm shop_web');
   });
 });
 

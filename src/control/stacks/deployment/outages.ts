@@ -42,7 +42,7 @@ export function outageWarnings(view: View, changes: readonly ServiceChange[]): s
   const changed = serving.filter(({ action }) => action !== 'none');
   // The warning about a handover covers the ports too.
   const handingOver = new Set(removedFirst(changes).map(({ name }) => name));
-  const releases = servingChanges(view, portReleases(view, changes));
+  const releases = servingChanges(view, portReleases(changes));
   return [
     ...handoverWarnings(changes),
     ...routeGapWarnings(view, changes),

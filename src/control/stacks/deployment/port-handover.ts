@@ -1,15 +1,12 @@
 /** A renamed service needs the published ports of its old self, which must keep running to serve its routes. */
 import {
   fixedPorts,
-  hasFeatureLevel,
-  LEVEL_0_4,
   type PortConfig,
   portKey,
   type RevisionService,
   type Service,
   type ServiceSpec,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
 import type { ServiceChange } from './compare.ts';
 import { asRevisionService } from './effects.ts';
 import { removedFirst } from './handover.ts';
@@ -31,8 +28,7 @@ export function withoutClaimedPorts(live: Service, specs: readonly ServiceSpec[]
 }
 
 /** Returns the updates by which the services that a deployment removes at its end give up their ports before that. */
-export function portReleases(view: View, changes: readonly ServiceChange[]): ServiceChange[] {
-  if (!hasFeatureLevel(view, LEVEL_0_4)) return [];
+export function portReleases(changes: readonly ServiceChange[]): ServiceChange[] {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
   const gone = removedFirst(changes);
   return changes.flatMap((change) => {

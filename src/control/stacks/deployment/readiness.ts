@@ -10,7 +10,6 @@ import {
   isJob,
   probeProblem,
   readySince,
-  reasonOf,
   restartPolicy,
   type Service,
   type ServiceDependency,
@@ -18,7 +17,6 @@ import {
   type Task,
   type TaskId,
   updatePolicy,
-  updateReasonOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { hasOpenRoutePorts } from '../../network/ingress/index.ts';
@@ -219,7 +217,7 @@ export function describeFailedUpdate(view: View, service: Service): Pick<Readine
   const message = service.UpdateStatus?.Message ?? '';
   const hasFailed = (task: Task) => endedOnItsOwn(task) || probeProblem(task.Status) !== undefined;
   const failed = [...view.tasksOfService(service.ID)].filter(hasFailed);
-  const { FailedTask } = updateReasonOf(service.UpdateStatus);
+  const { FailedTask } = service.UpdateStatus?.Reason ?? {};
   const task = failed.find(({ ID }) => ID === FailedTask);
   if (task !== undefined) return describeTask(task);
   const newest = service.UpdateStatus?.State === 'rollback_completed' ? newestOf(failed) : undefined;
@@ -275,9 +273,9 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
 /** The agent mentions the health check and the probes only after it has started the container. */
 function hasStarted({ Status }: Task): boolean {
   const { State, Probes } = Status;
-  if (reasonOf(Status) === 'post-start-pending') return false;
+  if (Status.Reason === 'post-start-pending') return false;
   if (State === 'running') return Probes !== undefined;
-  return State === 'starting' && (Probes !== undefined || isHealthReason(reasonOf(Status)));
+  return State === 'starting' && (Probes !== undefined || isHealthReason(Status.Reason));
 }
 
 function describeFailedTask(view: View, task: Task): { message: string; taskId: TaskId } {
@@ -289,9 +287,9 @@ function describeTask({ ID, Status }: Task): { message: string; taskId: TaskId }
   const { State, Message } = Status;
   const Err = Status.Err ?? probeProblem(Status);
   // This message quotes the output of the check, which the error does not.
-  if (reasonOf(Status) === 'health-check-failed') return { message: Message, taskId: ID };
+  if (Status.Reason === 'health-check-failed') return { message: Message, taskId: ID };
   if (Err !== undefined) return { message: Err, taskId: ID };
-  if (State === 'starting' && reasonOf(Status) === 'post-start-pending') return { message: Message, taskId: ID };
+  if (State === 'starting' && Status.Reason === 'post-start-pending') return { message: Message, taskId: ID };
   if (State === 'complete') return { message: 'the container exited with code 0', taskId: ID };
-  return { message: isHealthReason(reasonOf(Status)) ? Message : `the task is in the state ${State}`, taskId: ID };
+  return { message: isHealthReason(Status.Reason) ? Message : `the task is in the state ${State}`, taskId: ID };
 }

@@ -1,15 +1,6 @@
 /** A release can break a service by removing another one, which shows only after that one has stopped. */
 import type { Instant } from '../../../base/index.ts';
-import {
-  hasFeatureLevel,
-  isJob,
-  LEVEL_0_4,
-  nanosToMs,
-  probesOf,
-  type ServiceSpec,
-  type StoredStack,
-  updatePolicy,
-} from '../../../model/index.ts';
+import { isJob, nanosToMs, probesOf, type ServiceSpec, type StoredStack, updatePolicy } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { latestRecord, servicesOfStack } from './find.ts';
 import { withDeployment } from './progress.ts';
@@ -24,7 +15,7 @@ const MAX_DETECTION_MS = 90_000;
 export function monitorRemaining(view: View, stack: StoredStack, now: Instant): StoredStack | undefined {
   const { Services, Rollback, MonitorUntil } = stack.Deployment;
   if (MonitorUntil !== undefined || Rollback !== undefined || latestRecord(stack).Origin !== 'deploy') return undefined;
-  if (!hasFeatureLevel(view, LEVEL_0_4) || !Services.some(({ Action }) => Action === 'remove')) return undefined;
+  if (!Services.some(({ Action }) => Action === 'remove')) return undefined;
   const remaining = [...servicesOfStack(view, stack.Spec.Name).values()].filter(({ Spec }) => !isJob(Spec));
   if (remaining.length === 0) return undefined;
   const periodMs = Math.max(...remaining.map(({ Spec }) => updatePolicy(Spec).monitorMs + detectionMs(Spec)));

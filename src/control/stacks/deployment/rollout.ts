@@ -2,10 +2,8 @@ import { assert, formatList, formatMs, RucheError } from '../../../base/index.ts
 import {
   configuredDeadlineMs,
   type DeploymentFailure,
-  hasFeatureLevel,
   healthStartPeriodMs,
   isJob,
-  LEVEL_0_4,
   type RevisionService,
   routeAddresses,
   type Service,
@@ -297,7 +295,6 @@ export class RolloutStep {
       restarts: Action === 'restart',
       routeOwners: this.#routeOrder.owners,
       isRollback: this.#isRollback || this.#isManualRollback,
-      volumes: this.#stack.Volumes,
     };
     try {
       if (this.#awaitsPorts(entry)) return;
@@ -342,7 +339,6 @@ export class RolloutStep {
 
   /** Takes the ports that a waiting service needs from the services to remove, and reports whether one still has any. */
   #awaitsPorts(entry: ServiceProgress): boolean {
-    if (!hasFeatureLevel(this.#view, LEVEL_0_4)) return false;
     const { Spec } = this.#desiredOf(entry.Name);
     for (const owner of this.#all()) {
       const live = this.#live.get(owner.Name);
@@ -372,7 +368,6 @@ export class RolloutStep {
       restarts: false,
       isRollback: true,
       routeOwners: this.#routeOrder.owners,
-      volumes: [],
     };
     this.#batch.add(writeService(this.#view, request, this.#context).transaction);
     const { Version: _outdated, ...released } = owner;
@@ -496,7 +491,7 @@ export class RolloutStep {
     const isSuspended = [...this.#readiness.values()].some(({ suspendsDeadline }) => suspendsDeadline);
     const stack = withActiveProgress(this.#stack, this.#all());
     const { Stopping: stoppingBefore = 0, ...rest } = stack.Deployment;
-    const Stopping = hasFeatureLevel(this.#view, LEVEL_0_4) ? this.#stopping.count : 0;
+    const Stopping = this.#stopping.count;
     const hasProgressed = hasServiceProgressed || Stopping !== stoppingBefore;
     const Deployment = withProgressTime(rest, { hasProgressed, isSuspended }, this.#context.now);
     return { ...stack, Deployment: { ...Deployment, ...(Stopping > 0 && { Stopping }) } };

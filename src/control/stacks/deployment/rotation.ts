@@ -2,7 +2,6 @@ import { assert, compareText } from '../../../base/index.ts';
 import {
   type Author,
   isJob,
-  LEVEL_0_3,
   type PayloadKind,
   payloadOf,
   type Rotation,
@@ -11,7 +10,7 @@ import {
   type StoredStack,
   stackId,
 } from '../../../model/index.ts';
-import { type Change, requireFeature, type Transaction, type View } from '../../../store/index.ts';
+import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
@@ -65,7 +64,6 @@ export function decideRotation(
   data: string,
   options: RotationOptions,
 ): RotationStep {
-  requireFeature(view, { name: `rotating a ${kind}`, level: LEVEL_0_3 });
   const versions = versionsOf(view, kind, member);
   const [newest, ...others] = versions.filter(({ ID }) => !isReplaced(view, kind, ID));
   // A request continues an earlier rotation if that one's version has the same content and has replaced all others.

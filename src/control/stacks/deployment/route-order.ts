@@ -2,10 +2,8 @@
 import { formatList } from '../../../base/index.ts';
 import {
   type HttpRoute,
-  hasFeatureLevel,
   haveSameContainers,
   httpRoutes,
-  LEVEL_0_4,
   type RevisionService,
   routeAddresses,
   routeAddressKey,
@@ -27,9 +25,9 @@ import { nameOfSpec } from './find.ts';
 import { predecessorsOf } from './handover.ts';
 import { about } from './request.ts';
 
-/** Returns the owners according to a revision, or `undefined` if the cluster's feature level has no transfers. */
-export function plannedRouteOwners(view: View, services: readonly RevisionService[]): RouteOwners | undefined {
-  return hasFeatureLevel(view, LEVEL_0_4) ? routeOwners(services.map(({ Spec }) => Spec)) : undefined;
+/** Returns the owners according to a revision. */
+export function plannedRouteOwners(services: readonly RevisionService[]): RouteOwners {
+  return routeOwners(services.map(({ Spec }) => Spec));
 }
 
 /**
@@ -37,7 +35,7 @@ export function plannedRouteOwners(view: View, services: readonly RevisionServic
  * longer handle them. Where that would close a cycle, it is updated first and retains its routes.
  */
 export class RouteOrder {
-  readonly owners: RouteOwners | undefined;
+  readonly owners: RouteOwners;
   readonly #live: ReadonlyMap<string, Service>;
   readonly #desired: ReadonlyMap<string, RevisionService>;
   readonly #successors = new Map<string, Set<string>>();
@@ -53,8 +51,8 @@ export class RouteOrder {
   ) {
     this.#live = live;
     this.#desired = desired;
-    this.owners = plannedRouteOwners(view, [...desired.values()]);
-    if (this.owners === undefined || unwritten.size === 0) return;
+    this.owners = plannedRouteOwners([...desired.values()]);
+    if (unwritten.size === 0) return;
     const specs = Array.from(desired.values(), ({ Spec }) => Spec);
     const routes = [...specs.flatMap(({ Labels }) => httpRoutes(Labels)), ...[...live.values()].flatMap(servedRoutes)];
     const moves: Array<{ readonly from: string; readonly to: string; readonly route: HttpRoute }> = [];
@@ -167,7 +165,7 @@ function moveWarnings(view: View, order: RouteOrder, { name, live, desired }: Se
   const lost = servedRoutes(live).filter(
     (route) => !canRetain(desired, route) && workingTasks(view, live, route).length > 0,
   );
-  const byOwner = Map.groupBy(routeAddresses(lost), (address) => order.owners?.(address) ?? name);
+  const byOwner = Map.groupBy(routeAddresses(lost), (address) => order.owners(address) ?? name);
   return [...byOwner]
     .filter(([owner]) => owner !== name && !order.successorsOf(name).includes(owner))
     .map(([owner, addresses]) => {

@@ -1,19 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../../test/support/control/route-world.ts';
-import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../model/index.ts';
+import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 
 const CHECKED = { container: { Healthcheck: { Test: ['CMD', 'true'] } } };
 const app = (image: string, Replicas = 1) =>
   service('app', image, { after: { db: 'started' }, Mode: { Replicated: { Replicas } } });
-
-test('the same file changes nothing after an upgrade', () => {
-  const world = new StackWorld(1, LEVEL_0_3);
-  const services = [service('db', 'db:1'), job('seed', 'job:1')];
-  world.deploy(services);
-  world.setFeatureLevel(LEVEL_0_4);
-  expect(world.start(services).changes.map(({ action }) => action)).toEqual(['none', 'none']);
-});
 
 test('a service without a restart policy runs once for each version, until it gets a policy', () => {
   const world = new StackWorld();

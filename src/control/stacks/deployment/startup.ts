@@ -2,11 +2,9 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   hasComposeStartup,
-  hasFeatureLevel,
   hasHttpRoutes,
   hasRequiredData,
   isJob,
-  LEVEL_0_4,
   probesOf,
   type RevisionService,
   type Service,
@@ -23,10 +21,9 @@ import { meetsCondition, type Readiness } from './readiness.ts';
 /** How long an application may keep exiting if it is unknown whether its dependencies are up, in milliseconds. */
 const RETRY_PERIOD_MS = 120_000;
 
-/** Adds the labels that select Compose's behavior. A service from before them gets them with its next change. */
+/** Adds the labels that select Compose's behavior. A service of `docker stack deploy` gets them with its next change. */
 export function withComposeStartup(candidate: Candidate): Candidate {
   const { view, stack, content } = candidate;
-  if (!hasFeatureLevel(view, LEVEL_0_4)) return candidate;
   const liveServices = servicesOfStack(view, stack);
   const Services = content.Services.map((service) => {
     const { Spec } = service;

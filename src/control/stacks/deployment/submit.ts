@@ -3,7 +3,6 @@ import {
   isJob,
   isScheduled,
   KEPT_REVISIONS,
-  LEVEL_0_3,
   type RevisionContent,
   type RevisionRecord,
   type StackRevision,
@@ -11,14 +10,14 @@ import {
   stackId,
   stackRevisionId,
 } from '../../../model/index.ts';
-import { type Change, type Precondition, requireFeature, type Transaction, type View } from '../../../store/index.ts';
+import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { initialMeta, timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { UNSCHEDULED_WARNING } from '../../services/writes/index.ts';
-import { hasVolumeRecords, keepImplicitVolumes } from '../../volumes/records/index.ts';
+import { keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
 import { type Candidate, liveContent } from './candidate.ts';
@@ -35,7 +34,7 @@ import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
 import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
-import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
+import { mayHaveConvertedData } from './volumes.ts';
 import { writeService } from './write-service.ts';
 
 /** A port can pass through this many services in one deployment. The limit bounds the cost of a request. */
@@ -80,7 +79,6 @@ export interface Submission {
 export function decideSubmission(candidate: Candidate, options: SubmitOptions): Submission {
   const { view, stack: name, content, origin } = candidate;
   const { now } = options;
-  requireFeature(view, { name: 'deploying a stack', level: LEVEL_0_3 });
   const stored = view.get('stack', stackId(name));
   const earlier = endBlockedDeployment(view, stored, now);
   checkNoDumpRestore(view, name);
@@ -92,7 +90,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   if (origin === 'removal') checkNoRuns(view, name);
 
   const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: candidate.kept });
-  const tracksData = origin === 'deploy' && !candidate.kept?.size && hasVolumeRecords(view);
+  const tracksData = origin === 'deploy' && !candidate.kept?.size;
   // Such a deployment gets a revision even if it changes nothing, because that ends the warning in the status.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
   if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
@@ -129,7 +127,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
       ProgressAt: now,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
     },
-    Volumes: rememberVolumes(view, name, stored?.Volumes ?? []),
+    Volumes: [],
     ...(TracksDataSince !== undefined && { TracksDataSince }),
     Internal: { Revision: 0 },
   };
@@ -315,12 +313,9 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
   for (const { live } of removedFirst(changes))
     if (live !== undefined) stage({ kind: 'remove', table: 'service', id: live.ID });
   const warnings = outageWarnings(view, changes);
-  const routeOwners = plannedRouteOwners(
-    view,
-    changes.flatMap(({ desired }) => desired ?? []),
-  );
+  const routeOwners = plannedRouteOwners(changes.flatMap(({ desired }) => desired ?? []));
   const canaries = new Map<string, number>();
-  const releases = portReleases(view, changes);
+  const releases = portReleases(changes);
   const write = (change: ServiceChange) => {
     const { name, action, live, desired } = change;
     if (desired === undefined) return;

@@ -1,4 +1,4 @@
-/** Finds the stacks that version 0.3 has deployed. Only a deployment reads their images, and it needs a restart to name a volume. */
+/** Finds the stacks that still have services of `docker stack deploy`. Only a deployment reads their images, and it needs a restart to name a volume. */
 import { formatList } from '../../../base/index.ts';
 import {
   dataMounts,
@@ -11,7 +11,6 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { hasVolumeRecords } from '../../volumes/records/index.ts';
 import { servicesOfStack } from './find.ts';
 
 /** Returns the names of a stack's services that may have data which only the next deployment will protect. */
@@ -19,7 +18,7 @@ export function servicesWithUntrackedData(
   view: View,
   { Spec, Current, History, TracksDataSince }: StoredStack,
 ): string[] {
-  if (Current === undefined || !hasVolumeRecords(view)) return [];
+  if (Current === undefined) return [];
   const source = History.find((record) => record.Number === Current)?.CopyOf ?? Current;
   if (TracksDataSince !== undefined && source >= TracksDataSince) return [];
   return [...servicesOfStack(view, Spec.Name)]
@@ -43,7 +42,7 @@ export function untrackedDataWarnings(
     const Stack = stack.Spec.Name;
     const services = permissions?.views(Stack) === false ? [] : servicesWithUntrackedData(view, stack);
     if (services.length === 0) return [];
-    const Message = `stack ${Stack} has not been deployed completely with version 0.4, so a new task of ${formatList(services)} can lose data in an anonymous volume, a VOLUME of its image or a host path; run "ruche deploy" once to protect it`;
+    const Message = `stack ${Stack} has only been deployed in part, so a new task of ${formatList(services)} can lose data in an anonymous volume, a VOLUME of its image or a host path; run "ruche deploy" once for all its services to protect it`;
     return [{ Message, Stack }];
   });
 }

@@ -6,7 +6,6 @@ import {
   type RevisionService,
   type Service,
   type ServiceId,
-  type StackVolumeSite,
 } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
 import type { RouteOwners } from '../../network/ingress/index.ts';
@@ -15,7 +14,6 @@ import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../services/update/index.ts';
 import { serviceCreation, serviceUpdate } from '../../services/writes/index.ts';
 import { specFor } from './compare.ts';
-import { restoredLocations } from './volumes.ts';
 
 export interface ServiceWrite {
   /** It is undefined if the service is to be created. */
@@ -26,7 +24,6 @@ export interface ServiceWrite {
   /** A rollback runs no jobs, it has no canary, and it does not resolve tags again. */
   readonly isRollback: boolean;
   readonly routeOwners?: RouteOwners | undefined;
-  readonly volumes: readonly StackVolumeSite[];
 }
 
 /**
@@ -36,7 +33,7 @@ export interface ServiceWrite {
  */
 export function writeService(
   view: View,
-  { live, desired, restarts, isRollback, routeOwners, volumes }: ServiceWrite,
+  { live, desired, restarts, isRollback, routeOwners }: ServiceWrite,
   context: WriteContext,
 ): Write & { readonly service: Service } {
   const request = {
@@ -56,8 +53,7 @@ export function writeService(
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
   const service = isRollback ? asRollback(put.object, live) : put.object;
-  const locations = live === undefined ? restoredLocations(view, service, volumes, context.now) : [];
-  const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1), ...locations];
+  const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1)];
   return { ...write, service, transaction: { ...write.transaction, changes } };
 }
 
@@ -78,7 +74,7 @@ function asRollback(service: Service, before: Service | undefined): Service {
 }
 
 /**
- * A revision has no pin if its tag could not be resolved, or if its tasks are older than pins. Resolving the tag now
+ * A revision has no pin if its tag could not be resolved. Resolving the tag now
  * would replace the old tasks that have survived the failed deployment.
  */
 function withPreviousImage(service: Service, before: Service): Service {

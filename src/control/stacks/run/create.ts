@@ -2,7 +2,6 @@ import { assert } from '../../../base/index.ts';
 import {
   type ContainerSpec,
   enabledLabels,
-  LEVEL_0_3,
   type NodeId,
   newId,
   PROJECT_DIRECTORIES_LABEL,
@@ -14,7 +13,7 @@ import {
   stackId,
   taskNetworks,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { serviceCreation } from '../../services/writes/index.ts';
@@ -50,7 +49,6 @@ export interface RunRequest extends ReplicaChoice {
  * @throws {RucheError} `run-refused` if the run could not reach the service's data, or could damage it.
  */
 export function runCreation(view: View, origin: Service, request: RunRequest, context: WriteContext): Write {
-  requireFeature(view, { name: 'a one-off task', level: LEVEL_0_3 });
   const { Name = '', Labels = {} } = origin.Spec;
   const refused = (reason: string) => controlError('run-refused', { service: Name, reason });
   if (origin.Internal.Run !== undefined) throw refused('it is itself a one-off task');

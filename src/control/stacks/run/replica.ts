@@ -1,13 +1,4 @@
-import {
-  isTerminal,
-  localVolumeMounts,
-  type NodeId,
-  type Service,
-  STACK_LABEL,
-  serviceModeKind,
-  stackId,
-  writtenDataNames,
-} from '../../../model/index.ts';
+import { isTerminal, type NodeId, type Service, serviceModeKind, writtenDataNames } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { isAssigned, isLive, newestOf } from '../../replicas/tasks/index.ts';
@@ -16,7 +7,6 @@ import {
   findVolumeSite,
   findVolumeSites,
   hasRun,
-  hasVolumeRecords,
   locateReplica,
 } from '../../volumes/records/index.ts';
 
@@ -98,15 +88,9 @@ function knownReplicas(view: View, service: Service): Replica[] {
 
 /** A service that has never run, such as a backup tool without replicas, can share the volume of another one. */
 function sitesInStack(view: View, service: Service): Replica[] {
-  if (hasVolumeRecords(view)) {
-    const slot = firstSlot(service);
-    const data = locateReplica(view, service, slot ?? 1);
-    return data.kind === 'node' ? data.records.map(({ NodeID }) => ({ slot, nodeId: NodeID })) : [];
-  }
-  const stack = view.get('stack', stackId(service.Spec.Labels?.[STACK_LABEL] ?? ''));
-  const names = localVolumeMounts(service.Spec.TaskTemplate).map(({ Source }) => Source);
-  const sites = (stack?.Volumes ?? []).filter(({ Name }) => names.includes(Name));
-  return sites.sort((a, b) => a.Slot - b.Slot).map(({ NodeID }) => ({ slot: firstSlot(service), nodeId: NodeID }));
+  const slot = firstSlot(service);
+  const data = locateReplica(view, service, slot ?? 1);
+  return data.kind === 'node' ? data.records.map(({ NodeID }) => ({ slot, nodeId: NodeID })) : [];
 }
 
 function firstSlot({ Spec }: Service): number | undefined {

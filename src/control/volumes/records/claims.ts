@@ -25,7 +25,7 @@ import {
   tasksInSlot,
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { adoptSlot, isAdoptingVolumes } from './adoption.ts';
+import { adoptSlot } from './adoption.ts';
 import { findVolumeSites, hasRun } from './locate.ts';
 import {
   findClaim,
@@ -123,7 +123,6 @@ function isWrittenBy(view: View, service: Service, key: SlotKey, { NodeID, Name 
 
 /** Reports whether the records lag behind what is known about a task's slot. The loop of the records has a limited budget in each pass. */
 export function areClaimsOutdated(view: View, task: Task, context: WriteContext): boolean {
-  if (isAdoptingVolumes(view)) return true;
   const writes = new RecordWrites(view, context);
   updateSlotClaims(writes, slotKeyOf(task));
   return writes.transactions().length > 0;

@@ -17,13 +17,10 @@ export {
   findVolumeSite,
   findVolumeSites,
   hasRun,
-  hasSlotHistory,
   hasUsedLocalVolumes,
   keepDeclaredSites,
-  mountsLocalVolumes,
   type SlotSite,
 } from './locate.ts';
-export { volumeLocationLoop } from './location-loop.ts';
 export {
   activeDumpRestores,
   findAwaitedRestore,
@@ -50,7 +47,6 @@ export {
   describeVolumeRecord,
   findClaim,
   findVolumeRecord,
-  hasVolumeRecords,
   hostnameOfData,
   isInRecovery,
   isLeftBehind,

@@ -9,20 +9,16 @@ import {
   type ServiceId,
   type ServiceSpec,
   type Task,
-  type VolumeLocation,
   type VolumeSite,
-  volumeLocationId,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isAssigned, isLive, isNewer, newestOf, slotKey, slotRefOf } from '../../replicas/tasks/index.ts';
-import { hasVolumeRecords, recordsOfSlot, siteOfRecords } from './records.ts';
+import { isAssigned, isLive, newestOf, slotKey, slotRefOf } from '../../replicas/tasks/index.ts';
+import { recordsOfSlot, siteOfRecords } from './records.ts';
 import { effectiveSpec, volumeUses } from './uses.ts';
 
 /** Returns where a slot has its data, or `undefined` if it has not run with any. */
 export function findVolumeSite(view: View, serviceId: ServiceId, slot: number): VolumeSite | undefined {
-  if (!hasVolumeRecords(view)) return findLocation(view, serviceId, slot);
-  const records = recordsOfSlot(view, slotKey(serviceId, { kind: 'slot', slot }));
-  return siteOfRecords(records) ?? view.get('volumeLocation', volumeLocationId(serviceId, slot));
+  return siteOfRecords(recordsOfSlot(view, slotKey(serviceId, { kind: 'slot', slot })));
 }
 
 export type SlotSite = VolumeSite & { readonly Slot: number };
@@ -30,24 +26,12 @@ export type SlotSite = VolumeSite & { readonly Slot: number };
 /** Returns the sites of all slots of a service that have data, including slots without tasks, lowest slot first. */
 export function findVolumeSites(view: View, serviceId: ServiceId): SlotSite[] {
   const claims = [...view.find('volumeRecord', 'service', serviceId)].flatMap(({ Claims }) => Claims);
-  const own = [...claims, ...view.find('volumeLocation', 'service', serviceId)].filter(
-    ({ ServiceID }) => ServiceID === serviceId,
-  );
+  const own = claims.filter(({ ServiceID }) => ServiceID === serviceId);
   const slots = [...new Set(own.flatMap(({ Slot }) => Slot ?? []))].sort((a, b) => a - b);
   return slots.flatMap((Slot) => {
     const site = findVolumeSite(view, serviceId, Slot);
     return site === undefined ? [] : [{ ...site, Slot }];
   });
-}
-
-type Location = VolumeSite & Pick<VolumeLocation, 'TaskVersion'>;
-
-/** Returns where a slot last ran according to version 0.3. Its tasks are consulted too, because the stored location lags behind them. */
-export function findLocation(view: View, serviceId: ServiceId, slot: number): Location | undefined {
-  const stored = view.get('volumeLocation', volumeLocationId(serviceId, slot));
-  const last = newestOf([...view.tasksOfSlot(serviceId, slot)].filter((task) => hasUsedLocalVolumes(view, task)));
-  if (last === undefined || (stored !== undefined && stored.TaskVersion >= last.Version.Index)) return stored;
-  return siteOf(view, last) ?? stored;
 }
 
 /**
@@ -90,7 +74,7 @@ export function keepDeclaredSites(view: View, service: Service, spec: ServiceSpe
   return isNeeded ? { ...spec, Labels: { ...spec.Labels, 'ruche.volume.nodes': hostnames } } : spec;
 }
 
-function siteOf(view: View, task: Task): Location | undefined {
+function siteOf(view: View, task: Task): VolumeSite | undefined {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   if (task.NodeID === undefined || template === undefined) return undefined;
   const node = view.get('node', task.NodeID);
@@ -98,7 +82,6 @@ function siteOf(view: View, task: Task): Location | undefined {
     NodeID: task.NodeID,
     Hostname: node?.Description?.Hostname ?? task.NodeID,
     Volumes: volumeNames(view, task, node),
-    TaskVersion: task.Version.Index,
   };
 }
 
@@ -110,7 +93,7 @@ export function hasUsedLocalVolumes(view: View, task: Task): boolean {
   return hasRun(task) && mountsLocalVolumes(view, task);
 }
 
-export function mountsLocalVolumes(view: View, task: Task): boolean {
+function mountsLocalVolumes(view: View, task: Task): boolean {
   if (slotRefOf(task).kind !== 'slot') return false;
   return dataMounts(effectiveSpec(view, task)).length > 0;
 }
@@ -118,14 +101,6 @@ export function mountsLocalVolumes(view: View, task: Task): boolean {
 /** A short job may complete before its agent reports it as running. */
 export function hasRun(task: Task): boolean {
   return runningSince(task) !== undefined || task.Status.State === 'complete';
-}
-
-/** Reports whether a task's slot may have data on a node, from an earlier task or according to its service. */
-export function hasSlotHistory(view: View, task: Task): boolean {
-  const stored = view.get('volumeLocation', volumeLocationId(task.ServiceID, task.Slot));
-  if (stored !== undefined && (task.Version.Index === 0 || task.Version.Index > stored.TaskVersion)) return true;
-  for (const other of view.tasksOfSlot(task.ServiceID, task.Slot)) if (isNewer(task, other)) return true;
-  return findDeclaredSite(view, task) !== undefined;
 }
 
 function volumeNames(view: View, task: Task, node: Node | undefined): readonly string[] {

@@ -1,23 +1,13 @@
-import {
-  hasFeatureLevel,
-  LEVEL_0_4,
-  type NodeId,
-  type Service,
-  type ServiceId,
-  type Task,
-  type VolumeBinding,
-  type VolumeRecord,
-} from '../../../model/index.ts';
+import type { NodeId, Service, ServiceId, Task, VolumeBinding, VolumeRecord } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
-import { type SlotKey, slotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { type SlotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { eachInSteps, type Steps } from '../../runtime/steps.ts';
 import { type Decision, earliest, settled, Worklist } from '../../runtime/worklist.ts';
-import { adoptStackSites } from './adoption.ts';
 import { confirmFirstUse, hasDataForAllReplicas, updateRecordClaims, updateSlotClaims } from './claims.ts';
 import { hasRun } from './locate.ts';
-import { hasVolumeRecords, RecordWrites, slotOfClaim } from './records.ts';
+import { RecordWrites, slotOfClaim } from './records.ts';
 
 /** Creates the loop that confirms and releases the claims of volume records, and adopts existing data. It runs before tasks are replaced or deleted. */
 export function volumeRecordLoop(): Loop {
@@ -25,7 +15,6 @@ export function volumeRecordLoop(): Loop {
 }
 
 const NAME = 'volume-records';
-const ADOPTION_POLL_MS = 100;
 
 class RecordLoop implements Loop {
   readonly name = NAME;
@@ -35,18 +24,14 @@ class RecordLoop implements Loop {
   readonly #removedNodes = new Worklist<NodeId>(NAME);
   readonly #slots = new Worklist<SlotKey>(NAME);
   readonly #records = new Worklist<string>(NAME);
-  readonly #stacks = new Worklist<string>(NAME);
-  readonly #lists = [this.#services, this.#scaled, this.#removedNodes, this.#slots, this.#records, this.#stacks];
+  readonly #lists = [this.#services, this.#scaled, this.#removedNodes, this.#slots, this.#records];
   /** The services that have had recorded mounts. The changes of all other services and their tasks are ignored. */
   readonly #tracked = new Set<ServiceId>();
   /** The bindings of tasks that have run with a new record. They are kept until that is committed, because the task can be deleted first. */
   readonly #firstUses = new Map<string, VolumeBinding>();
-  /** Until the cluster has the feature level, the marked services and stacks stay marked. */
-  #isEnabled = false;
 
   start(view: View): Steps {
     for (const state of [...this.#lists, this.#tracked, this.#firstUses]) state.clear();
-    this.#isEnabled = hasVolumeRecords(view);
     return this.#scan(view);
   }
 
@@ -54,9 +39,7 @@ class RecordLoop implements Loop {
     yield* eachInSteps(view.list('template'), ({ ServiceID, Spec }) => {
       if (Spec.ContainerSpec?.Mounts !== undefined) this.#track(ServiceID);
     });
-    yield* eachInSteps(view.list('volumeLocation'), ({ ServiceID }) => this.#track(ServiceID));
     yield* eachInSteps(view.list('volumeRecord'), ({ ID }) => this.#records.mark(ID));
-    yield* eachInSteps(view.find('stack', 'has', 'volumes'), ({ ID }) => this.#stacks.mark(ID));
   }
 
   mark({ changes }: Commit): void {
@@ -64,11 +47,7 @@ class RecordLoop implements Loop {
       if (changed.table === 'task') this.#markTask(changed.before, changed.after);
       else if (changed.table === 'service') this.#markService(changed.id as ServiceId, changed.before, changed.after);
       else if (changed.table === 'volumeRecord') this.#markRecord(changed.id, changed.before, changed.after);
-      else if (changed.table === 'volumeLocation' && changed.after !== undefined) this.#track(changed.after.ServiceID);
-      else if (changed.table === 'stack' && changed.after?.Volumes.length) this.#stacks.mark(changed.id);
       else if (changed.table === 'node' && changed.after === undefined) this.#removedNodes.mark(changed.id as NodeId);
-      else if (changed.table === 'cluster')
-        this.#isEnabled = hasFeatureLevel({ cluster: () => changed.after }, LEVEL_0_4);
     }
   }
 
@@ -104,17 +83,11 @@ class RecordLoop implements Loop {
         if (record !== undefined) updateRecordClaims(writes, record, hasAllData);
       }),
     );
-    this.#stacks.decide(context, out, (id) => {
-      const stack = view.get('stack', id);
-      if (stack === undefined || stack.Volumes.length === 0) return settled;
-      if (staged.count('volumeLocation') > 0) return { transactions: [], recheckAt: context.now + ADOPTION_POLL_MS };
-      return write((writes) => adoptStackSites(writes, stack));
-    });
     return out;
   }
 
   nextDeadline() {
-    return this.#isEnabled ? earliest(...this.#lists.map((list) => list.nextDeadline())) : undefined;
+    return earliest(...this.#lists.map((list) => list.nextDeadline()));
   }
 
   #track(id: ServiceId): void {
@@ -132,8 +105,7 @@ class RecordLoop implements Loop {
   #markTask(before: Task | undefined, after: Task | undefined): void {
     if (after?.Internal.Volumes !== undefined) this.#noteFirstUses(after);
     const task = after ?? before;
-    if (task === undefined || !this.#isEnabled || this.#tracked.size === 0 || !this.#tracked.has(task.ServiceID))
-      return;
+    if (task === undefined || this.#tracked.size === 0 || !this.#tracked.has(task.ServiceID)) return;
     if (hasRun(task)) this.#slots.mark(slotKeyOf(task));
     const hasStarted = hasRun(task) && (before === undefined || !hasRun(before));
     if (hasStarted || after === undefined || after.DesiredState === 'remove') this.#scaled.mark(task.ServiceID);
@@ -163,8 +135,6 @@ class RecordLoop implements Loop {
       this.#slots.mark(slotKeyOf(task));
       this.#noteFirstUses(task);
     }
-    for (const { Slot } of view.find('volumeLocation', 'service', id))
-      this.#slots.mark(slotKey(id, { kind: 'slot', slot: Slot }));
     this.#scaled.mark(id);
     return { transactions: [], scanned: tasks.length };
   }

@@ -3,8 +3,6 @@ import { only } from '../../../../test/support/control/drain-scenario.ts';
 import { toReplicas } from '../../../../test/support/control/specs.ts';
 import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import {
-  LEVEL_0_3,
-  LEVEL_0_4,
   type Mount,
   type Node,
   nameOf,
@@ -304,26 +302,8 @@ describe('lost data', () => {
   });
 });
 
-test.each([0, 1, 3])('adopts the volumes of version 0.3 without a restart, with %i dropped writes', (dropped) => {
-  const world = new DataWorld(1, LEVEL_0_3);
-  const own = (key: string, on = '', Replicas = 1) => stateful(key, { Mounts: [volume(key)], on, Replicas });
-  world.deploy([own('live', 'host3'), own('idle', 'host3'), own('gone', 'host3')]);
-  world.deploy([own('live'), own('idle', '', 0)]);
-  world.run(60);
-  const tasks = world.taskIds('live');
-  let drops = dropped;
-  world.shouldDrop = () => drops-- > 0;
-  world.setFeatureLevel(LEVEL_0_4);
-  world.deploy([own('live'), own('idle'), own('gone')]);
-  expect(['live', 'idle', 'gone'].flatMap((key) => world.hostsOf(key))).toEqual(['host3', 'host3', 'host3']);
-  expect([world.taskIds('live'), world.view.count('volumeLocation'), world.stack.Volumes]).toEqual([tasks, 0, []]);
-  expect(world.records).toMatchObject(
-    Array(3).fill({ Stack: 'shop', State: 'unmarked', IsRequired: true, Claims: [{ Slot: 1 }] }),
-  );
-});
-
-test('warns about a stack of version 0.3 until it is deployed again, even without a change', () => {
-  const world = new DataWorld(1, LEVEL_0_3);
+test('warns about a stack that was never deployed completely until it is, even without a change', () => {
+  const world = new DataWorld();
   const Mode = { Replicated: { Replicas: 2 } };
   const services = [
     stateful('db'),
@@ -331,7 +311,8 @@ test('warns about a stack of version 0.3 until it is deployed again, even withou
     service('web', 'web:1', { Mode }),
   ];
   world.deploy(services);
-  world.setFeatureLevel(LEVEL_0_4);
+  const { TracksDataSince: _since, ...partial } = world.stack;
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'stack', object: partial }] }]);
   world.run(10);
   const tasks = world.taskIds('db');
   expect(untrackedDataWarnings(world.view, undefined)).toEqual([

@@ -5,9 +5,7 @@ import {
   claimKey,
   describeVolumes,
   equalCanonical,
-  hasFeatureLevel,
   isTerminal,
-  LEVEL_0_4,
   type Node,
   type NodeId,
   nameOf,
@@ -27,10 +25,6 @@ import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 
 /** A record is rewritten for each new claim. Further replicas on its node use the volume without a claim. */
 const MAX_CLAIMS = 1_000;
-
-export function hasVolumeRecords(view: View): boolean {
-  return hasFeatureLevel(view, LEVEL_0_4);
-}
 
 export function findVolumeRecord(view: View, nodeId: NodeId, name: string): VolumeRecord | undefined {
   return view.byName('volumeRecord', volumeRecordName(nodeId, name))[0];

@@ -3,8 +3,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { findVolumeRecord, hasVolumeRecords, placeOf, RecordWrites } from './records.ts';
-import { slotRelocation } from './replicas.ts';
+import { findVolumeRecord, placeOf, RecordWrites } from './records.ts';
 import { namedAfter, replicaUses } from './uses.ts';
 
 /** Data that a move or a restore has put on a node. */
@@ -25,8 +24,6 @@ export interface Relocation {
 
 /** Returns the transaction that records where data is after a move or a restore. A record keeps its ID, and gets the next generation. */
 export function dataRelocation(view: View, { node, relocated, slots }: Relocation, context: WriteContext): Transaction {
-  if (!hasVolumeRecords(view))
-    return allOf(slots.map(({ service, slot }) => slotRelocation(view, service, slot, node, context.now)));
   const writes = new RecordWrites(view, context);
   for (const one of relocated) recordRelocation(writes, one, node);
   for (const { service, slot } of slots) {

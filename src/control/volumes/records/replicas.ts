@@ -1,5 +1,3 @@
-/** Which replica has which volume on which node, for operations on the data. */
-import type { Instant } from '../../../base/index.ts';
 import {
   localVolumeMounts,
   type Mount,
@@ -8,10 +6,8 @@ import {
   nameOf,
   type Service,
   type Task,
-  type VolumeLocation,
-  volumeLocationId,
 } from '../../../model/index.ts';
-import type { Transaction, View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import {
   isKnownToRun,
   isLive,
@@ -21,8 +17,6 @@ import {
   slotKeyOf,
   slotRefOf,
 } from '../../replicas/tasks/index.ts';
-import { initialMeta } from '../../runtime/write-context.ts';
-import { unchanged } from '../../runtime/writes.ts';
 import { findVolumeSite, findVolumeSites } from './locate.ts';
 import { expandMounts, replicaContext } from './uses.ts';
 
@@ -80,33 +74,4 @@ export function dataMountsOn(replica: Pick<Replica, 'service' | 'slot'>, node: N
 
 function namedMounts({ Spec }: Service): Mount[] {
   return (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ Type, Source }) => Type === 'volume' && Source);
-}
-
-/**
- * Records that a slot's data is now on `node`, in a cluster that has no volume records yet. The slot must be held
- * until this commits, because a task that starts later supersedes the record.
- */
-export function slotRelocation(view: View, service: Service, slot: number, node: Node, now: Instant): Transaction {
-  const ID = volumeLocationId(service.ID, slot);
-  const stored = view.get('volumeLocation', ID);
-  // A task on an unreachable node may report later that it ran. That must not bring the slot back.
-  const placed = [...view.tasksOfSlot(service.ID, slot)].filter(({ NodeID }) => NodeID !== undefined);
-  const object: VolumeLocation = {
-    ID,
-    ...initialMeta(view, now),
-    ServiceID: service.ID,
-    Slot: slot,
-    NodeID: node.ID,
-    Hostname: nameOf('node', node),
-    Volumes: dataMountsOn({ service, slot }, node).map(({ Source = '' }) => Source),
-    TaskVersion: Math.max(stored?.TaskVersion ?? 0, newestOf(placed)?.Version.Index ?? 0),
-    Internal: { Revision: 0 },
-  };
-  return {
-    preconditions: [
-      { kind: 'exists', table: 'service', id: service.ID },
-      stored === undefined ? { kind: 'absent', table: 'volumeLocation', id: ID } : unchanged('volumeLocation', stored),
-    ],
-    changes: [{ kind: 'put', table: 'volumeLocation', object }],
-  };
 }

@@ -4,8 +4,6 @@ import { globalWeb, job, seconds, toReplicas, web } from '../../../../test/suppo
 import { World } from '../../../../test/support/control/world.ts';
 import {
   acceptServiceSpec,
-  LEVEL_0_3,
-  LEVEL_0_4,
   type Mount,
   type NodeId,
   present,
@@ -31,19 +29,10 @@ const cpus = (count: number): TaskSpec => ({ Resources: { Reservations: { NanoCP
 const errorOf = (task: Task) => (present('task', task, 51).Status as { Err?: string }).Err;
 const pinnedTo = (id: NodeId): TaskSpec => ({ Placement: { Constraints: [`node.id==${id}`] } });
 
-describe.each([
-  [LEVEL_0_3, 'volumeLocation'],
-  [LEVEL_0_4, 'volumeRecord'],
-] as const)('at feature level %i', (level, table) => {
-  function newWorld(): World {
-    const world = new World();
-    world.setFeatureLevel(level);
-    return world;
-  }
-
+describe('volume records', () => {
   /** Runs a service on host1, which is then made the busiest node, so that the usual ranking would avoid it. */
   function scenario(spec: ServiceSpec = db(), nodes = 3) {
-    const world = newWorld();
+    const world = new World();
     const home = world.addNode().ID;
     const { ID } = world.createService(spec);
     world.run(5);
@@ -102,7 +91,7 @@ describe.each([
     });
 
     test('returns every slot to its own node after scaling to zero and a leader change', () => {
-      const world = newWorld();
+      const world = new World();
       const nodes = world.addNodes(3);
       const { ID } = world.createService(web(3, mounting({ ...data, Source: 'data-{{.Task.Slot}}' })));
       world.run(5);
@@ -125,7 +114,7 @@ describe.each([
     test('ends the claims of a removed service, even across a leader change', () => {
       for (const changesLeader of [false, true]) {
         const { world, ID } = scenario();
-        expect(world.view.count(table)).toBe(1);
+        expect(world.view.count('volumeRecord')).toBe(1);
         world.removeService(ID);
         if (changesLeader) world.changeLeader();
         world.run(5);
@@ -134,13 +123,13 @@ describe.each([
     });
 
     test('writes a record again if the write was dropped', () => {
-      const world = newWorld();
+      const world = new World();
       world.addNode();
       let drops = 2;
-      world.shouldDrop = ({ changes }) => changes.some((change) => change.table === table) && drops-- > 0;
+      world.shouldDrop = ({ changes }) => changes.some((change) => change.table === 'volumeRecord') && drops-- > 0;
       world.createService(db());
       world.run(5);
-      expect(world.view.count(table)).toBe(1);
+      expect(world.view.count('volumeRecord')).toBe(1);
     });
 
     test('never starts a replacement while the old task is stopping, however long that takes', () => {
@@ -168,7 +157,7 @@ describe.each([
     });
 
     test('follows a first task that is still starting, because start-first lets it run', () => {
-      const world = newWorld();
+      const world = new World();
       const home = world.addNode().ID;
       world.agents.setBehavior('db:1', { startMs: 20_000 });
       const { ID } = world.createService(db({ UpdateConfig: { Order: 'start-first' } }));
@@ -183,7 +172,7 @@ describe.each([
     });
 
     test('does not tie a slot to a node on which it never ran', () => {
-      const world = newWorld();
+      const world = new World();
       world.addNodes(2);
       world.agents.setBehavior('db:1', { missing: true });
       const { ID } = world.createService(db());
@@ -424,11 +413,7 @@ describe.each([
       const rejoined = rejoin(s);
       s.world.run(120);
       expect(s.current().Status.State).toBe('pending');
-      expect(errorOf(s.current())).toContain(
-        level === LEVEL_0_3
-          ? '--label-add ruche.volume.affinity=prefer db'
-          : `ruche volume reset data --to ${rejoined}`,
-      );
+      expect(errorOf(s.current())).toContain(`ruche volume reset data --to ${rejoined}`);
       s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
       s.world.run(10);
       expect(s.current()).toMatchObject({ NodeID: rejoined, Status: { State: 'running' } });
@@ -468,7 +453,7 @@ describe.each([
     test('keeps no records for a global service', () => {
       const { world, ID } = scenario(globalWeb(mounting(data)));
       expect(world.running(ID)).toHaveLength(3);
-      expect(world.view.count(table)).toBe(0);
+      expect(world.view.count('volumeRecord')).toBe(0);
     });
 
     test('rejects an unknown affinity', () => {
@@ -477,7 +462,7 @@ describe.each([
   });
 
   test('starts each slot on the node that ruche.volume.nodes names, and then follows the usual affinity', () => {
-    const world = newWorld();
+    const world = new World();
     world.addNode();
     const second = world.addNode().ID;
     const { ID } = world.createService(
@@ -496,7 +481,7 @@ describe.each([
   });
 
   test('an update keeps ruche.volume.nodes until the replicas have run, unless it sets the label', () => {
-    const world = newWorld();
+    const world = new World();
     world.addNode();
     const service = world.createService(db({ Labels: { 'ruche.volume.nodes': 'host2' } }));
     const label = (spec: ServiceSpec) => keepDeclaredSites(world.view, service, spec).Labels?.['ruche.volume.nodes'];

@@ -1,17 +1,6 @@
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
-import { hasSubstitute, STOP_WAIT_MS } from '../../../control/index.ts';
-import {
-  hasFeatureLevel,
-  hasRequiredData,
-  isIngressNode,
-  isTerminal,
-  LEVEL_0_4,
-  localVolumeMounts,
-  type NodeId,
-  stopGraceMs,
-  type TaskId,
-  type TaskTemplate,
-} from '../../../model/index.ts';
+import { hasSubstitute } from '../../../control/index.ts';
+import { isIngressNode, isTerminal, type NodeId, stopGraceMs, type TaskId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** How often the tasks that wait for their requests are examined, in milliseconds. */
@@ -79,16 +68,7 @@ export class BusyTasks {
     const task = view.get('task', taskId);
     if (task === undefined || isTerminal(task.Status.State)) return false;
     const template = view.template(task.ServiceID, task.Internal.SpecVersion);
-    return template !== undefined && clock.now() < since + longestWaitMs(view, template) && hasSubstitute(view, task);
+    if (template === undefined) return false;
+    return clock.now() < since + stopGraceMs(template.Spec.ContainerSpec ?? {}) && hasSubstitute(view, task);
   }
-}
-
-/** A leader of version 0.3 starts a replacement after `STOP_WAIT_MS`, which must not find the old task in its volume. */
-function longestWaitMs(view: View, { Spec, ServiceLabels = {} }: TaskTemplate): number {
-  const graceMs = stopGraceMs(Spec.ContainerSpec ?? {});
-  if (hasFeatureLevel(view, LEVEL_0_4)) return graceMs;
-  const mayShareData =
-    localVolumeMounts(Spec).length > 0 && !hasRequiredData({ Labels: ServiceLabels, TaskTemplate: Spec });
-  // The other half is a margin for a slow engine.
-  return mayShareData ? Math.min(graceMs, STOP_WAIT_MS / 2 - graceMs) : graceMs;
 }

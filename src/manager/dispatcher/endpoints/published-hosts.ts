@@ -1,8 +1,6 @@
 import {
   candidateNodes,
   type EndpointRecord,
-  hasFeatureLevel,
-  LEVEL_0_4,
   type NetworkId,
   type NodeId,
   type NodeInNetwork,
@@ -76,8 +74,6 @@ export class PublishedHosts {
   }
 
   #findCandidates(): ReadonlySet<NodeId> {
-    // Without a route or a published port, a node of version 0.3 has no ingress network, so it would not respond to probes.
-    if (!hasFeatureLevel(this.#view, LEVEL_0_4)) return new Set();
     return new Set(candidateNodes(this.#view.cluster()?.Spec, this.#view.list('node')).map(({ ID }) => ID));
   }
 

@@ -14,7 +14,6 @@ import {
   failsReadiness,
   forwardsPackets,
   hasComposeStartup,
-  hasFeatureLevel,
   hasNetAdmin,
   hasPrimaryProbe,
   INGRESS,
@@ -25,7 +24,6 @@ import {
   isReady,
   isSingleAddress,
   isTerminal,
-  LEVEL_0_4,
   MIN_DATA_PATH_MTU,
   MTU_OPTION,
   meshModeOf,
@@ -109,7 +107,7 @@ export function addressesInRanges(view: View, nodes: Iterable<Node | undefined>)
   const trusted = proxySettings(view.cluster()?.Spec)?.TrustedProxies.filter((range) => !isSingleAddress(range)) ?? [];
   const allowed = [...view.find('service', 'has', 'allowedRange')].flatMap(allowedRanges);
   const ranges = [...new Set([...trusted, ...allowed])].flatMap((range) => parsePrefix(range) ?? []);
-  if (ranges.length === 0 || !hasFeatureLevel(view, LEVEL_0_4)) return [];
+  if (ranges.length === 0) return [];
   const isInRange = (address: string) => {
     const prefix = parsePrefix(`${address}/${address.includes(':') ? 128 : 32}`);
     return prefix === undefined || ranges.some((range) => overlaps(range, prefix));
@@ -165,7 +163,7 @@ export function nodeRecords(
 ): readonly EndpointRecord[] {
   if (attachments.length === 0) return [];
   const { ID, Description } = node;
-  // The store can hold any text as an address, because version 0.2 did not validate it. `ruche status` names such nodes.
+  // `ruche status` names the nodes that have no usable address.
   const DataPathAddr = dataPathAddressOf(node);
   if (DataPathAddr === undefined) return [];
   const { MTU: reportedMtu, PrivateAddr: reportedPrivateAddr = '' } = Description?.Internal?.DataPath ?? {};

@@ -9,7 +9,6 @@ import { randomCases } from '../../../../test/support/tier.ts';
 import {
   type EndpointRecord,
   endpointRecordKey,
-  LEVEL_0_3,
   LEVEL_0_4,
   type NetworkId,
   type NodeId,
@@ -180,20 +179,17 @@ test('sends all nodes the records of the ingress nodes, however many of those ch
   );
 });
 
-test('gives a proxy without routes its peers only when no node of version 0.3 is left', async () => {
+test('gives a proxy without routes its peers', async () => {
   const { connect, store } = setupIngress(3, 0);
   const agent = connect();
   agent.open(node(store, 'node1').ID);
   await settle();
-  const nodesKnownAt = async (FeatureLevel: number) => {
-    const cluster = store.cluster() ?? expect.unreachable();
-    const Spec = { ...cluster.Spec, Labels: { 'ruche.ingress.enabled': 'true' } };
-    write(store, [put('cluster', { ...cluster, Spec, Internal: { ...cluster.Internal, FeatureLevel } })]);
-    await settle();
-    return [...agentRecords(agent).values()].filter(({ Kind }) => Kind === 'node');
-  };
-  expect(await nodesKnownAt(LEVEL_0_3)).toHaveLength(1);
-  expect(await nodesKnownAt(LEVEL_0_4)).toHaveLength(3);
+  const cluster = store.cluster() ?? expect.unreachable();
+  write(store, [
+    put('cluster', { ...cluster, Spec: { ...cluster.Spec, Labels: { 'ruche.ingress.enabled': 'true' } } }),
+  ]);
+  await settle();
+  expect([...agentRecords(agent).values()].filter(({ Kind }) => Kind === 'node')).toHaveLength(3);
 });
 
 /** Returns a change that attaches the node to the ingress network if it is detached, and otherwise detaches it. */
@@ -292,7 +288,7 @@ test('sends a whole group to a node that has missed more changes than the manage
   expect([holder.activeRecords().size, holder.activeRecords().has('ingress task task1')]).toEqual([23, false]);
 });
 
-test('sends all records to an agent of version 0.2, which reports its fence but no digests', async () => {
+test('sends all records to an agent that reports its fence but no digests', async () => {
   const { store, connect } = await setupDisconnected();
   const agent = connect();
   const appliedFence = { epoch: 1, term: 7, index: store.index };

@@ -58,7 +58,6 @@ export class EndpointUpdates {
   onChange(changed: Changed): void {
     if (changed.table === 'template') this.#checkIngressUse();
     if (changed.table === 'cluster') this.#checkProxyLabels(changed.before, changed.after);
-    if (changed.table === 'cluster') this.#checkFeatureLevel(changed.before, changed.after);
     if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
     if (changed.table === 'node') this.#checkNodeAddresses(changed.before, changed.after);
@@ -119,14 +118,6 @@ export class EndpointUpdates {
       (applies) => applies(before.Spec) === (after !== undefined && applies(after.Spec)),
     );
     if (!hasSamePolicies || !equalCanonical(routingInputs(before), routingInputs(after))) this.#putTaskRecords(before);
-  }
-
-  /** Resends the records of the proxy and of all routed tasks, which depend on the feature level. This scans all services. */
-  #checkFeatureLevel(before: Cluster | undefined, after: Cluster | undefined): void {
-    if (before?.Internal.FeatureLevel === after?.Internal.FeatureLevel) return;
-    this.#checkCandidates();
-    for (const service of this.#view.list('service'))
-      if (servedRoutes(service).length > 0) this.#putTaskRecords(service);
   }
 
   /** Resends the records of a service that begins or ends to load a dump. */

@@ -1,12 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import {
-  equalCanonical,
-  hasFeatureLevel,
-  heartbeatPeriodMs,
-  LEVEL_0_4,
-  type Node,
-  type NodeId,
-} from '../../../model/index.ts';
+import { equalCanonical, heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { withoutImitatedTunnelKeys } from '../../tunnel-keys.ts';
 import type { DispatcherOptions } from '../options.ts';
@@ -34,7 +27,7 @@ const PLANNED_RECONNECT_MS = 15_000;
 
 /**
  * While managers are behind, the heartbeat period grows by this share of the extra timeout, and at most by this many periods.
- * That reduces the load, and it is the only way to make agents of version 0.3 wait longer.
+ * That reduces the load.
  */
 const STRETCH_SHARE = 0.25;
 const MAX_STRETCH_PERIODS = 2;
@@ -236,7 +229,7 @@ function withSession(view: View, node: Node, session: Session, SessionOwner: Nod
   // A node that opens another session has not left after all, for example because its disk was restored.
   const left = HasLeft && internal.SessionID === session.id && { HasLeft };
   const wasAbsent = node.Status.State === 'down' || node.Status.State === 'disconnected';
-  const returned = wasAbsent && hasFeatureLevel(view, LEVEL_0_4) && { ReturnedAt: now };
+  const returned = wasAbsent && { ReturnedAt: now };
   const desired: Node = {
     ...node,
     Description: withoutImitatedTunnelKeys(view, node.ID, session.description),

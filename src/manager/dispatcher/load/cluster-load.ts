@@ -1,5 +1,5 @@
 import { type Cancel, type Instant, withTimeout } from '../../../base/index.ts';
-import { hasFeatureLevel, LEVEL_0_4, type NodeId } from '../../../model/index.ts';
+import type { NodeId } from '../../../model/index.ts';
 import { type LoadReport, managerLoad } from '../../../rpc/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 
@@ -114,7 +114,7 @@ export class ClusterLoad {
   }
 
   #poll(): void {
-    const { nodeId: self, view, managers, uptimeNow, log } = this.#options;
+    const { nodeId: self, managers, uptimeNow, log } = this.#options;
     const others = managers().flatMap(({ nodeId }) => (nodeId === self ? [] : nodeId));
     for (const [manager, { receivedAt }] of this.#reports)
       if (!others.includes(manager) || uptimeNow() - receivedAt > REPORT_LIFETIME_MS) this.#reports.delete(manager);
@@ -125,7 +125,6 @@ export class ClusterLoad {
     if (isSlowed && !wasSlowed) log.warn({}, 'managers are overloaded; slowing rollouts and failure detection');
     if (!isSlowed && wasSlowed) log.info({}, 'managers are no longer overloaded');
     this.#slowedSince = isSlowed ? (this.#slowedSince ?? uptimeNow()) : undefined;
-    if (!hasFeatureLevel(view, LEVEL_0_4)) return;
     for (const manager of others) if (!this.#querying.has(manager)) void this.#query(manager);
   }
 

@@ -5,7 +5,6 @@ import {
   hasPrimaryProbe,
   isTerminal,
   maxUnavailable,
-  reasonOf,
   reportedAt,
   type Task,
   type TaskId,
@@ -243,6 +242,6 @@ function shouldStore(task: Task, status: TaskStatus): boolean {
   if (compareStates(task.Status.State, 'assigned') < 0) return false;
   if (status.State === 'remove' || status.State === 'orphaned') return false;
   // The agent's report that it has stopped the task would hide why the task was moved. An exclusive task needs that report.
-  if (isTerminal(task.Status.State) && reasonOf(task.Status) === 'moved') return false;
+  if (isTerminal(task.Status.State) && task.Status.Reason === 'moved') return false;
   return compareStates(status.State, task.Status.State) >= 0 && !equalCanonical(status, task.Status);
 }

@@ -38,7 +38,7 @@ function update(client: RequestOptions, spec: { readonly Name: string }, query =
   );
 }
 
-/** Stores a service as Ruche 0.2 does, which accepts any container label. */
+/** Stores a service without validating or enabling its container labels. */
 async function plant(name: string, Labels: Readonly<Record<string, string>>) {
   await api.root('POST', '/services/create', { ...stackService(name), Mode: { Replicated: { Replicas: 0 } } });
   const service = stored(name);
@@ -115,7 +115,7 @@ test('an operator can use the device that was granted, and the options that affe
   );
 });
 
-describe('a container label that Ruche 0.2 stored', () => {
+describe('a container label that is stored but not enabled', () => {
   test('does not keep an operator from scaling, rolling back or removing the service', async () => {
     const spec = await plant('shop_old', { 'ruche.unknown': '1' });
     const { SpecVersion } = stored(spec.Name).Internal;

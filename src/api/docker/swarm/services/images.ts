@@ -2,12 +2,10 @@ import { RucheError, withTimeout } from '../../../../base/index.ts';
 import { lastPinOfTag, needsResolution, stackOf } from '../../../../control/index.ts';
 import {
   equalCanonical,
-  hasFeatureLevel,
   type ImagePin,
   imageReferenceOf,
   isImageName,
   isMutableReference,
-  LEVEL_0_3,
   normalImageTag,
   pinOf,
   type Service,
@@ -62,9 +60,7 @@ function needsLatestPin(service: Service, spec: ServiceSpec): boolean {
 
 function isPinnable({ swarm }: ApiPorts, reference: string): boolean {
   const view = swarm.manager()?.view();
-  return (
-    view !== undefined && hasFeatureLevel(view, LEVEL_0_3) && isImageName(reference) && isMutableReference(reference)
-  );
+  return view !== undefined && isImageName(reference) && isMutableReference(reference);
 }
 
 /**
