@@ -6,8 +6,8 @@ import type { WorkerServers } from './servers.ts';
 const CONNECT_TIMEOUT_MS = 500;
 
 /**
- * Returns the plan in which each running server keeps its port until its new port accepts connections. Version 0.3 ignored
- * a change of only the port, so a route that works can have a wrong label at the time of an upgrade.
+ * Returns the plan in which each running server keeps its port until its new port accepts connections. A wrong port in a
+ * label therefore does not break a route that works.
  */
 export async function withKeptPorts(
   plan: ProxyPlan,

@@ -246,7 +246,6 @@ export class IngressProxy {
       await this.#drains.check(worker.servers);
       if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
       hasMoreCertificates = await this.#certificates.apply(plan.routing);
-      // A worker that an earlier version has started has no default certificate.
       if (worker.configuration.digest === desired.digest)
         await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);
     }

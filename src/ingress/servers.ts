@@ -43,7 +43,7 @@ export class WorkerServers {
     return routing.backends.some((backend) =>
       serversOfBackend(servers, backend).some(({ name, target }) => {
         const current = this.#backends.get(backend.name)?.get(name);
-        // A record of version 0.3 has no targets. The running server then knows best which port its task has.
+        // If a record has no targets, the running server knows best which port its task has.
         return current !== undefined && target !== backend.route && current.port !== target.Port;
       }),
     );

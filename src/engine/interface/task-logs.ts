@@ -18,7 +18,7 @@ export interface TaskLog {
   readonly slot: number;
   readonly serviceId: string;
   readonly serviceName: string;
-  /** See `signTask`. One-off tasks, and tasks from before version 0.3, have none. */
+  /** See `signTask`. One-off tasks have none. */
   readonly signature?: string;
   readonly createdAt: string;
   /** Absent while the container runs. */

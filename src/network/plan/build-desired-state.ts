@@ -177,7 +177,7 @@ export function buildDesiredState(
 
 /**
  * Returns a node's record with its addresses parsed, or nothing if its data path address is unusable. Nodes choose these
- * values. Managers check them, but a record can also come from a manager of version 0.2 or from its cache on this node.
+ * values. Managers check them, but they are parsed again here, because they end up in firewall rules and routes.
  */
 const withParsedAddresses = memoize((node: NodeInNetwork): readonly NodeInNetwork[] => {
   // The records of local networks have no address.

@@ -140,7 +140,6 @@ const syncResponseSchema = Type.Union([
 ]);
 export type SyncResponse = Type.Static<typeof syncResponseSchema>;
 
-/** The name `refusal` is part of the protocol of version 0.3. */
 const swapResponseSchema = Type.Union([
   Type.Object(
     { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_SWAPPED_VOLUMES }) },

@@ -21,8 +21,6 @@ const MAX_CONCURRENT_BUILDS = 8;
 /** How much of the end of its output a quiet build shows if it fails. */
 const MAX_QUIET_OUTPUT_CHARACTERS = 64 * 1024;
 const CACHE_ID = 'build-cache';
-/** Version 0.3 kept a second copy of all layers in these directories of the cache. */
-const OBSOLETE_DIRECTORIES = ['root', 'run'];
 
 export interface BuildRequest extends BuildClient {
   /** The parameters of `POST /build`. */
@@ -67,7 +65,6 @@ export class Builder {
         await this.#cache.clear();
         await removeTree(join(this.#work, id));
       }
-      for (const name of OBSOLETE_DIRECTORIES) await removeTree(join(this.#cache.root, name));
     } catch (cause) {
       this.#context.log.warn({ cause }, 'failed to clean up interrupted builds');
     }
