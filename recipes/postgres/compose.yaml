@@ -18,7 +18,7 @@ services:
     pre_stop: [{command: member switchover}]
     stop_grace_period: 2m
     labels:
-      ruche.probe.primary: http://:8008/primary
+      ruche.probe.primary: http://:8009/primary
       ruche.probe.readiness: http://:8009/ready
       ruche.probe.readiness.interval: 1s
     deploy:

@@ -33,9 +33,10 @@ def run():
     membership.check_volume()
     database.check_version()
     database.discard_interrupted_rewind()
-    server.start()
+    server.serve_probes()
     address = wait_for("its address", find_address)
     certificates.create(address)
+    server.serve_members(address)
     # Patroni stops first, because it needs etcd to give up its role.
     with ExitStack() as processes:
         etcd = wait_for("the other members", lambda: membership.start_etcd(address))

@@ -1,19 +1,16 @@
-"""The certificates with which the etcd servers authenticate each other.
+"""The certificates with which the members authenticate each other: in etcd, in Patroni's API and in their own calls.
 
-Whoever controls etcd controls the database, and the private network is not encrypted by default. etcd has no passwords for its
-peers, so each member derives the same certificate authority from a secret.
+Whoever controls one of these controls the database, and the private network may not be encrypted. Each member derives the same
+certificate authority from a secret.
 """
 
 import hashlib
 import subprocess
 from pathlib import Path
 
-from common import NAME, host_of, secret
+from common import AUTHORITY, CERTIFICATE, KEY, NAME, host_of, secret
 
-AUTHORITY_KEY = Path("/tmp/etcd-ca.key")
-AUTHORITY = Path("/tmp/etcd-ca.crt")
-KEY = Path("/tmp/etcd-peer.key")
-CERTIFICATE = Path("/tmp/etcd-peer.crt")
+AUTHORITY_KEY = Path("/tmp/members-ca.key")
 # Any 32 bytes are an Ed25519 private key. This is their PKCS #8 header, from RFC 8410.
 ED25519_HEADER = bytes.fromhex("302e020100300506032b657004220420")
 # Neither a wrong clock nor a long uptime may separate the members.
@@ -22,13 +19,18 @@ VALIDITY = ("-not_before", "19700101000000Z", "-not_after", "99991231235959Z")
 
 def create(address):
     AUTHORITY_KEY.write_bytes(ED25519_HEADER + hashlib.sha256(secret("db_etcd_password").encode()).digest())
-    issue(AUTHORITY, "db-members", "-key", AUTHORITY_KEY, "-addext", "basicConstraints=critical,CA:TRUE")
+    issue(
+        AUTHORITY,
+        "db-members",
+        *("-key", AUTHORITY_KEY),
+        *("-addext", "basicConstraints=critical,CA:TRUE", "-addext", "keyUsage=critical,keyCertSign"),
+    )
     issue(
         CERTIFICATE,
         NAME,
         *("-newkey", "ed25519", "-noenc", "-keyout", KEY),
         *("-CA", AUTHORITY, "-CAkey", AUTHORITY_KEY),
-        *("-addext", f"subjectAltName=DNS:{host_of(NAME)},IP:{address}"),
+        *("-addext", f"subjectAltName=DNS:{host_of(NAME)},IP:{address},IP:127.0.0.1"),
     )
 
 

@@ -1,10 +1,12 @@
 """The names, paths and helpers that all parts share."""
 
 import base64
+import functools
 import http.client
 import json
 import os
 import socket
+import ssl
 import sys
 import time
 from pathlib import Path
@@ -12,15 +14,25 @@ from pathlib import Path
 MEMBERS = ("db-1", "db-2", "db-3")
 NAME = socket.gethostname()
 PEERS = tuple(name for name in MEMBERS if name != NAME)
-MEMBER_PORT = 8009
+PROBE_PORT = 8009
+MEMBER_PORT = 8010
 RETRY_SECONDS = 0.5
 
 VOLUME = Path("/data")
 PGDATA = Path(os.environ["PGDATA"])
 
+# See certificates.py.
+AUTHORITY = Path("/tmp/members-ca.crt")
+KEY = Path("/tmp/member.key")
+CERTIFICATE = Path("/tmp/member.crt")
+
 
 class RequestError(Exception):
     """A server is unreachable, or it has refused a request."""
+
+
+class Unreachable(RequestError):
+    """A server does not even accept a connection."""
 
 
 class NotYet(Exception):
@@ -44,11 +56,29 @@ def authorization():
     return "Basic " + base64.b64encode(f"patroni:{secret('db_api_password')}".encode()).decode()
 
 
-def request(host, port, path, body=None, *, timeout=3, authorize=True):
-    """Sends a GET request, or a POST request if there is a body. Returns the text of a response with status 200."""
+@functools.cache
+def tls_context(purpose):
+    """Returns settings with which both sides of a connection must prove that they are members."""
+    context = ssl.create_default_context(purpose, cafile=AUTHORITY)
+    context.load_cert_chain(CERTIFICATE, KEY)
+    context.verify_mode = ssl.CERT_REQUIRED
+    return context
+
+
+def request(host, port, path, body=None, *, timeout=3, secure=True):
+    """Sends a GET request, or a POST request if there is a body. Returns the text of a response with status 200.
+
+    A secure request uses TLS and the password.
+    """
     connection = http.client.HTTPConnection(host, port, timeout=timeout)
-    headers = {"Authorization": authorization()} if authorize else {}
+    headers = {"Authorization": authorization()} if secure else {}
     try:
+        connection.connect()
+    except OSError as error:
+        raise Unreachable(f"{host}:{port}: {error}") from error
+    try:
+        if secure:
+            connection.sock = tls_context(ssl.Purpose.SERVER_AUTH).wrap_socket(connection.sock, server_hostname=host)
         if body is None:
             connection.request("GET", path, headers=headers)
         else:

@@ -4,12 +4,11 @@ A false alarm loses nothing. The primary cannot commit without this standby, whi
 another standby, the primary must first change the key "sync", on the condition that nobody has written it since it last held the lock.
 """
 
-import socket
 import time
 
 import replication
 import store
-from common import NAME, RETRY_SECONDS, RequestError, log
+from common import NAME, RETRY_SECONDS, RequestError, Unreachable, log, request
 
 SILENCE_SECONDS = 3
 
@@ -29,10 +28,13 @@ def is_silent(host):
     deadline = time.monotonic() + SILENCE_SECONDS
     while time.monotonic() < deadline:
         try:
-            socket.create_connection((host, replication.API_PORT), timeout=1).close()
+            # Patroni logs an error for a connection that ends without a request.
+            request(host, replication.API_PORT, "/liveness", timeout=1)
             return False
-        except OSError:
+        except Unreachable:
             time.sleep(RETRY_SECONDS)
+        except RequestError:
+            return False
     return True
 
 

@@ -14,7 +14,7 @@ import yaml
 
 import database
 import store
-from common import NAME, PGDATA, NotYet, RequestError, log, request, secret, wait_for
+from common import AUTHORITY, CERTIFICATE, KEY, NAME, PGDATA, NotYet, RequestError, log, request, secret, wait_for
 
 API_PORT = 8008
 SETTINGS = Path("/etc/member/settings.yaml")
@@ -42,7 +42,13 @@ def start(address):
             "listen": f"0.0.0.0:{API_PORT}",
             "connect_address": f"{address}:{API_PORT}",
             "authentication": {"username": "patroni", "password": secret("db_api_password")},
+            "certfile": str(CERTIFICATE),
+            "keyfile": str(KEY),
+            "cafile": str(AUTHORITY),
+            # Every change needs a member's certificate. Reading, such as that of /metrics, does not.
+            "verify_client": "optional",
         },
+        "ctl": {"certfile": str(CERTIFICATE), "keyfile": str(KEY), "cacert": str(AUTHORITY)},
         "postgresql": {
             "listen": "0.0.0.0:5432",
             "connect_address": f"{address}:5432",
@@ -78,9 +84,14 @@ def address_of(member):
     return urlsplit(store.get(f"members/{member}").get("api_url", "")).hostname
 
 
+def check_primary():
+    """Raises an error unless this member is the primary."""
+    call("/primary")
+
+
 def is_primary():
     try:
-        call("/primary")
+        check_primary()
     except RequestError:
         return False
     return True

@@ -6,8 +6,7 @@ import shutil
 import subprocess
 import uuid
 
-import certificates
-from common import MEMBERS, NAME, VOLUME, NotYet, host_of, request
+from common import AUTHORITY, CERTIFICATE, KEY, MEMBERS, NAME, VOLUME, NotYet, host_of, request
 
 DIRECTORY = VOLUME / f"etcd-{NAME}"
 CLIENT_PORT = 2379
@@ -16,7 +15,7 @@ KEY_PREFIX = "/service/db/"
 
 
 def call(path, body):
-    return json.loads(request("127.0.0.1", CLIENT_PORT, f"/v3/{path}", body, authorize=False))
+    return json.loads(request("127.0.0.1", CLIENT_PORT, f"/v3/{path}", body, secure=False))
 
 
 def encode(text):
@@ -90,9 +89,9 @@ def start(address, members, is_new=False):
         "advertise-client-urls": f"http://127.0.0.1:{CLIENT_PORT}",
         "listen-peer-urls": f"https://{address}:{PEER_PORT}",
         "peer-client-cert-auth": "true",
-        "peer-trusted-ca-file": certificates.AUTHORITY,
-        "peer-cert-file": certificates.CERTIFICATE,
-        "peer-key-file": certificates.KEY,
+        "peer-trusted-ca-file": AUTHORITY,
+        "peer-cert-file": CERTIFICATE,
+        "peer-key-file": KEY,
         "initial-advertise-peer-urls": peer_url(NAME),
         "initial-cluster": ",".join(f"{name}={peer_url(name)}" for name in members),
         "initial-cluster-state": "new" if is_new else "existing",

@@ -93,13 +93,27 @@ describe('the PostgreSQL recipe', requiresRestic, () => {
   test("gives the application's network no access without a password", async () => {
     const refusals = {
       'psql -w -h db -U app shop': 'no password supplied',
-      'wget --post-data {} -O - db:8008/restart': '401',
-      'wget --post-data {} -O - db:8009/admit': '401',
+      'wget --post-data {} -O - db:8009/admit': '501',
+      'wget -O - db-1.shop_default:8010': 'refused',
       'wget -O - db-1.shop_default:2379/version': 'refused',
       'wget -O - db-1.shop_default:2380/version': 'refused',
     };
     for (const [command, refusal] of Object.entries(refusals))
       await expect(database.exec('node1', command)).rejects.toThrow(refusal);
+  });
+
+  test('accepts changes only from members over TLS, even with the password', async () => {
+    const post = (url: string) => {
+      const script = `
+import common, ssl, urllib.request as http
+request = http.Request("${url}", b"{}", {"Authorization": common.authorization()})
+http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
+      return database.exec('node1', `PYTHONPATH=/opt/member python3 -c '${script}'`);
+    };
+    await expect(post('https://db:8008/reload')).rejects.toThrow('403');
+    await expect(post('http://db:8008/reload')).rejects.toThrow(/reset|closed|timed out/);
+    await expect(post('https://db-1.shop_db-members:8010/is-empty')).rejects.toThrow(/certificate required|reset|EOF/);
+    expect(await ruche('exec -n shop_db patronictl reload --force db db-2')).toContain('Reload request received');
   });
 
   test('returns all members to a backup', async () => {

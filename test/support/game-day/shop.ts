@@ -130,7 +130,7 @@ export class Shop {
   primaryHost(): Promise<string | undefined> {
     const database = new Database(this.swarm);
     const probes = this.swarm.hosts.map(async (host) => {
-      await database.exec(host, 'wget -qO /dev/null 127.0.0.1:8008/primary');
+      await database.exec(host, 'wget -qO /dev/null 127.0.0.1:8009/primary');
       return host;
     });
     // A paused host does not respond.

@@ -61,7 +61,8 @@ export class Database {
   }
 
   async #roles(hosts: readonly string[], isSynchronous: boolean): Promise<Roles> {
-    const script = 'wget -qO /dev/null 127.0.0.1:8009/ready; wget -qO - 127.0.0.1:8008/patroni';
+    const script = `wget -qO /dev/null 127.0.0.1:8009/ready
+      PYTHONPATH=/opt/member python3 -c 'import common; print(common.request("127.0.0.1", 8008, "/patroni"))'`;
     const members = await Array.fromAsync(hosts, async (host) => ({
       host,
       ...(JSON.parse(await this.exec(host, script)) as PatroniStatus),
