@@ -2,7 +2,7 @@ import { type PublishedPortRecord, parsePrefix, type ServiceId } from '../../mod
 import { NAME_SERVER } from '../plan/uplink.ts';
 import { type Answer, codes, labelsOf, nameData, type Query, types, wireName } from './message.ts';
 import type { DnsClient, DnsRecords } from './records.ts';
-import { addressesOf, type NameOwners, taskDnsName, type Zone, type ZoneTask } from './zone.ts';
+import { addressesOf, endsWithTaskId, type NameOwners, taskDnsName, type Zone, type ZoneTask } from './zone.ts';
 
 export const nxDomain: Answer = { code: codes.nxDomain, records: [] };
 /** The answer when no upstream server responds. */
@@ -12,9 +12,8 @@ export const serverFailure: Answer = { code: codes.serverFailure, records: [] };
 export const refused: Answer = { code: codes.refused, records: [] };
 
 const REVERSE = wireName('arpa');
+const SRV_PROTOCOLS = ['_tcp', '_udp', '_sctp'];
 const UNDERSCORE = '_'.charCodeAt(0);
-/** The length of a task ID, which is the last label of a task's DNS name. */
-const ID_LENGTH = 25;
 
 /**
  * Answers a query from a local task, or returns `undefined` if the query must be forwarded. Names that can
@@ -24,32 +23,59 @@ const ID_LENGTH = 25;
 export function lookup(recordStore: DnsRecords, client: DnsClient, query: Query): Answer | undefined {
   const { name, type } = query;
   if (!query.isInternet) return undefined;
+  // These come first, because an alias can have the same form.
+  const srvAnswer = name.charCodeAt(1) === UNDERSCORE ? lookupSrv(recordStore, client, query) : undefined;
+  const answer = srvAnswer ?? (name.endsWith(REVERSE) ? lookupPtr(client.zones, query) : undefined);
+  if (answer !== undefined) return answer;
   const owners = findOwners(client, name);
   if (owners !== undefined)
     return { code: codes.noError, records: addressesOf(owners, client.self).filter((record) => record.type === type) };
-  if (name.charCodeAt(1) === UNDERSCORE) return lookupSrv(recordStore, client, query);
-  if (name.endsWith(REVERSE)) return lookupPtr(client.zones, query);
-  // No public top-level domain is as long as a task ID, so this is the name of a task that no longer exists.
-  return name.charCodeAt(name.length - ID_LENGTH - 1) === ID_LENGTH ? nxDomain : undefined;
+  // This is the name of a task that no longer exists.
+  return endsWithTaskId(name) ? nxDomain : undefined;
 }
 
-/** Searches the client's networks for a name, first as it is and then as `NAME.NETWORK`. The client's own stack wins. */
+/** A name to look up in one zone. */
+interface Search {
+  readonly zone: Zone;
+  readonly name: string;
+}
+
+/**
+ * Searches the client's networks for a name, as it is and as `NAME.NETWORK`. Any stack on a shared network can choose any alias,
+ * so the first of these rules that applies decides:
+ *
+ * 1. The client's own stack has the name.
+ * 2. The name has the form `NAME.NETWORK`. Only that network is searched, even while nothing in it has the name.
+ * 3. The cluster has assigned the name to a service or a task. Only its stack is searched.
+ * 4. The first network that has the name wins.
+ */
 function findOwners({ zones, stack }: DnsClient, name: string): NameOwners | undefined {
-  const search = (find: (zone: Zone, inStack?: string) => NameOwners | undefined) =>
-    (stack === undefined ? undefined : firstOwners(zones, (zone) => find(zone, stack))) ?? firstOwners(zones, find);
-  return (
-    search((zone, inStack) => zone.find(name, inStack)) ??
-    search((zone, inStack) => {
-      const shortName = zone.withoutNetworkName(name);
-      return shortName === undefined ? undefined : zone.find(shortName, inStack);
-    })
-  );
+  const plain: Search[] = [];
+  const qualified: Search[] = [];
+  for (const zone of zones) {
+    if (!zone.servesNames) continue;
+    plain.push({ zone, name });
+    const shortName = zone.withoutNetworkName(name);
+    if (shortName !== undefined) qualified.push({ zone, name: shortName }, { zone, name });
+  }
+  const own = stack === undefined ? undefined : (firstOwners(plain, stack) ?? firstOwners(qualified, stack));
+  if (own !== undefined) return own;
+  const searches = qualified.length > 0 ? qualified : plain;
+  return firstOwners(searches, assignedStack(searches));
 }
 
-function firstOwners(zones: readonly Zone[], find: (zone: Zone) => NameOwners | undefined): NameOwners | undefined {
-  for (const zone of zones) {
-    const owners = zone.servesNames ? find(zone) : undefined;
+function firstOwners(searches: readonly Search[], stack: string | undefined): NameOwners | undefined {
+  for (const { zone, name } of searches) {
+    const owners = zone.find(name, stack);
     if (owners !== undefined) return owners;
+  }
+  return undefined;
+}
+
+function assignedStack(searches: readonly Search[]): string | undefined {
+  for (const { zone, name } of searches) {
+    const stack = zone.stackWithAssignedName(name);
+    if (stack !== undefined) return stack;
   }
   return undefined;
 }
@@ -59,6 +85,7 @@ function lookupSrv(recordStore: DnsRecords, client: DnsClient, { name, type }: Q
   const [port = '', protocol = '', ...host] = labelsOf(name);
   const matches = ({ Name, Protocol, PublishedPort }: PublishedPortRecord) =>
     protocol === `_${Protocol}` && (port === `_${PublishedPort}` || port === `_${Name?.toLowerCase()}`);
+  if (!SRV_PROTOCOLS.includes(protocol)) return undefined;
   const owners = findOwners(client, wireName(host.join('.')));
   if (owners === undefined) return undefined;
   const records = srvTargets(owners, host.join('.')).flatMap(({ service, target }) =>

@@ -250,6 +250,36 @@ test("prefers the services of the client's own stack, on any of its networks", (
   expect(lookUp(shop, 'cache')).toEqual(['10.0.1.5', '10.0.1.6']);
 });
 
+/** `web` and `data` belong to the stack `a`. Another stack has chosen these aliases on `front`. */
+const withIntruder = (aliases: readonly string[], ...others: EndpointRecord[]) =>
+  lookupWith(
+    { ...service(front, 'web', ['10.0.1.2/24'], 'www'), Stack: 'a' },
+    { ...service(back, 'web', ['10.0.2.2/24']), Stack: 'a' },
+    { ...service(back, 'data', ['10.0.2.9/24']), Stack: 'a' },
+    withFields(task(back, 'data1', '10.0.2.31'), { Hostname: 'db-1' }),
+    ...others,
+    { ...service(front, 'intruder', ['10.0.1.66/24'], ...aliases), Stack: 'b' },
+  );
+
+test("an alias of another stack changes no answer about the client's own stack or private network", () => {
+  const present = ['data', 'tasks.data', 'db-1', 'cdata1000000', `data.1.${idOf('data1')}`];
+  const questions = [
+    ...present.flatMap((name) => [name, `${name}.back`]).map((name) => [name, 'A'] as const),
+    ...['www.front', 'db-2.back', `web.7.${idOf('gone')}`].map((name) => [name, 'A'] as const),
+    ['_http._tcp.web', 'SRV'],
+    ['9.2.0.10.in-addr.arpa', 'PTR'],
+  ] as const;
+  const [before, after] = [withIntruder([]), withIntruder(questions.map(([name]) => name))];
+  for (const [name, type] of questions) expect(after(web, name, type), name).toEqual(before(web, name, type));
+});
+
+test('an alias does not capture the assigned name of a service or a task for the clients of a third stack', () => {
+  const assigned = ['web', 'tasks.web', 'cweb10000000', `web.1.${idOf('web1')}`];
+  const names = assigned.flatMap((name) => [name, `${name}.front`]);
+  const [before, after] = [withIntruder([]), withIntruder(names)];
+  for (const name of names) expect(after(shop, name), name).toEqual(before(shop, name));
+});
+
 test('lists a starting task that is published early', () => {
   const lookUp = lookupWith(withFields(task(front, 'web2', '10.0.1.12', false), { IsPublishedEarly: true }));
   expect(lookUp(shop, 'tasks.web')).toEqual(['10.0.1.11', '10.0.1.12']);

@@ -1,6 +1,7 @@
 import { compareText } from '../../base/index.ts';
 import {
   type NetworkRecord,
+  NO_SERVICE,
   overlaps,
   type Prefix,
   parseAddress,
@@ -40,6 +41,9 @@ class MultiMap<V> {
 
 const TASKS_PREFIX = wireName('tasks');
 const TASK_ID_LENGTH = 25;
+
+/** The services without a stack and the standalone containers count as one stack with this name. */
+const NO_STACK = '';
 
 /** A service in a zone. Its tasks may arrive before its record. */
 export interface ZoneService {
@@ -156,7 +160,7 @@ export class Zone {
    */
   find(name: string, stack?: string): NameOwners | undefined {
     const services = servicesInStack(this.#byName.get(name), stack);
-    const containers = stack === undefined ? [...this.#byContainerName.get(name)] : [];
+    const containers = (stack ?? NO_STACK) === NO_STACK ? [...this.#byContainerName.get(name)] : [];
     if (services.length + containers.length > 0) return { services, tasks: containers };
     if (name.startsWith(TASKS_PREFIX)) {
       const listed = servicesInStack(this.#byName.get(name.slice(TASKS_PREFIX.length)), stack);
@@ -166,12 +170,32 @@ export class Zone {
     const task = this.#tasks.get(name.slice(-TASK_ID_LENGTH));
     const named =
       task !== undefined && wireName(taskDnsName(task) ?? '') === name ? [task] : this.#byHostname.get(name);
-    const tasks = preferRunning([...named].filter(({ service }) => isInStack(service, stack)));
+    const tasks = preferRunning([...named].filter(({ record }) => this.#isInStack(record.ServiceID, stack)));
     return tasks.length > 0 ? { services, tasks } : undefined;
   }
 
+  /**
+   * Returns the stack that has a name because the cluster has assigned it. That is the case for `SERVICE`, `tasks.SERVICE`,
+   * `SERVICE.SLOT.TASK` and the ID of a container, but not for aliases and hostnames, which any stack can choose.
+   */
+  stackWithAssignedName(name: string): string | undefined {
+    const serviceName = serviceNameIn(name);
+    for (const { record } of this.#byName.get(serviceName))
+      if (record !== undefined && wireName(record.Names[0] ?? '') === serviceName) return this.stackOf(record.ID);
+    for (const { record } of this.#byHostname.get(name))
+      if (record.Container !== undefined && wireName(record.Container) === name) return this.stackOf(record.ServiceID);
+    return undefined;
+  }
+
+  /** Returns `undefined` if the record of the service has not arrived yet. */
   stackOf(service: ServiceId): string | undefined {
-    return this.#services.get(service)?.record?.Stack;
+    if (service === NO_SERVICE) return NO_STACK;
+    const record = this.#services.get(service)?.record;
+    return record && (record.Stack ?? NO_STACK);
+  }
+
+  #isInStack(service: ServiceId, stack: string | undefined): boolean {
+    return stack === undefined || this.stackOf(service) === stack;
   }
 
   /** Returns the name of the service or task that has this address, followed by the network's name as in Docker. */
@@ -239,12 +263,19 @@ function peerAddresses({ tasks }: ZoneService, { Slot, NodeID }: TaskInNetwork):
   return [...tasks.values()].filter(isPeer).flatMap(({ addresses }) => addresses);
 }
 
-function isInStack({ record }: ZoneService, stack: string | undefined): boolean {
-  return stack === undefined || record?.Stack === stack;
+function servicesInStack(services: ReadonlySet<ZoneService>, stack: string | undefined): readonly ZoneService[] {
+  return [...services].filter(({ record }) => stack === undefined || (record?.Stack ?? NO_STACK) === stack);
 }
 
-function servicesInStack(services: ReadonlySet<ZoneService>, stack: string | undefined): readonly ZoneService[] {
-  return [...services].filter((service) => isInStack(service, stack));
+/** Reports whether the last label of a name is as long as a task ID. No public top-level domain is. */
+export function endsWithTaskId(name: string): boolean {
+  return name.charCodeAt(name.length - TASK_ID_LENGTH - 1) === TASK_ID_LENGTH;
+}
+
+/** Returns the label that names the service in `tasks.SERVICE` or `SERVICE.SLOT.TASK`. Other names are returned unchanged. */
+function serviceNameIn(name: string): string {
+  if (name.startsWith(TASKS_PREFIX) && name !== TASKS_PREFIX) return name.slice(TASKS_PREFIX.length);
+  return endsWithTaskId(name) ? name.slice(0, name.charCodeAt(0) + 1) : name;
 }
 
 function hostnamesOf({ Container, Hostname }: TaskInNetwork): readonly string[] {
