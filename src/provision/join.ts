@@ -256,7 +256,9 @@ async function joinAll(
     }
     const { NodeID: id } = await machine.membership();
     await waitUntilHealthy(machine, id);
-    return { id, ...peerOf(machine, await getNode(cluster, id), managers.includes(candidate)) };
+    const node = await getNode(cluster, id);
+    await verifyIdentity(cluster, machine, node);
+    return { id, ...peerOf(machine, node, managers.includes(candidate)) };
   });
   await verifyDataPath([...existing, ...joined], DataPathPort);
   for (const { id, machine, managerPort } of joined) {
@@ -269,6 +271,24 @@ async function joinAll(
     await waitUntilHealthy(machine, id);
     machine.report(`ready as a ${Role}`);
   }
+}
+
+/**
+ * Rejects a machine that claims to be another node. It would become that node's SSH address, to which a reboot or an upgrade
+ * sends the unlock key.
+ */
+export async function verifyIdentity(cluster: DaemonAddress, machine: Machine, node: Node): Promise<void> {
+  const recorded = node.Spec.Labels?.[SSH_LABEL];
+  if (recorded === machine.target) return;
+  if (recorded !== undefined)
+    throw machine.error(
+      `it claims to be ${nameOf(node)}, whose SSH address is ${recorded}; if that is true, run: docker node update --label-add ${SSH_LABEL}=${machine.target} ${node.ID}`,
+    );
+  if (!isManager(node)) return;
+  const expected = await readJoinTokens(cluster);
+  const { JoinTokens } = await machine.call<{ JoinTokens?: { Manager?: string } }>('/swarm');
+  if (JoinTokens?.Manager !== expected.Manager)
+    throw machine.error(`it claims to be the manager ${nameOf(node)}, but does not know the managers' join token`);
 }
 
 const portOf = (address = DEFAULT_LISTEN_ADDR) => Number(address.split(':').at(-1));

@@ -163,7 +163,9 @@ async function readyBeforeDrain({ cluster, node }: Step): Promise<Map<string, nu
 }
 
 async function restartMachine(step: Step, unlockKey: string): Promise<void> {
-  const { cluster, node, machine } = step;
+  const { cluster, machine } = step;
+  // The node may have been demoted since the plan, and must then not get the unlock key.
+  const node = await getNode(cluster, step.node.ID);
   machine.report('rebooting');
   await machine.run(`touch ${MARKER_FILE}`, 'cannot write to /run');
   // The reboot can close the connection before the command has ended, so an error matters only while the machine stays up.
@@ -180,7 +182,7 @@ async function restartMachine(step: Step, unlockKey: string): Promise<void> {
     return commandError ?? 'it is shutting down';
   });
   await wait(step, failure, async () => {
-    const problem = await resumeMembership(machine, unlockKey);
+    const problem = await resumeMembership(machine, node, unlockKey);
     if (problem !== undefined) return problem;
     if (performance.now() < lastSeenMs + RESTART_GRACE_MS) return 'it has just started';
     // A manager responds only after it has caught up with the leader.

@@ -61,7 +61,7 @@ export async function upgradeCluster(
     const failure = `the upgrade stopped, because ${nameOf(node)} did not come back healthy`;
     const advice = 'run "journalctl -u ruche" there, and check that it reaches the managers (usually on 2377/tcp)';
     await waitUntilClear({ failure, advice }, async () => {
-      const problem = await resumeMembership(machine, UnlockKey);
+      const problem = await resumeMembership(machine, node, UnlockKey);
       if (problem !== undefined) return problem;
       // A manager has caught up with the log when its own store shows its new version.
       const current = await getNode(isManager(node) ? machine.daemon : cluster, node.ID);
@@ -87,9 +87,18 @@ export function waitForOtherManagers(cluster: DaemonAddress, node: Node): Promis
   );
 }
 
-/** Unlocks a locked manager. Returns the daemon's state unless it is active. */
-export async function resumeMembership(machine: Machine, UnlockKey: string): Promise<string | undefined> {
+/**
+ * Unlocks a locked manager. Returns the daemon's state unless it is active.
+ *
+ * @param node The cluster's record of the machine. What the machine says about itself does not count.
+ * @throws {RucheError} If a worker claims to be locked. The unlock key also decrypts the cluster's backups.
+ */
+export async function resumeMembership(machine: Machine, node: Node, UnlockKey: string): Promise<string | undefined> {
   const { LocalNodeState: state, Error: error } = await machine.membership();
+  if (state === 'locked' && !isManager(node))
+    throw machine.error(
+      `it asks for the unlock key, but ${nameOf(node)} is a worker; if it was demoted while it was down, run there: docker swarm unlock`,
+    );
   if (state === 'locked') {
     await machine.call('/swarm/unlock', { UnlockKey });
     return 'it is being unlocked';
