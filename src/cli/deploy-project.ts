@@ -16,7 +16,7 @@ import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceMode
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
-import { findOutsideFiles, type OutsideFile } from './outside-files.ts';
+import { checkCacheDestinations, findOutsideFiles, type OutsideFile } from './outside-files.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 import type { LocalNotes } from './stack/format-plan.ts';
 
@@ -74,6 +74,7 @@ export async function readStack(
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
   const selected = keys.length === 0 ? stack : selectServices(stack, keys);
+  checkCacheDestinations(selected, project.directory);
   // The user has chosen these files, and not the project.
   for (const path of [...(flags.file ?? []), ...(flags.envFile ?? [])])
     filesRead.delete(posix.resolve(workingDirectory, projectPath(path)));

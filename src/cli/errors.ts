@@ -346,6 +346,11 @@ export const cliError = defineErrors({
       `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ruche stack history ${name}`,
   },
   'change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
+  'build-cache-unsafe': {
+    kind: 'invalid',
+    message: ({ service, entry, reason }: { service: string; entry: string; reason: string }) =>
+      `service ${service} cannot write its build cache to ${entry}: ${reason}`,
+  },
   'stack-service-unknown': {
     kind: 'invalid',
     message: ({ name, known }: { name: string; known: string }) =>

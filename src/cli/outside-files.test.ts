@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { readStack } from './deploy-project.ts';
 
 let root: string;
@@ -43,4 +43,30 @@ test("ignores the project's own files, and recognizes those of its repository", 
   expect(await outsideFiles({ build: '.', env_file: 'own' })).toEqual([]);
   fs.mkdirSync(join(root, '.git'));
   expect(await outsideFiles({ build: '..' })).toMatchObject([{ isInRepository: true }]);
+});
+
+function withCache(entry: string) {
+  fs.mkdirSync(join(root, 'tmp'));
+  vi.stubEnv('TMPDIR', join(root, 'tmp'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  return outsideFiles({ build: { context: '.', cache_to: [entry.replace('ROOT', root)] } });
+}
+
+test.for([
+  'type=local,dest=ROOT/home/cache',
+  'type=local,DEST=ROOT/home',
+  'type=local,"dest=ROOT/home"',
+  'type=local,dest=ROOT/app/assets/cache',
+  'type=local,dest=ROOT/app/assets/../cache',
+  'type=local,dest=ROOT/app',
+])('rejects a build cache that could be written outside the project: %s', async (entry) => {
+  await expect(withCache(entry)).rejects.toThrow('service web cannot write its build cache');
+});
+
+test.for([
+  'type=local,dest=ROOT/app/.cache/web,mode=max',
+  'type=local,dest=ROOT/tmp/cache',
+  'type=registry,ref=example.com/web:cache',
+])('accepts the build cache %s', async (entry) => {
+  expect(await withCache(entry)).toEqual([]);
 });

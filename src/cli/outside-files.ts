@@ -1,9 +1,10 @@
 /** Finds the files outside a project that a deployment sends. A project that someone else wrote can name any file of its user. */
-import { existsSync, realpathSync } from 'node:fs';
-import { homedir } from 'node:os';
+import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import type { Stack, StackBuild } from '../compose/index.ts';
 import { isRemote } from './build/arguments.ts';
+import { cliError } from './errors.ts';
 import { printable, printNote } from './output.ts';
 import { confirm } from './prompt.ts';
 
@@ -44,6 +45,54 @@ export async function confirmOutsideFiles(files: readonly OutsideFile[]): Promis
   if (foreign.length === 0 || !process.stdin.isTTY) return;
   for (const { message } of foreign) printNote(message);
   await confirm('Send these files to the cluster?');
+}
+
+/**
+ * Confines the directories in which buildx writes a cache to the project in `directory` and the temporary directory.
+ *
+ * @throws {RucheError} `build-cache-unsafe`
+ */
+export function checkCacheDestinations(stack: Stack, directory: string): void {
+  const roots = [directory, tmpdir()].map((root) => realpathSync(root));
+  for (const { key, build } of stack.services)
+    for (const entry of build?.cache_to ?? []) {
+      const reason = cacheProblem(entry, roots);
+      if (reason !== undefined) throw cliError('build-cache-unsafe', { service: key, entry: printable(entry), reason });
+    }
+}
+
+function cacheProblem(entry: string, roots: readonly string[]): string | undefined {
+  // Buildx reads an entry as a CSV record, in which these characters could hide a field.
+  if (/["\r\n]/.test(entry)) return 'remove the quotes and line breaks';
+  for (const field of entry.split(',')) {
+    const destination = /^\s*dest\s*=(.*)$/is.exec(field)?.[1];
+    if (destination === undefined) continue;
+    // After a link, the kernel and `resolve` disagree about the parent.
+    if (
+      destination
+        .replace(/^(\.\.?\/)*/, '')
+        .split('/')
+        .includes('..')
+    )
+      return 'write the path without ".."';
+    const path = resolve(destination);
+    const existing = nearestExisting(path);
+    const isConfined = existsSync(existing) && roots.some((root) => isInside(realpathSync(existing), root));
+    if (!isConfined) return `choose a directory inside the project or ${tmpdir()}`;
+    if (existing === path && hasLinks(path)) return 'choose a directory without symbolic links';
+  }
+  return undefined;
+}
+
+/** Returns the path or its nearest parent that exists, which can be a dangling link. */
+function nearestExisting(path: string): string {
+  return lstatSync(path, { throwIfNoEntry: false }) === undefined ? nearestExisting(dirname(path)) : path;
+}
+
+function hasLinks(directory: string): boolean {
+  return readdirSync(directory, { withFileTypes: true }).some(
+    (entry) => entry.isSymbolicLink() || (entry.isDirectory() && hasLinks(join(directory, entry.name))),
+  );
 }
 
 function buildInputs({ context, dockerfile = 'Dockerfile', additional_contexts, secrets, ssh = [] }: StackBuild) {
