@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { resolve } from 'node:path';
-import { COMMAND_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './timing.ts';
+import { COMMAND_TIMEOUT_MS, PROBE_DURATION_FACTOR, WAIT_TIMEOUT_MS } from './timing.ts';
 
 export interface CommandResult {
   readonly status: number;
@@ -87,11 +87,6 @@ export function succeedOnline(command: string, args: readonly string[], options?
 }
 
 const MIN_POLL_DELAY_MS = 25;
-/**
- * The delay is at least this multiple of the probe's duration, so that polling through the CLI does not starve the
- * daemon of CPU.
- */
-const PROBE_DURATION_FACTOR = 3;
 /**
  * The delay also grows to this fraction of the elapsed time, up to `MAX_BACKOFF_MS`, so that long waits poll less
  * often.

@@ -4,6 +4,7 @@ import { beforeAll } from 'vitest';
 import { costOf, RECORDED_COMMIT, readCosts } from '../../tools/test-costs.ts';
 import { type Measurement, startCostMeter } from './cost-meter.ts';
 import { keepLogsFor } from './daemon-logs.ts';
+import './paced-poll.ts';
 import { acquireSlots } from './slots.ts';
 
 declare module 'vitest' {

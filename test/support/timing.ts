@@ -10,8 +10,12 @@ export const OPERATION_TIMEOUT_MS = 480_000;
 /** The deadline of a test or a hook. It is longer than the others, because their errors say more. */
 export const TEST_TIMEOUT_MS = 600_000;
 
-/** The pause of `expect.poll`. Most probes start a CLI, which takes CPU time from the daemons. */
+/** The shortest pause of `expect.poll`. */
 export const POLL_INTERVAL_MS = 250;
+/** A poll pauses for this multiple of its probe's duration. Most probes start a CLI, which takes CPU time from the daemons. */
+export const PROBE_DURATION_FACTOR = 3;
+/** A slow probe lengthens the pause of `expect.poll` only up to this limit, so that the test sees a brief state. */
+export const MAX_POLL_PAUSE_MS = 1_500;
 
 /**
  * A node is down after three heartbeat periods of silence. With the default of one second, that can happen to a healthy
