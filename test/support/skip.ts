@@ -1,4 +1,5 @@
 import type { TestOptions } from 'vitest';
+import { isSoak } from './tier.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -25,4 +26,12 @@ export function skipUnless(condition: boolean, reason: string): TestOptions {
  */
 export function appliesIf(condition: boolean, reason: string): TestOptions {
   return condition ? {} : { skip: true, meta: { skipReason: reason, isInapplicable: true } };
+}
+
+/** Options for a test that repeats another one with a different fault or a longer wait. */
+export const soakOnly: TestOptions = appliesIf(isSoak, 'runs only in the soak tier');
+
+/** Options for a test of code that is the same on both engines. Its Docker Engine variant runs only in the soak tier. */
+export function engineIndependent(engine: string): TestOptions {
+  return appliesIf(engine !== 'docker' || isSoak, 'does not depend on the engine, so it runs only in the soak tier');
 }

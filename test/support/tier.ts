@@ -6,6 +6,11 @@ export function repetitions(count: number): number {
   return isSoak ? count : Math.ceil(count / 10);
 }
 
+/** Returns the cases of a table that only the soak tier runs, because they repeat another case with a different fault. */
+export function inSoakTier<Case>(cases: readonly Case[]): readonly Case[] {
+  return isSoak ? cases : [];
+}
+
 /** Whether `npm test` runs the tests. */
 export const isFastTier = process.env.RUCHE_TEST_TIER === 'fast';
 

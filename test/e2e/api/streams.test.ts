@@ -13,7 +13,7 @@ import { type CommandOptions, run, waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { hasDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
-import { skipUnless } from '../../support/skip.ts';
+import { engineIndependent, skipUnless } from '../../support/skip.ts';
 import { prepareTls, SSHD, sshTransport, type Transport, unixTransport } from '../../support/transports.ts';
 
 /** Debian's CLI has a built-in BuildKit client. Later versions need the buildx plugin. */
@@ -238,8 +238,10 @@ describe.each(engineKinds)('the %s engine', (engine) => {
     });
 
     describe.each(['unix', 'TLS', 'SSH', 'the socket of containers'] as const)('over %s', (name) => {
+      // The other two transports are relays to the daemon's socket.
+      const options = name === 'unix' || name === 'TLS' ? {} : engineIndependent(engine);
       for (const [title, check] of Object.entries(cases))
-        test(title, () => check(new Client(engine, fixture.daemon, transports[name])));
+        test(title, options, () => check(new Client(engine, fixture.daemon, transports[name])));
     });
 
     test('open streams do not keep the daemon from stopping, and an interrupted exec does not report success', async () => {

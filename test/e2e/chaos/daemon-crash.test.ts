@@ -4,6 +4,7 @@ import { apiCall } from '../../support/api-call.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { inSoakTier } from '../../support/tier.ts';
 
 const POLL = { interval: 200 };
 /** Well past the heartbeat timeout, after which a silent host is down. */
@@ -30,7 +31,7 @@ afterAll(() => swarm.down());
 
 test.each([
   { role: 'a worker', pick: async () => 'node4' },
-  { role: 'a follower', pick: async () => otherManager(await swarm.leader()) },
+  ...inSoakTier([{ role: 'a follower', pick: async () => otherManager(await swarm.leader()) }]),
   { role: 'the leader', pick: () => swarm.leader() },
 ])('keeps the tasks of $role whose daemon crashes', async ({ pick }) => {
   const host = await pick();

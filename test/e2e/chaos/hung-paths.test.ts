@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { HungMount } from '../../support/hung-mount.ts';
+import { SHORT_WAITS } from '../../support/short-waits.ts';
 
 const POLL = { interval: 500 };
 /** More than the daemon has I/O threads, and more than the slots for starts on a test machine. */
@@ -13,7 +14,9 @@ let daemon: Daemon;
 
 const docker = (command: string) => daemon.dockerOk(command.split(' '));
 const createService = (options: string) =>
-  docker(`service create -qd --no-resolve-image --stop-grace-period 1s ${options} busybox sleep 9999`);
+  docker(
+    `service create -qd --no-resolve-image --stop-grace-period ${SHORT_WAITS.stopGracePeriod} ${options} busybox sleep 9999`,
+  );
 const tasks = (service: string) =>
   docker(`service ps --no-trunc -f desired-state=running --format {{.CurrentState}}:{{.Error}} ${service}`);
 const countTasks = async (service: string, text: string) =>

@@ -7,9 +7,10 @@ import { waitFor } from '../../support/command.ts';
 import { setHeartbeat } from '../../support/heartbeat.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Registers } from '../../support/registers.ts';
+import { repetitions } from '../../support/tier.ts';
 
-/** The test duration. Every fault is injected at least once. Set CHAOS_SECONDS=600 for the full run. */
-const SECONDS = Number(process.env.CHAOS_SECONDS ?? 60);
+/** The test duration. Every fault is injected at least once. */
+const SECONDS = Number(process.env.CHAOS_SECONDS ?? repetitions(300));
 const CLIENTS = 4;
 
 let swarm: LabSwarm;

@@ -17,6 +17,8 @@ import { run, succeed, waitFor } from '../../support/command.ts';
 import { keepLabLogs } from '../../support/daemon-logs.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { MountNamespace } from '../../support/mount-namespace.ts';
+import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
+import { inSoakTier, isSoak } from '../../support/tier.ts';
 
 /** Each fault hits a manager and a worker at the same time. The other three nodes stay healthy. */
 const MANAGER = 'node3';
@@ -150,7 +152,7 @@ class FaultLab {
   }
 
   async createService(name: string, ...options: readonly string[]): Promise<void> {
-    const flags = ['-qd', '--no-resolve-image', '--stop-grace-period', '1s', '--restart-delay', '1s', ...options];
+    const flags = ['-qd', '--no-resolve-image', ...SHORT_WAIT_FLAGS.split(' '), ...options];
     await this.docker('service', 'create', '--name', name, ...flags, 'busybox', 'sleep', '9999');
   }
 
@@ -179,6 +181,8 @@ interface Fault {
   readonly healsItself?: true;
   /** Set if the repair restarts the host, and its tasks with it. */
   readonly needsReboot?: true;
+  /** Set if the full tier has a similar fault, here or in another file. */
+  readonly isSoakOnly?: true;
   readonly inject: (lab: FaultLab, host: string) => Promise<unknown>;
   readonly repair: (lab: FaultLab, host: string) => Promise<unknown>;
 }
@@ -189,6 +193,7 @@ const netdSocket = (lab: FaultLab, host: string) =>
 const embeddedFaults: readonly Fault[] = [
   {
     name: 'a nearly full disk',
+    isSoakOnly: true,
     cause: /disk pressure: .* almost out of space/,
     inject: async (lab, host) => {
       const { state } = lab.paths(host);
@@ -211,6 +216,7 @@ const embeddedFaults: readonly Fault[] = [
   },
   {
     name: 'a runc that hangs only when it creates a container',
+    isSoakOnly: true,
     // The second condition replaces the first when a start has timed out.
     cause: /(stalled task starts|unresponsive engine): (the node could not start a container|running runc)/,
     inject: (lab, host) =>
@@ -219,6 +225,7 @@ const embeddedFaults: readonly Fault[] = [
   },
   {
     name: 'a runc that fails whenever it creates a container',
+    isSoakOnly: true,
     cause: /unresponsive engine: creating an empty container failed: .*no cgroups left/,
     inject: (lab, host) =>
       lab.breakProgram('runc', host, 'case " $* " in *" create "*) echo "no cgroups left" >&2; exit 1; esac'),
@@ -238,6 +245,7 @@ const embeddedFaults: readonly Fault[] = [
   },
   {
     name: 'a netd that hangs',
+    isSoakOnly: true,
     cause: /failing (service discovery|network setup): .*netd/,
     inject: async (lab, host) => {
       const pids = await findHelperProcesses('netd', netdSocket(lab, host));
@@ -292,7 +300,8 @@ const dockerFaults: readonly Fault[] = [
 
 describe.each([
   { engine: 'embedded', faults: embeddedFaults, port: 22_100 },
-  { engine: 'docker', faults: dockerFaults, port: 22_200 },
+  // `engine/engine-outage.test.ts` has the same faults on one node.
+  ...inSoakTier([{ engine: 'docker', faults: dockerFaults, port: 22_200 }]),
 ])('a lab with the $engine engine', ({ engine, faults, port }) => {
   describe('contains and reports', engine === 'docker' ? requiresDockerd : {}, () => {
     let lab: FaultLab;
@@ -324,7 +333,7 @@ describe.each([
       await expect.poll(probe, { timeout: REPORT_MS, interval: 1_000 }).toBe('exit code 2');
     }
 
-    test.for(faults)('$name', async (fault) => {
+    test.for(faults.filter(({ isSoakOnly }) => isSoak || !isSoakOnly))('$name', async (fault) => {
       const residents = await lab.waitForTasks('resident', 5);
       await lab.waitUntilHealthy();
       const options = ['--replicas', '5', '-p', `${port + 1}:80`];

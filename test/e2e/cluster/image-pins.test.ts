@@ -13,10 +13,11 @@ import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { sendRegistryError, TestRegistry } from '../../support/images/registry.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 const patiently = { interval: 500 };
-const QUICK =
-  '--stop-signal KILL --update-parallelism 0 --update-monitor 1s --rollback-parallelism 0 --rollback-monitor 1s --restart-delay 1s';
+const QUICK = `--stop-signal KILL --update-parallelism 0 --rollback-parallelism 0 ${SHORT_WAIT_FLAGS}`;
 
 for (const engine of ['embedded', 'docker'] as const)
   describe(`with the ${engine} engine`, engine === 'docker' ? requiresDockerd : {}, () => {
@@ -142,7 +143,7 @@ for (const engine of ['embedded', 'docker'] as const)
       await expectVersions('web', 'monday monday monday monday');
     });
 
-    test('a global job runs the pinned image on a node with a stale tag', async () => {
+    test('a global job runs the pinned image on a node with a stale tag', engineIndependent(engine), async () => {
       await build(worker(), 'job:1', 'stale');
       await build('node1', 'job:1', 'fresh');
       await docker(
@@ -213,23 +214,27 @@ for (const engine of ['embedded', 'docker'] as const)
       await expect.poll(() => errorsOf('alone'), patiently).toContain('may be outdated');
     });
 
-    test('ruche.image.watch follows a tag, but not to a digest that was rolled back', async () => {
-      const { image, publish, lookups } = await startRegistry(5004, swarm.hosts);
-      publish('one');
-      await create('watched', '--label ruche.image.watch=1s --constraint node.role==worker', image);
-      await expectVersions('watched', 'one');
-      publish('two');
-      await expectVersions('watched', 'two');
-      await waitForUpdate('watched');
-      await docker('service rollback -d watched');
-      await waitForUpdate('watched', 'rollback_completed');
-      const before = lookups();
-      await expect.poll(lookups, patiently).toBeGreaterThan(before + 4);
-      await waitForUpdate('watched', 'rollback_completed');
-      await expectVersions('watched', 'one');
-      publish('three');
-      await expectVersions('watched', 'three');
-    });
+    test(
+      'ruche.image.watch follows a tag, but not to a digest that was rolled back',
+      engineIndependent(engine),
+      async () => {
+        const { image, publish, lookups } = await startRegistry(5004, swarm.hosts);
+        publish('one');
+        await create('watched', '--label ruche.image.watch=1s --constraint node.role==worker', image);
+        await expectVersions('watched', 'one');
+        publish('two');
+        await expectVersions('watched', 'two');
+        await waitForUpdate('watched');
+        await docker('service rollback -d watched');
+        await waitForUpdate('watched', 'rollback_completed');
+        const before = lookups();
+        await expect.poll(lookups, patiently).toBeGreaterThan(before + 4);
+        await waitForUpdate('watched', 'rollback_completed');
+        await expectVersions('watched', 'one');
+        publish('three');
+        await expectVersions('watched', 'three');
+      },
+    );
 
     if (engine === 'embedded')
       test('a new leader finishes a resolution that its predecessor began', async () => {

@@ -19,11 +19,13 @@ import { buildArchive, dockerSaveArchive } from '../../support/images/archive.ts
 import { sendRegistryError, TestRegistry } from '../../support/images/registry.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
+import { engineIndependent, soakOnly } from '../../support/skip.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const slow = { timeout: TEST_TIMEOUT_MS };
 const POLL = { timeout: 120_000, interval: 250 };
-const CREATE = 'docker service create -dq --no-resolve-image --stop-signal KILL --restart-delay 1s';
+const CREATE = `docker service create -dq --no-resolve-image --stop-signal KILL ${SHORT_WAIT_FLAGS}`;
 const IN_SHOP = '--label com.docker.stack.namespace=shop';
 
 const versionLayer = (body: string | Buffer) => buildArchive([{ name: 'version', body }]);
@@ -92,7 +94,10 @@ for (const engine of ['embedded', 'docker'] as const)
       await rm(directory, { recursive: true });
     });
 
-    test('full disks leave an image with one copy, which the status reports until there is space', slow, async () => {
+    test('full disks leave an image with one copy, which the status reports until there is space', {
+      ...slow,
+      ...engineIndependent(engine),
+    }, async () => {
       const full = ['node2', 'node3'].map(storeOf);
       for (const store of full) {
         await mkdir(store);
@@ -205,7 +210,7 @@ for (const engine of ['embedded', 'docker'] as const)
       await ok('node1', 'docker service rm shop_private outsider; ruche registry logout 127.0.0.1:5000');
     });
 
-    test('removes the copies that nothing needs', slow, async () => {
+    test('removes the copies that nothing needs', { ...slow, ...soakOnly }, async () => {
       await ok('operator', 'ruche image rm --stack shop 127.0.0.1:1/web');
       for (const host of swarm.managers)
         await expect

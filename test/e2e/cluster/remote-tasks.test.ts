@@ -11,6 +11,7 @@ import { run, succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { inSoakTier } from '../../support/tier.ts';
 
 const RUCHE = `${process.execPath} dist/ruche.mjs`;
 /** Echoes on port 80 and reports SIGUSR1. */
@@ -61,7 +62,7 @@ describe('tasks on other nodes', requiresDockerd, () => {
     ['node1', 'agent.node3'],
     ['node2', 'agent.node3'],
     ['node1', 'agent.node4'],
-    ['node2', 'agent.node4'],
+    ...inSoakTier([['node2', 'agent.node4']]),
   ])('from %s to %s', (host, task) => {
     test('exec passes input, both outputs and the exit code', async () => {
       const result = await sh(`echo in | docker exec -i ${task} sh -c 'cat; echo err >&2; exit 7'`, host);

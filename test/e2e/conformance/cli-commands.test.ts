@@ -4,6 +4,7 @@ import { run } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { createDaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
+import { soakOnly } from '../../support/skip.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 /**
@@ -65,5 +66,6 @@ async function testCliOn(engine: EngineKind): Promise<void> {
 // The engines run concurrently, because most of the time is spent waiting for services and rollouts to converge.
 describe.concurrent('swarm mode commands of the Docker CLI', { timeout: SCRIPT_TIMEOUT_MS + 60_000 }, () => {
   test('on the embedded engine', () => testCliOn('embedded'));
-  test('on the docker engine', () => testCliOn('docker'));
+  // Ruche serves the swarm endpoints itself.
+  test('on the docker engine', soakOnly, () => testCliOn('docker'));
 });

@@ -10,6 +10,7 @@ import { ifExists, processName, systemClock } from '../../../src/os/index.ts';
 import { succeed } from '../../support/command.ts';
 import { FloatingCluster } from '../../support/ingress/floating-cluster.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { isSoak } from '../../support/tier.ts';
 
 let swarm: LabSwarm;
 let cluster: FloatingCluster;
@@ -118,8 +119,9 @@ const faults: Record<string, (node: string) => Promise<() => unknown>> = {
   },
 };
 
-test.for(Object.entries(faults))('service returns while each node in turn is %s', async ([name, inject]) => {
-  const remaining = new Set(swarm.hosts);
+test.for(Object.entries(faults))('service returns while the holder of the address is %s', async ([name, inject]) => {
+  // The soak tier repeats the fault on the other nodes.
+  const remaining = new Set(isSoak ? swarm.hosts : [await cluster.waitForRecovery()]);
   while (remaining.size > 0) {
     const holder = await cluster.waitForRecovery();
     const [node = ''] = remaining.has(holder) ? [holder] : remaining;

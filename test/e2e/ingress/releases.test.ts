@@ -1,4 +1,5 @@
 // Releases of routed services under traffic. The tests share one cluster and build on each other.
+// The services keep the default monitor period, restart delay and grace period, which other files shorten.
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -21,6 +22,7 @@ import {
 } from '../../support/ingress/random-releases.ts';
 import { routeLabels } from '../../support/ingress/records.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { soakOnly } from '../../support/skip.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const BUNDLE = 'dist/ruche.mjs';
@@ -172,7 +174,7 @@ describe('a release', LONG, () => {
     await expect.poll(() => docker(`inspect --format {{.Status.State}} ${old}`)).toContain('shutdown');
   });
 
-  test('shows the last result of a health check that it waits for', async () => {
+  test('shows the last result of a health check that it waits for', soakOnly, async () => {
     const healthcheck = { test: 'echo no database; exit 1', interval: '1s', start_interval: '1s', start_period: '5m' };
     const { stdout } = await deploy({ web: { ...app('v7'), healthcheck } }, '25s');
     expect(stdout).toMatch(/shop_web +updating .*the health check failed during the start period.*no database/);
@@ -220,6 +222,7 @@ describe('a release', LONG, () => {
   });
 
   test('with random edits fails no request without a warning, and ends with the routes of its file', {
+    ...soakOnly,
     timeout: 900_000,
   }, async () => {
     const random = new SeededRandom(Number(process.env.SEED ?? 1));

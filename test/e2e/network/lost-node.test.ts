@@ -8,6 +8,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 const [MANAGER, CLIENT, SERVER] = ['node1', 'node2', 'node3'];
 
@@ -22,7 +23,11 @@ const SILENT_SERVER = ['nc', '-ll', '-p', '80', '-e', 'sh', '-c', 'grep -m 1 POS
 const words = (line: string) => line.split(' ');
 
 for (const engine of ['embedded', 'docker'])
-  describe(`on the ${engine} engine`, { ...requiresPostgres, ...(engine === 'docker' && requiresDockerd) }, () => {
+  describe(`on the ${engine} engine`, {
+    ...engineIndependent(engine),
+    ...requiresPostgres,
+    ...(engine === 'docker' && requiresDockerd),
+  }, () => {
     let swarm: LabSwarm;
 
     const docker = (host: string, ...args: string[]) =>

@@ -4,6 +4,7 @@ import { waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { waitForReplicas } from '../../support/services.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 const RUN = 'CMD ["sh", "-c", "trap \\"exit 0\\" TERM; sleep 9999 & wait"]';
 
@@ -56,7 +57,7 @@ function testNetworks(engine: EngineKind): void {
     expect(await dockerError('network', 'inspect', 'both')).toContain('not found');
   });
 
-  test('rejects a subnet that overlaps a host network and names the node', async () => {
+  test('rejects a subnet that overlaps a host network and names the node', engineIndependent(engine), async () => {
     const hostname = await docker('node', 'ls', '--format', '{{.Hostname}}');
     const text = await dockerError('network', 'create', '-d', 'overlay', '--subnet', '198.51.100.0/24', 'clash');
     expect(text).toMatch(new RegExp(`overlaps (route|address) .* on node ${hostname}`));
@@ -99,7 +100,7 @@ function testNetworks(engine: EngineKind): void {
     await docker('service', 'rm', 'onhost');
   });
 
-  test('reserves, allocates, preserves, lists and releases published ports', async () => {
+  test('reserves, allocates, preserves, lists and releases published ports', engineIndependent(engine), async () => {
     await create('chosen', '-p', '80');
     await create('fixed', '-p', '18080:80');
     const ports = (name: string) => formatted('{{.Ports}}', 'service', 'ls', '--filter', `name=${name}`);
@@ -118,7 +119,7 @@ function testNetworks(engine: EngineKind): void {
     await docker('service', 'rm', 'again', 'chosen');
   });
 
-  test('creates and removes the networks of a stack together with the stack', async () => {
+  test('creates and removes the networks of a stack together with the stack', engineIndependent(engine), async () => {
     const stack = 'services: {web: {image: "steady:1", networks: [front]}}\nnetworks: {front: {}}\n';
     const deploy = ['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', '-', 'shop'];
     const { status, stdout } = await fixture.daemon.docker(deploy, { input: stack });

@@ -11,7 +11,8 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Customers } from '../../support/recipe/customers.ts';
 import { Database, edit, RECOVERY_TIMEOUT_MS } from '../../support/recipe/database.ts';
 import { BUILDER, deployShop, prepareShop } from '../../support/recipe/shop.ts';
-import { isSoak } from '../../support/tier.ts';
+import { soakOnly } from '../../support/skip.ts';
+import { inSoakTier } from '../../support/tier.ts';
 
 const FAULTS = ['power failure', 'partition', 'node pause'] as const;
 
@@ -94,7 +95,7 @@ async function survive(
   local.stop();
 }
 
-const victims = isSoak ? ['the primary', 'node1', 'node2', 'node3'] : ['the primary'];
+const victims = ['the primary', ...inSoakTier(['node1', 'node2', 'node3'])];
 
 test.each(
   victims.flatMap((victim) => FAULTS.map((fault) => [fault, victim] as const)),
@@ -105,11 +106,13 @@ test.each(
 });
 
 const overlaps = [
-  { cause: 'frozen Patroni', isFrozen: true, isAlarmed: false },
   // It continues with an outdated view of the lock, while the standby is being promoted.
   { cause: 'takeover from a Patroni that resumes immediately', isFrozen: true, isAlarmed: true, thaws: true },
-  { cause: 'false alarm', isFrozen: false, isAlarmed: true },
-  ...(isSoak ? [{ cause: 'false alarm about a frozen Patroni', isFrozen: true, isAlarmed: true }] : []),
+  ...inSoakTier([
+    { cause: 'frozen Patroni', isFrozen: true, isAlarmed: false, thaws: false },
+    { cause: 'false alarm', isFrozen: false, isAlarmed: true, thaws: false },
+    { cause: 'false alarm about a frozen Patroni', isFrozen: true, isAlarmed: true, thaws: false },
+  ]),
 ];
 
 test.each(overlaps)('loses no order while two primaries run after a $cause', async ({
@@ -192,7 +195,7 @@ test('frees connections for the standbys when waiting commits have taken all, an
   expect(await lostOrders()).toEqual([]);
 });
 
-test('applies new settings with one switchover', async () => {
+test('applies new settings with one switchover', soakOnly, async () => {
   const before = await database.waitForCopies();
   await edit(join(directory, 'postgres/settings.yaml'), 'max_connections: 100', 'max_connections: 120');
   await reportPause('update', deploy);
@@ -231,7 +234,7 @@ test('makes an update wait while a member is down, and releases web meanwhile', 
   expect(await lostOrders()).toEqual([]);
 });
 
-test('finds lost orders with asynchronous replication', async () => {
+test('finds lost orders with asynchronous replication', soakOnly, async () => {
   const options = { isSynchronous: false };
   await database.exec(BUILDER, 'patronictl edit-config --force --quiet --set synchronous_mode=false');
   const { primary } = await database.waitForCopies(swarm.hosts, options);

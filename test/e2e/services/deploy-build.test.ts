@@ -8,6 +8,7 @@ import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, waitFor } from '../../support/command.ts';
 import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { SHORT_WAITS } from '../../support/short-waits.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const slow = { timeout: TEST_TIMEOUT_MS };
@@ -19,7 +20,7 @@ function composeFile(build: object = {}, webOptions: object = {}): string {
     ...webOptions,
     build: { context: 'app', args: { GREETING }, labels: { b: '1', a: '2' }, network: 'none', ...build },
     command: ['sh', '-c', 'trap "exit 0" TERM; sleep 1000 & wait'],
-    deploy: { replicas: 2, update_config: { parallelism: 0, monitor: '1s' } },
+    deploy: { replicas: 2, update_config: { parallelism: 0, monitor: SHORT_WAITS.monitor } },
   };
   const migrate = { build: web.build, command: ['cat', '/app/version'], restart: 'no' };
   const depends_on = { migrate: { condition: 'service_completed_successfully' } };

@@ -8,6 +8,8 @@ import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { advice, projectWith } from '../../support/compose-advice.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { SHORT_WAITS } from '../../support/short-waits.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 const LONG = { timeout: 600_000 };
 const POLL = { timeout: 120_000, interval: 1_000 };
@@ -52,7 +54,8 @@ function write(path: string, content: string | Buffer, mode = 0o644): string {
 
 function service(host: string | undefined, volumes: readonly string[], keys: object = {}) {
   const placement = { constraints: host === undefined ? [] : [`node.hostname==${host}`] };
-  const deploy = { placement, update_config: { monitor: '1s' }, rollback_config: { monitor: '1s' } };
+  const { monitor } = SHORT_WAITS;
+  const deploy = { placement, update_config: { monitor }, rollback_config: { monitor } };
   return { image: 'app', command: ['sh', '-c', 'trap "exit 0" TERM; sleep 9999 & wait'], volumes, deploy, ...keys };
 }
 
@@ -127,17 +130,21 @@ describe.each([
     expect(await app(script)).toBe('a key old uploads 1 secret 1 row');
   });
 
-  test('the files of a failed job do not stay with the services that waited for it', async () => {
-    const depends_on = { migrate: { condition: 'service_completed_successfully' } };
-    const migrate = service(host, ['./conf:/conf'], { command: 'grep 1 /conf/a' });
-    await exitsWith(
-      1,
-      deploy([], { migrate, app: { ...services.app, depends_on }, web: { ...services.web, depends_on } }),
-    );
-    expect(await app('cat /conf/a /conf/old')).toBe('1 1');
-  });
+  test(
+    'the files of a failed job do not stay with the services that waited for it',
+    engineIndependent(stack),
+    async () => {
+      const depends_on = { migrate: { condition: 'service_completed_successfully' } };
+      const migrate = service(host, ['./conf:/conf'], { command: 'grep 1 /conf/a' });
+      await exitsWith(
+        1,
+        deploy([], { migrate, app: { ...services.app, depends_on }, web: { ...services.web, depends_on } }),
+      );
+      expect(await app('cat /conf/a /conf/old')).toBe('1 1');
+    },
+  );
 
-  test('a file that the application has changed is overwritten only on request', async () => {
+  test('a file that the application has changed is overwritten only on request', engineIndependent(stack), async () => {
     await app('echo mine > /conf/a; touch /dev/shm/same-task');
     expect(await exitsWith(1, deploy(['--yes']))).toMatch(/created or changed a; .*--file-conflicts/);
     await app('test -e /dev/shm/same-task');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { engineIndependent } from '../../support/skip.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const LONG = { timeout: TEST_TIMEOUT_MS };
@@ -92,14 +93,19 @@ describe.each([
     expect(await linesOf('seed')).toEqual(['start']);
   });
 
-  test('a failed post_start hook fails the release', async () => {
+  test('a failed post_start hook fails the release', engineIndependent(engine), async () => {
     const output = expect.stringContaining('the post_start hook failed: the command exited with code 3: no license');
     expect(await deploy(project('v3', 'echo no license; exit 3'))).toEqual({ status: 1, output });
   });
 
-  test('a server that was stopped or became unhealthy is replaced, although it exits with 0', async () => {
-    await docker(`stop ${await containerOf('db')}`);
-    await docker(`exec ${await containerOf('store')} rm /tmp/index.html`);
-    for (const log of ['db', 'store']) await expect.poll(() => linesOf(log), POLL).toEqual(['start', 'stop', 'start']);
-  });
+  test(
+    'a server that was stopped or became unhealthy is replaced, although it exits with 0',
+    engineIndependent(engine),
+    async () => {
+      await docker(`stop ${await containerOf('db')}`);
+      await docker(`exec ${await containerOf('store')} rm /tmp/index.html`);
+      for (const log of ['db', 'store'])
+        await expect.poll(() => linesOf(log), POLL).toEqual(['start', 'stop', 'start']);
+    },
+  );
 });

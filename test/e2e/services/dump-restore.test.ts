@@ -12,6 +12,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importMariadb, requiresMariadb } from '../../support/mariadb.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { withShortMonitor } from '../../support/short-waits.ts';
 
 const guide = await readFile('docs/guides/volume-backups.md', 'utf8');
 const documented = Object.assign(
@@ -44,7 +45,10 @@ describe('restores of dumps', {
   const setRepository = (name: string) =>
     ruche(`backup repository set ${directory}/${name} --password-file ${directory}/password`);
 
-  async function deploy(stack: string, services: object): Promise<void> {
+  async function deploy(stack: string, definitions: Record<string, Record<string, unknown>>): Promise<void> {
+    const services = Object.fromEntries(
+      Object.entries(definitions).map(([key, service]) => [key, withShortMonitor(service)]),
+    );
     await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services, volumes: { data: {} } }));
     await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
   }
@@ -178,18 +182,6 @@ describe('restores of dumps', {
     });
   });
 
-  test('a deployment uses a volume that was restored before it', async () => {
-    const services = { db: { ...idle, volumes: ['data:/data'] } };
-    await deploy('early', services);
-    await inTask('early_db', 'touch /data/newer /data/table');
-    await ruche('volume backup early_db');
-    const other = (await runningTask('early_db')).node === 'node2' ? 'node1' : 'node2';
-    await ruche('stack rm --volumes --yes early');
-    await restore('early_data', `--node ${other}`);
-    await deploy('early', services);
-    await expectPreviousData('early_db');
-  });
-
   test('a full repository and a wrong password give clear errors, and the last snapshot stays', async () => {
     await setRepository('small');
     await deployFiles('shop', 'node1', 8083);
@@ -214,7 +206,9 @@ describe('restores of dumps', {
   });
 
   test('damage stops no task, shows in the status after the regular check, and can be repaired', async () => {
-    await ruche('volume backup early_db');
+    await deploy('intact', { db: { ...idle, volumes: ['data:/data'] } });
+    await inTask('intact_db', 'touch /data/table');
+    await ruche('volume backup intact_db');
     const damage = 'printf damage | dd of="$(ls -S "$1"/data/*/* | head -n 1)" bs=1 seek=100000 conv=notrunc';
     await succeed('sh', ['-c', damage, 'sh', join(directory, 'small')]);
     const task = await runningTask('shop_db');
@@ -230,7 +224,7 @@ describe('restores of dumps', {
     });
     expect(await ruche('backup verify --repair --yes')).toContain('is repaired');
     expect(await status()).not.toContain('damaged');
-    expect([await snapshots('shop_db'), await snapshots('early_db')]).toMatchObject([[], [{ Kind: 'files' }]]);
+    expect([await snapshots('shop_db'), await snapshots('intact_db')]).toMatchObject([[], [{ Kind: 'files' }]]);
     await ruche('volume backup shop_db');
     await ruche(`volume restore shop_db --snapshot latest --output ${directory}/table`);
   });

@@ -3,6 +3,7 @@ import { importImages } from '../../support/busybox.ts';
 import { waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { waitForReplicas } from '../../support/services.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 /**
  * Runs until SIGTERM and then exits with 143, like a process without a handler. It is healthy while `/tmp/ok` exists.
@@ -135,28 +136,32 @@ function testHealth(engine: EngineKind): void {
     await docker('service', 'rm', 'never');
   });
 
-  test('a start-first update stops the old task only after the new one is healthy', async () => {
-    const order = ['--update-order', 'start-first', '--update-monitor', '100ms', '--health-start-period', '30s'];
-    await create('hand', ...order, '--env', 'V=1', 'slip:v1.0.0');
-    const old = await containerOf('hand');
-    const gatedCheck = ['--health-cmd', 'test -f /tmp/go', '--health-interval', '100ms', '--detach'];
-    await docker('service', 'update', ...gatedCheck, '--env-add', 'V=2', 'hand');
-    const both = await waitFor('both containers are running', async () => {
-      const ids = (await containerOf('hand')).split('\n');
-      return ids.length === 2 && ids;
-    });
-    const replacement = both.find((id) => id !== old) ?? '';
-    await waitFor('the new task is starting', async () => (await servicePs('hand')).includes(' Running Starting '));
-    expect(await docker('ps', '--format', '{{.ID}} {{.Status}}')).toMatch(
-      new RegExp(`${replacement} .*health: starting`),
-    );
-    await docker('exec', replacement, 'touch', '/tmp/go');
-    await waitFor('the old container has stopped', async () => (await containerOf('hand')) === replacement);
-    expect(await statusOf('hand')).toContain('(healthy)');
-    await docker('service', 'rm', 'hand');
-  });
+  test(
+    'a start-first update stops the old task only after the new one is healthy',
+    engineIndependent(engine),
+    async () => {
+      const order = ['--update-order', 'start-first', '--update-monitor', '100ms', '--health-start-period', '30s'];
+      await create('hand', ...order, '--env', 'V=1', 'slip:v1.0.0');
+      const old = await containerOf('hand');
+      const gatedCheck = ['--health-cmd', 'test -f /tmp/go', '--health-interval', '100ms', '--detach'];
+      await docker('service', 'update', ...gatedCheck, '--env-add', 'V=2', 'hand');
+      const both = await waitFor('both containers are running', async () => {
+        const ids = (await containerOf('hand')).split('\n');
+        return ids.length === 2 && ids;
+      });
+      const replacement = both.find((id) => id !== old) ?? '';
+      await waitFor('the new task is starting', async () => (await servicePs('hand')).includes(' Running Starting '));
+      expect(await docker('ps', '--format', '{{.ID}} {{.Status}}')).toMatch(
+        new RegExp(`${replacement} .*health: starting`),
+      );
+      await docker('exec', replacement, 'touch', '/tmp/go');
+      await waitFor('the old container has stopped', async () => (await containerOf('hand')) === replacement);
+      expect(await statusOf('hand')).toContain('(healthy)');
+      await docker('service', 'rm', 'hand');
+    },
+  );
 
-  test('rolls back an unhealthy version automatically', async () => {
+  test('rolls back an unhealthy version automatically', engineIndependent(engine), async () => {
     const update = ['--update-parallelism', '1', '--update-order', 'start-first', '--update-delay', '200ms'];
     await create('slip', ...update, '--replicas', '3', '--detach=true', 'slip:v1.0.0');
     await waitForReplicas(fixture.daemon, 'slip', 3);

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture, engineKinds, runUntilStopped } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
   let fixture: DaemonFixture;
@@ -119,7 +120,7 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
       expect(await docker('exec', id, 'sh', '-c', 'echo $A')).toBe('1');
   });
 
-  test('changing update settings or labels does not restart tasks', async () => {
+  test('changing update settings or labels does not restart tasks', engineIndependent(engine), async () => {
     const before = await docker('ps', '-q', '--no-trunc');
     await docker('service', 'update', '--detach', '--update-delay', '1s', '--label-add', 'x=y', 'web');
     expect(await docker('service', 'inspect', 'web', '--format', '{{index .Spec.Labels "x"}}')).toBe('y');
@@ -172,7 +173,7 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     expect(performance.now() - startedAt).toBeGreaterThan(900);
   });
 
-  test('a task with no suitable node stays pending and reports the reason', async () => {
+  test('a task with no suitable node stays pending and reports the reason', engineIndependent(engine), async () => {
     const flags = ['--detach', '--constraint', 'node.labels.zone==moon'];
     await docker('service', 'create', '--name', 'lost', ...flags, 'busybox', ...runUntilStopped());
     await waitFor('the task reports the scheduling error', async () =>

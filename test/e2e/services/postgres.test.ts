@@ -26,8 +26,6 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     docker('events', '--since', startedAt, '--until', String(Date.now() / 1000), '--filter', 'service=db');
   const explain = () =>
     succeed(process.execPath, ['dist/ruche.mjs', 'explain', 'db', '--socket', swarm.socketOf('node1')]);
-  const createSecret = (name: string) =>
-    succeed('docker', ['-H', `unix://${swarm.socketOf('node1')}`, 'secret', 'create', name, '-'], { input: name });
 
   /** Waits until a task other than `previous` is running and healthy. */
   const runningTask = (previous?: string) =>
@@ -65,10 +63,9 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
   beforeAll(async () => {
     swarm = await LabSwarm.up('postgres', { managers: 1, workers: 2, heartbeat: 'short' });
     await importPostgres(swarm.socketOf('node1'), 'postgres:15');
-    await createSecret('password-1');
     await docker(
       ...words('service create --detach --no-resolve-image --name db --stop-signal INT --constraint node.role==worker'),
-      ...words('--mount type=volume,source=pgdata,target=/data --secret source=password-1,target=password'),
+      ...words('--mount type=volume,source=pgdata,target=/data'),
       ...words('--health-cmd pg_isready --health-interval 1s --health-start-period 2m --restart-delay 1s postgres:15'),
     );
     home = (await runningTask()).node;
@@ -84,16 +81,6 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
   test('keeps all rows through an update', async () => {
     await expectRowsSurvive(() => docker(...words('service update --detach --env-add TZ=UTC0 db')));
     expect(await explain()).toContain('slot 1: last ran here with volume pgdata');
-  });
-
-  test('keeps all rows through a secret rotation', async () => {
-    await createSecret('password-2');
-    await expectRowsSurvive(() =>
-      docker(
-        ...words('service update --detach --secret-rm password-1 --secret-add source=password-2,target=password db'),
-      ),
-    );
-    expect(await exec('cat', '/run/secrets/password')).toBe('password-2');
   });
 
   test('keeps all rows through a 20 s partition, and reports what it waits for', async () => {

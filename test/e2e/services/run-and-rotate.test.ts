@@ -10,6 +10,7 @@ import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 const RUCHE = `${process.execPath} ${resolve('dist/ruche.mjs')}`;
 const IDLE = 'trap "exit 0" TERM; echo started; sleep 1000 & wait';
@@ -110,7 +111,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
       expect(await session.result).toMatchObject({ status: 4, output: expect.stringContaining('30 90') });
     });
 
-    test('suggests the full name of a service that is named without its stack', async () => {
+    test('suggests the full name of a service that is named without its stack', engineIndependent(key), async () => {
       for (const command of ['run', 'exec', 'explain', 'logs', 'history', 'rollout status']) {
         const { status, stderr } = await sh(`${RUCHE} ${command} ${key}`);
         const expected = [command, command === 'run' ? 125 : 1, expect.stringContaining(`Did you mean shop_${key}?`)];
@@ -124,7 +125,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
       expect(stderr).not.toContain('Waiting for the manager');
     });
 
-    test('fails if the cluster stops the command, although that exits with 0', async () => {
+    test('fails if the cluster stops the command, although that exits with 0', engineIndependent(key), async () => {
       const session = start(`${RUCHE} run shop_${key} sh -c '${IDLE}'`);
       await session.see('started');
       await ok(`docker service rm ${await runs()}`);

@@ -10,6 +10,7 @@ import { importBusybox } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   let swarm: LabSwarm;
@@ -104,7 +105,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       expect(existsSync(marker)).toBe(false);
     });
 
-    test('stores the output of a command only if the command succeeds', async () => {
+    test('stores the output of a command only if the command succeeds', engineIndependent(name), async () => {
       const service = `${name}-dump`;
       await createService(service, node, '--label ruche.backup.schedule=@yearly');
       await setCommand(service, 'head -c 5000000 /dev/urandom; echo broken >&2; exit 3');

@@ -14,7 +14,8 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
-import { isSoak } from '../../support/tier.ts';
+import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
+import { inSoakTier, isSoak } from '../../support/tier.ts';
 
 const PHASES = ['copying', 'stopping', 'finishing', 'swapping', 'starting'] as const;
 const WAIT_MS = 180_000;
@@ -29,7 +30,7 @@ describe('volume moves', () => {
   const shell = (script: string, ...args: string[]) => succeed('sh', ['-ec', script, 'sh', ...args]);
   const createService = (name: string, ...options: string[]) =>
     docker(
-      `service create --no-resolve-image --name ${name} --stop-grace-period 0s`,
+      `service create --no-resolve-image --name ${name} --stop-signal KILL ${SHORT_WAIT_FLAGS}`,
       ...options,
       'busybox sleep 86400',
     );
@@ -128,7 +129,7 @@ describe('volume moves', () => {
 
     // The simulator's plan `data` interrupts moves in the other tiers.
     const phases = PHASES.filter((phase) => isSoak || phase === 'finishing');
-    for (const role of ['source', 'target', 'leader'] as const)
+    for (const role of ['source', 'leader', ...inSoakTier(['target'] as const)] as const)
       test.each(phases)(`lose no committed row if the ${role} is killed while %s`, async (phase) => {
         // A short phase can pass between two polls.
         await waitFor(`the kill hits ${phase}`, async () => (await interrupt(role, phase)) === phase, 360_000);

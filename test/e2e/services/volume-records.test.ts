@@ -12,6 +12,7 @@ import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { SHORT_WAIT_FLAGS, SHORT_WAITS, withShortMonitor } from '../../support/short-waits.ts';
 
 const WAIT_MS = 180_000;
 
@@ -40,12 +41,12 @@ async function deploy(stack: string, name: string, keys: object = {}, data: obje
   const service = {
     image: 'busybox',
     command: 'sleep 86400',
-    stop_grace_period: '1s',
+    stop_grace_period: SHORT_WAITS.stopGracePeriod,
     volumes: ['data:/data'],
     ...keys,
   };
   const file = join(directory, `${stack}.json`);
-  await writeFile(file, JSON.stringify({ services: { [name]: service }, volumes: { data } }));
+  await writeFile(file, JSON.stringify({ services: { [name]: withShortMonitor(service) }, volumes: { data } }));
   return await ruche(`deploy --name ${stack} -f ${file} --pull never --yes`);
 }
 
@@ -130,7 +131,8 @@ for (const [engine, node, options] of [
       });
       await docker(`service update -d --label-rm ruche.volume.ignore ${stack}_db`);
       await inside(`${stack}_db`, 'echo orders > /data/table');
-      await expect(deploy(stack, 'db', { ...keys, command: 'false' })).rejects.toThrow();
+      const crashing = { ...keys, command: 'false', deploy: { update_config: { monitor: '5s' } } };
+      await expect(deploy(stack, 'db', crashing)).rejects.toThrow();
       expect(await inside(`${stack}_db`, 'cat /data/table')).toBe('orders');
       expect(await deploy(stack, 'renamed', keys)).toContain(`/data is the volume ${stack}_db.data on ${node}`);
       expect(await inside(`${stack}_renamed`, 'cat /data/table')).toBe('orders');
@@ -249,7 +251,7 @@ describe('in a cluster', () => {
       ['moved', 'node2'],
     ])
       await docker(
-        `service create --no-resolve-image --name ${name} --stop-grace-period 0s --mount src=${name},dst=/data`,
+        `service create --no-resolve-image --name ${name} ${SHORT_WAIT_FLAGS} --mount src=${name},dst=/data`,
         `--label ruche.volume.affinity=require --label ruche.volume.nodes=${node} busybox sleep 86400`,
       );
     await ruche(`backup ${stateBackup}`);

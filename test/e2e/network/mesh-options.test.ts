@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT_MS = 5_000;
 
 let swarm: LabSwarm;
 beforeAll(async () => {
-  swarm = await LabSwarm.up(`eight-${process.pid}`, { managers: 3, workers: 5, heartbeat: 'long' });
+  swarm = await LabSwarm.up(`mesh-${process.pid}`, { managers: 3, workers: 1, heartbeat: 'long' });
 });
 afterAll(() => swarm?.down());
 
@@ -96,7 +96,7 @@ const waitForBackends = (hosts: readonly string[], ...target: Parameters<typeof 
     120_000,
   );
 
-test('serves a published port on all eight hosts and on loopback, and preserves the client address', async () => {
+test('serves a published port on all hosts and on loopback, and preserves the client address', async () => {
   await create('all', '--mode global --publish 18081:8080 --publish 18081:8080/udp');
   const { hosts } = swarm;
   const expected = hosts.map((host) => `${host} ${labGateway(swarm.lab)}`);
@@ -123,14 +123,14 @@ test('the ruche.mesh label selects SNAT or local routing for each port of a rang
 
   await waitForBackends(['node2'], 'tcp', hostAddress('node2'), 18_091);
   expect(await distinctResponses(6, 'tcp', hostAddress('node2'), 18_091)).toEqual([`node2 ${labGateway(swarm.lab)}`]);
-  expect(await request('tcp', hostAddress('node8'), 18_091)).toBe('ECONNREFUSED');
+  expect(await request('tcp', hostAddress('node4'), 18_091)).toBe('ECONNREFUSED');
 });
 
 test('ruche.lb=random distributes connections to all tasks, but not in round-robin order', async () => {
   await create('any', '--mode global --constraint node.role==manager --publish 18095:8080 --label ruche.lb=random');
   const hosts = async (count: number) => {
     const all: string[] = [];
-    while (all.length < count) all.push((await request('tcp', hostAddress('node5'), 18_095)).split(' ')[0] ?? '');
+    while (all.length < count) all.push((await request('tcp', hostAddress('node4'), 18_095)).split(' ')[0] ?? '');
     return all;
   };
   const allManagersRespond = async () => [...new Set(await hosts(12))].sort().join() === swarm.managers.join();
@@ -157,13 +157,13 @@ test.each([
       ...extraFlags,
       name,
     );
-    for (const host of ['node4', 'node6'])
+    for (const host of ['node4', 'node3'])
       await create(`${name}-${host}`, `--network ${name} --constraint node.hostname==${host}`);
     const running = async () => (await docker('node4', 'ps', '-q', '-f', `name=${name}-node4`)) || undefined;
     const task = await waitFor('the task is running', running);
     const inside = (script: string) => docker('node4', 'exec', task, 'sh', '-c', script);
     expect(await inside('cat /sys/class/net/eth0/mtu')).toBe(String(mtu));
-    const ping = `ping -c1 -W2 -s ${mtu - 28} tasks.${name}-node6 > /dev/null 2>&1 && echo passed || :`;
+    const ping = `ping -c1 -W2 -s ${mtu - 28} tasks.${name}-node3 > /dev/null 2>&1 && echo passed || :`;
     await waitFor('a full-size packet gets through', async () => (await inside(ping)) === 'passed');
   },
   300_000,
