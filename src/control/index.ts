@@ -131,14 +131,12 @@ export {
   type CertificateIssuer,
   canPassChallenges,
   certificateRenewal,
-  checkedPorts,
   checkProxyPortsFree,
   type DesiredCertificate,
   describeOverruled,
   desiredCertificate,
   findRouteSecret,
   hasSubstitute,
-  taskRouting,
   workingTasks,
 } from './network/ingress/index.ts';
 export { affinityViolations, RuleGraph } from './placement/affinity/index.ts';
@@ -158,6 +156,7 @@ export {
   type AttachmentRequest,
   attach,
   awaitsPreStop,
+  checkedPorts,
   describeAttachment,
   detach,
   isPrimary,
@@ -165,6 +164,7 @@ export {
   roleOf,
   STOP_WAIT_MS,
   slotKeyOf,
+  taskRouting,
   toleratedConditions,
 } from './replicas/tasks/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';

@@ -9,8 +9,7 @@ import type {
   TaskSummary,
 } from '../contract/index.ts';
 import { roleOf, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
-import { mayRunGlobal } from '../control/replicas/restart/index.ts';
-import { isKnownToRun, isLive, isOutdated } from '../control/replicas/tasks/index.ts';
+import { isKnownToRun, isLive, isOutdated, mayRunGlobal } from '../control/replicas/tasks/index.ts';
 import {
   activeRuns,
   clockOffsetMs,

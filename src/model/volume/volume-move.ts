@@ -12,7 +12,7 @@ import type { VolumeReference } from './volume-reference.ts';
  * - `stopping` waits for the held tasks.
  * - `finishing` copies the rest, and compares the checksums of all files.
  * - `swapping` gives the staged volumes their real names.
- * - `starting` waits for the tasks to run on the target.
+ * - `starting` waits for the tasks to be stable on the target.
  */
 export const MOVE_PHASES = ['copying', 'stopping', 'finishing', 'swapping', 'starting', 'complete', 'failed'] as const;
 export type MovePhase = (typeof MOVE_PHASES)[number];
@@ -56,6 +56,8 @@ export interface VolumeMove extends Meta {
     /** When the hold was created, when the tasks were tied to the target, and when the move ended. */
     readonly StoppedAt?: Instant;
     readonly SwitchedAt?: Instant;
+    /** When the tasks were ready again. The move ends only once they are stable. Older versions merely ignore this field. */
+    readonly ResumedAt?: Instant;
     readonly FinishedAt?: Instant;
   };
   readonly Internal: InternalMeta;

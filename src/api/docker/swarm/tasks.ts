@@ -1,6 +1,5 @@
 import { visibleView } from '../../../control/index.ts';
-import { mayRunGlobal } from '../../../control/replicas/restart/index.ts';
-import { isInCurrentIteration, isLive, isOutdated } from '../../../control/replicas/tasks/index.ts';
+import { isInCurrentIteration, isLive, isOutdated, mayRunGlobal } from '../../../control/replicas/tasks/index.ts';
 import { type NodeId, type ServiceId, serviceModeKind, type Task, taskStateOrder } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';

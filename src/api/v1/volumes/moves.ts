@@ -104,8 +104,8 @@ function findMove(view: View, exchange: Exchange): VolumeMove {
 }
 
 function describeMove({ ID, CreatedAt, Spec, Status }: VolumeMove): MoveInfo {
-  const { Phase, StoppedAt, FinishedAt } = Status;
-  const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && FinishedAt !== undefined;
+  const { Phase, StoppedAt, FinishedAt, ResumedAt = FinishedAt } = Status;
+  const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && ResumedAt !== undefined;
   return {
     ID,
     CreatedAt,
@@ -119,6 +119,6 @@ function describeMove({ ID, CreatedAt, Spec, Status }: VolumeMove): MoveInfo {
     SentBytes: Status.SentBytes ?? 0,
     TotalBytes: Status.TotalBytes ?? 0,
     KeptVolumes: [...(Status.KeptVolumes ?? [])],
-    ...(hasDowntime && { StoppedMs: Math.round(FinishedAt - StoppedAt) }),
+    ...(hasDowntime && { StoppedMs: Math.round(ResumedAt - StoppedAt) }),
   };
 }

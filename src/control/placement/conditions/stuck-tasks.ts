@@ -14,13 +14,14 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { replaceUnstarted, taskSpec } from '../../replicas/restart/index.ts';
+import { replaceUnstarted } from '../../replicas/restart/index.ts';
 import {
   cachedToleratedConditions,
   isAssigned,
   isInCurrentIteration,
   isLive,
   slotRefOf,
+  taskSpec,
 } from '../../replicas/tasks/index.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';

@@ -13,6 +13,7 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { startMove } from '../../replicas/restart/index.ts';
+import { isFailedStart, replicaState } from '../../replicas/state/index.ts';
 import { isAssigned, isKnownReady, isLive, isMigrating, mayStillRun, stopWaitMs } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, earliest } from '../../runtime/worklist.ts';
@@ -62,23 +63,28 @@ function progressOf(view: View, service: Service, rebalance: Rebalance, move: Ta
   const replacement = view.get('task', move.Replacement ?? '');
   if (replacement === undefined) return failed('ended');
   const { Status, NodeID, Internal } = replacement;
-  if (endedOnItsOwn(replacement)) return failed(`ended: ${Status.Err ?? Status.Message}`);
+  const hasEnded = endedOnItsOwn(replacement);
+  if ((hasEnded || Internal.FirstUnreadyAt !== undefined) && isFailedStart(view, service, replacement))
+    return failed(hasEnded ? `ended: ${Status.Err ?? Status.Message}` : 'failed its readiness probe');
+  // It had been stable or has done its work, so the restart policy takes over.
+  if (hasEnded) return 'finished';
   const isMisplaced = isAssigned(replacement) && NodeID !== move.To;
   if (isMisplaced || !isLive(replacement) || isTerminal(Status.State)) return noLongerFits(view, move);
-  if (!isAssigned(replacement) && Status.Err !== undefined) return failed(`cannot start: ${Status.Err}`);
-  if (Status.State !== 'running') {
-    const timeoutMs = updateDeadlineMs(service.Spec) ?? DEFAULT_START_DEADLINE_MS;
-    const until = rebalance.ChangedAt + timeoutMs;
-    return now < until ? { until } : failed(`did not start within ${formatMs(timeoutMs)}`);
+
+  const replica = replicaState(view, service, [replacement], { since: rebalance.ChangedAt, now, version: 'any' });
+  if (replica.state === 'ready' && replica.stableAt !== undefined) return { until: replica.stableAt };
+  if (replica.state === 'stable') {
+    // The next move may need the resources of the old task, but a task that cannot be stopped must not block it forever.
+    const moved = view.get('task', move.Task);
+    const until = Internal.AppliedAt + updatePolicy(service.Spec).monitorMs + (moved ? stopWaitMs(view, moved) : 0);
+    return now < until && mayStillRun(view, moved) ? { until } : 'finished';
   }
-  if (Internal.FirstUnreadyAt !== undefined) return failed('failed its readiness probe');
-  if (!isKnownReady(view, replacement)) return noLongerFits(view, move);
-  const monitoredUntil = Internal.AppliedAt + updatePolicy(service.Spec).monitorMs;
-  if (now < monitoredUntil) return { until: monitoredUntil };
-  // The next move may need the resources of the old task, but a task that cannot be stopped must not block it forever.
-  const moved = view.get('task', move.Task);
-  const until = monitoredUntil + (moved === undefined ? 0 : stopWaitMs(view, moved));
-  return now < until && mayStillRun(view, moved) ? { until } : 'finished';
+  const reason = replica.state === 'waiting' ? replica.reason : undefined;
+  if (reason === 'node-down') return noLongerFits(view, move);
+  if (reason === 'unassigned' && Status.Err !== undefined) return failed(`cannot start: ${Status.Err}`);
+  const timeoutMs = updateDeadlineMs(service.Spec) ?? DEFAULT_START_DEADLINE_MS;
+  const until = rebalance.ChangedAt + timeoutMs;
+  return now < until ? { until } : failed(`did not start within ${formatMs(timeoutMs)}`);
 }
 
 /** Starts the next moves. Returns `undefined` if the node of the first one has no capacity for its task. */

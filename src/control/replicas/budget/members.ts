@@ -1,16 +1,8 @@
 import type { Instant } from '../../../base/index.ts';
-import {
-  conditionsOf,
-  type Node,
-  nameOf,
-  rollbackPolicy,
-  type Service,
-  type Task,
-  taskStartPeriodMs,
-  updatePolicy,
-} from '../../../model/index.ts';
+import { conditionsOf, type Node, nameOf, type Service, type Task, taskStartPeriodMs } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isAssigned, isKnownReady, isLive, newestOf, slotKeyOf } from '../tasks/index.ts';
+import { type ReplicaState, replicaState } from '../state/index.ts';
+import { isLive, slotKeyOf } from '../tasks/index.ts';
 
 /** The stored statuses of a returning node are old. In this many milliseconds, a default readiness probe notices a failure. */
 const RETURN_WAIT_MS = 15_000;
@@ -38,27 +30,36 @@ export interface Member {
 /** Returns the members of a service at store time `now`, lowest slot first. Reads all its tasks. */
 export function membersOf(view: View, service: Service, now: Instant): Member[] {
   const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), ({ Slot }) => Slot);
-  const tasks = [...slots.values()].flatMap(
-    (live) => live.find((task) => isKnownReady(view, task)) ?? newestOf(live) ?? [],
-  );
-  return tasks
-    .sort((a, b) => a.Slot - b.Slot)
-    .map((task) => {
-      const [state, predicate] = assess(view, service, task, now);
-      return { task, state, description: `${service.Spec.Name}.${task.Slot} ${predicate}` };
-    });
+  const members = [...slots.values()].flatMap((live): Member | [] => {
+    const replica = replicaState(view, service, live, { since: now, now, version: 'any' });
+    const { task } = replica;
+    if (task === undefined) return [];
+    const [state, predicate] = assess(view, service, replica, task, now);
+    return { task, state, description: `${service.Spec.Name}.${task.Slot} ${predicate}` };
+  });
+  return members.sort((a, b) => a.task.Slot - b.task.Slot);
 }
 
 type Assessment = readonly [state: MemberState, predicate: string];
 
-function assess(view: View, service: Service, task: Task, now: Instant): Assessment {
+function assess(view: View, service: Service, replica: ReplicaState, task: Task, now: Instant): Assessment {
   const { Status, Internal } = task;
   if ([...view.find('volumeHold', 'slot', slotKeyOf(task))].length > 0)
     return ['broken', 'is stopped for work on its volumes'];
   const node = view.get('node', task.NodeID ?? '');
-  if (node === undefined || !isAssigned(task)) return assessUnassigned(view, task);
-  if (node.Status.State === 'down') return ['absent', `is on ${nameOf('node', node)}, which is down`];
-  if (isKnownReady(view, task)) return assessReady(service, task, node, now);
+  const reason = replica.state === 'waiting' ? replica.reason : undefined;
+  if (node === undefined || reason === 'unassigned') return assessUnassigned(view, task);
+  if (reason === 'node-down') return ['absent', `is on ${nameOf('node', node)}, which is down`];
+  // The other members rely on a replica whether or not the proxies can reach it.
+  if (replica.state === 'ready' || replica.state === 'stable' || reason === 'route-port') {
+    // A switchover makes the standbys unready for a moment, which would fail the update while it monitors one of them.
+    const isUpdating = Internal.ByUpdate === true && service.UpdateStatus?.CompletedAt === undefined;
+    const isMonitored = isUpdating && replica.state === 'ready';
+    return (
+      doubtAboutNode(task, node, now) ??
+      (isMonitored ? ['monitored', 'has just been updated'] : ['available', 'is ready'])
+    );
+  }
   if (Status.IsFailing || (Status.State !== 'starting' && Status.State !== 'running'))
     return ['broken', 'is not running'];
   const lostAt = Internal.LastUnreadyAt ?? Internal.FirstUnreadyAt ?? Internal.AppliedAt;
@@ -82,12 +83,8 @@ function takesTasks(node: Node): boolean {
   );
 }
 
-function assessReady(
-  { Spec, UpdateStatus }: Service,
-  { Internal, Status }: Task,
-  node: Node,
-  now: Instant,
-): Assessment {
+/** Returns why the report that a task is ready may be wrong or useless, because of its node. */
+function doubtAboutNode({ Internal, Status }: Task, node: Node, now: Instant): Assessment | undefined {
   const place = `is on ${nameOf('node', node)}`;
   const { ReturnedAt = 0, IsIsolated } = node.Internal;
   if (node.Status.State !== 'ready') return ['unconfirmed', `${place}, which is not connected`];
@@ -95,9 +92,5 @@ function assessReady(
   if (Status.Probes?.Readiness?.CannotRun) return ['unconfirmed', `${place}, which cannot run its probes`];
   if (Internal.AppliedAt < ReturnedAt && now < ReturnedAt + RETURN_WAIT_MS)
     return ['unconfirmed', `${place}, which has just returned`];
-  // A switchover makes the standbys unready for a moment, which would fail the update within this period.
-  const { monitorMs } = UpdateStatus?.State === 'rollback_started' ? rollbackPolicy(Spec) : updatePolicy(Spec);
-  const isMonitored =
-    UpdateStatus?.CompletedAt === undefined && Internal.ByUpdate && now <= Internal.AppliedAt + monitorMs;
-  return isMonitored ? ['monitored', 'has just been updated'] : ['available', 'is ready'];
+  return undefined;
 }

@@ -1,9 +1,7 @@
 import {
   endedOnItsOwn,
-  hostNeedsOf,
   isJob,
   isTerminal,
-  matchesConstraints,
   maxUnavailable,
   type Node,
   restartPolicy,
@@ -11,7 +9,6 @@ import {
   specVersionOfSlot,
   type Task,
   type TaskStatus,
-  unmetNeeds,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
@@ -24,22 +21,25 @@ import {
   cachedToleratedConditions,
   canMigrateStartFirst,
   checkStartDelay,
-  constraintsOf,
   createTask,
   desiredStateAfterStart,
+  findCompletion,
   isInCurrentIteration,
   isLive,
   isMigrating,
+  mayRunGlobal,
   needsStopReport,
   newestOf,
   put,
   replaceTask,
   type StartDelay,
+  shouldRestart,
   slotRefOf,
   specUnchanged,
   startDelayFor,
   stopTask,
   takeoverObstacles,
+  taskSpec,
   tasksInSlot,
   taskUnchanged,
   withDesiredState,
@@ -48,7 +48,6 @@ import {
 } from '../tasks/index.ts';
 import { drainObstacle, hasDrainError, withDrainError } from './blocked-drain.ts';
 import { decideMigration, decideOptionalMigration, hasSuccessor } from './migration.ts';
-import { findCompletion, shouldRestart, taskSpec } from './policy.ts';
 
 /** Minimum restart delay after two consecutive rejections. Users do not notice it, but it protects the Raft log. */
 const REJECTION_BACKOFF_MS = 1_000;
@@ -206,14 +205,6 @@ function startDelayedTask(view: View, service: Service, task: Task, { now }: Loo
   return { transactions: [withPrecondition(start, unchanged('node', downNode))] };
 }
 
-/** Returns whether a node is up, is not drained and has what a global service requires. It may be paused. */
-export function isEligibleForGlobal(service: Service, node: Node): boolean {
-  if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
-  const { TaskTemplate } = service.Spec;
-  if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec), node).length > 0) return false;
-  return matchesConstraints(constraintsOf(TaskTemplate), node);
-}
-
 /**
  * Returns whether an outdated task of a global service may be replaced on this node. On a node with a condition, the
  * replacement would stay pending and block the update of the other nodes.
@@ -224,9 +215,4 @@ export function mayUpdateGlobal(view: View, service: Service, node: Node | undef
     (service.Spec.TaskTemplate?.Networks?.length ?? 0) > 0 || (service.Endpoint?.VirtualIPs?.length ?? 0) > 0;
   if (blockingConditions(node, { usesDataPath }).length === 0) return true;
   return blockingConditions(node, { usesDataPath, tolerated: cachedToleratedConditions(view) }).length === 0;
-}
-
-/** Returns whether a global service may start a new task on this node. */
-export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
-  return node !== undefined && node.Spec.Availability !== 'pause' && isEligibleForGlobal(service, node);
 }

@@ -7,16 +7,6 @@
  */
 
 export { drainObstacle, withDrainError } from './blocked-drain.ts';
-export { decideReplacement, isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
+export { decideReplacement, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
 export { hasSuccessor, isOnDrained, startMove } from './migration.ts';
-export {
-  countedAttempts,
-  finalTask,
-  findCompletion,
-  isFinalTask,
-  lastTask,
-  retryLimit,
-  shouldRestart,
-  taskSpec,
-} from './policy.ts';

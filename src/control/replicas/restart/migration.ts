@@ -21,6 +21,7 @@ import {
   newestOf,
   put,
   replaceTask,
+  shouldRestart,
   slotRefOf,
   specUnchanged,
   stopTask,
@@ -28,7 +29,6 @@ import {
   taskUnchanged,
   withDesiredState,
 } from '../tasks/index.ts';
-import { shouldRestart } from './policy.ts';
 
 const MIGRATING_MESSAGE = 'draining: stopping once the replacement task is running';
 const REBALANCING_MESSAGE = 'rebalancing: stopping once the replacement task is running';

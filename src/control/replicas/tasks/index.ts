@@ -1,5 +1,5 @@
 /**
- * Task helpers shared by the service control loops: slots, task creation, shutdown and start delays.
+ * Task helpers shared by the service control loops: slots, task creation, shutdown, restart policies and start delays.
  *
  * The helpers are pure functions. A write to an existing task is conditional on the revision that was read, and a task
  * creation is conditional on the service's version.
@@ -15,9 +15,20 @@ export { isDirty, isOutdated } from './dirty.ts';
 export { describeLostTask } from './lost.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
-export { constraintsOf, placementChanged } from './placement.ts';
+export { constraintsOf, isEligibleForGlobal, mayRunGlobal, placementChanged } from './placement.ts';
 export { awaitsPreStop } from './pre-stop.ts';
 export { claimsPrimary, describeMissingPrimary, findPrimary, isPrimary, needsPrimary, roleOf } from './primary.ts';
+export {
+  countedAttempts,
+  finalTask,
+  findCompletion,
+  isFinalTask,
+  lastTask,
+  retryLimit,
+  shouldRestart,
+  taskSpec,
+} from './restart-policy.ts';
+export { checkedPorts, hasOpenRoutePorts, taskRouting } from './routes.ts';
 export {
   isGlobal,
   isGlobalJob,

@@ -1,4 +1,13 @@
-import { type Constraint, type Node, parseConstraints, type TaskSpec } from '../../../model/index.ts';
+import {
+  type Constraint,
+  hostNeedsOf,
+  matchesConstraints,
+  type Node,
+  parseConstraints,
+  type Service,
+  type TaskSpec,
+  unmetNeeds,
+} from '../../../model/index.ts';
 
 const NO_CONSTRAINTS: readonly Constraint[] = [];
 
@@ -25,4 +34,17 @@ export function placementChanged(before: Node | undefined, after: Node | undefin
     before?.Internal.IsIsolated !== after?.Internal.IsIsolated ||
     before?.Internal.Role !== after?.Internal.Role
   );
+}
+
+/** Returns whether a node is up, is not drained and has what a global service requires. It may be paused. */
+export function isEligibleForGlobal(service: Service, node: Node): boolean {
+  if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
+  const { TaskTemplate } = service.Spec;
+  if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec), node).length > 0) return false;
+  return matchesConstraints(constraintsOf(TaskTemplate), node);
+}
+
+/** Returns whether a global service may start a new task on this node. */
+export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
+  return node !== undefined && node.Spec.Availability !== 'pause' && isEligibleForGlobal(service, node);
 }

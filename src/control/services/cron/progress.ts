@@ -8,8 +8,7 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { mayRunGlobal } from '../../replicas/restart/index.ts';
-import { describeLostTask, isLive, newestOf, type SlotRef } from '../../replicas/tasks/index.ts';
+import { describeLostTask, isLive, mayRunGlobal, newestOf, type SlotRef } from '../../replicas/tasks/index.ts';
 import type { RunResult, ScheduledJob } from './runs.ts';
 
 export type RunProgress =

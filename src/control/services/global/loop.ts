@@ -1,9 +1,11 @@
 import type { Node, Service, Task } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { evictionTime } from '../../replicas/eviction-pause/index.ts';
-import { finalTask, isEligibleForGlobal, mayUpdateGlobal } from '../../replicas/restart/index.ts';
+import { mayUpdateGlobal } from '../../replicas/restart/index.ts';
 import {
   createOnNode,
+  finalTask,
+  isEligibleForGlobal,
   isGlobal,
   isLive,
   type SlotRef,

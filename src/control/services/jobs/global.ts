@@ -1,9 +1,10 @@
 import type { Node, Service, Task } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { evictionTime } from '../../replicas/eviction-pause/index.ts';
-import { isEligibleForGlobal, isFinalTask } from '../../replicas/restart/index.ts';
 import {
   createOnNode,
+  isEligibleForGlobal,
+  isFinalTask,
   isGlobalJob,
   isInCurrentIteration,
   isLive,

@@ -1,13 +1,16 @@
 import { isJob, isTerminal, restartPolicy, type Service, type Task, taskHistoryLimit } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { countedAttempts, findCompletion, lastTask, retryLimit } from '../../replicas/restart/index.ts';
 import {
+  countedAttempts,
+  findCompletion,
   isAssigned,
   isCreatedForCurrentSpec,
   isLive,
   isNewer,
   isRolling,
+  lastTask,
   newestOf,
+  retryLimit,
   type SlotRef,
   tasksInSlot,
   taskUnchanged,

@@ -1,7 +1,6 @@
 import type { Service, ServiceId, Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { finalTask } from '../../replicas/restart/index.ts';
-import { isLive } from '../../replicas/tasks/index.ts';
+import { finalTask, isLive } from '../../replicas/tasks/index.ts';
 import { OffsetSet } from '../../runtime/offset-set.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 

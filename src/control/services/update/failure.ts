@@ -1,14 +1,12 @@
 import {
   configReferences,
+  endedOnItsOwn,
   formatDuration,
-  hasCompleted,
-  hasHttpRoutes,
   isPredefinedNetwork,
   isTerminal,
   msToNanos,
-  restartPolicy,
+  probeProblem,
   routeSecretNames,
-  runningSince,
   type Service,
   type ServiceSpec,
   secretReferences,
@@ -24,10 +22,10 @@ import {
   hostPreconditions,
   proxyPortPreconditions,
 } from '../../network/ingress/index.ts';
-import { taskSpec } from '../../replicas/restart/index.ts';
+import { describeTask, type Explanation, isFailedStart } from '../../replicas/state/index.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
-import { isExpectedExit, isStackRollback, rolloutDeadlineMs } from './deployment.ts';
+import { isStackRollback, rolloutDeadlineMs } from './deployment.ts';
 import { monitoredTask } from './monitored-task.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
@@ -50,15 +48,10 @@ export function failedTaskIn(changed: Changed): Task | undefined {
  */
 export function collectFailures(view: View, service: Service, rollout: Rollout): TaskId[] {
   if (rollout.failed.length === 0) return [];
-  const { monitorMs } = rolloutPolicy(service);
   const counted = new Set(service.Internal.Rollout?.Failed);
   const failed = rollout.failed.filter((task) => {
-    if (!isCreatedForCurrentSpec(service, task) || counted.has(task.ID) || isSuccessfulExit(view, service, task))
-      return false;
-    if (isExpectedExit(view, task)) return false;
-    const since = runningSince(task);
-    const failedAt = task.Internal.FirstUnreadyAt ?? task.Internal.AppliedAt;
-    if (since !== undefined && failedAt - since > monitorMs) return false;
+    if (!isCreatedForCurrentSpec(service, task) || counted.has(task.ID)) return false;
+    if (!isFailedStart(view, service, task)) return false;
     if (!isMonitored(view, service, task)) return false;
     // The failure ratio counts slots, and a node that was paused can get a second task.
     if (tasksInSlot(view, service.ID, slotRefOf(task)).some(({ ID }) => counted.has(ID))) return false;
@@ -79,12 +72,16 @@ function isMonitored(view: View, service: Service, task: Task): boolean {
   return updateTask !== undefined && monitoredTask(updateTask, slot, view).ID === task.ID;
 }
 
-/** Reports whether a task exited with code 0 and is not to be restarted. Swarm counts this as a failure. */
-function isSuccessfulExit(view: View, service: Service, task: Task): boolean {
-  // A route needs a task that keeps running.
-  if (hasHttpRoutes(service.Spec.Labels)) return false;
-  if (hasCompleted(service.Spec, task)) return true;
-  return task.Status.State === 'complete' && restartPolicy(taskSpec(view, service, task)).condition !== 'any';
+/** Explains why an update was paused or rolled back. The update's own message names only the ID of the failed task. */
+export function describeFailedUpdate(view: View, service: Service): Explanation {
+  const message = service.UpdateStatus?.Message ?? '';
+  const hasFailed = (task: Task) => endedOnItsOwn(task) || probeProblem(task.Status) !== undefined;
+  const failed = [...view.tasksOfService(service.ID)].filter(hasFailed);
+  const { FailedTask } = service.UpdateStatus?.Reason ?? {};
+  const task = failed.find(({ ID }) => ID === FailedTask);
+  if (task !== undefined) return describeTask(task);
+  const newest = service.UpdateStatus?.State === 'rollback_completed' ? newestOf(failed) : undefined;
+  return newest === undefined ? { message } : describeTask(newest);
 }
 
 /** Reports whether the update continues regardless of how many tasks fail. In that case, failures are not recorded. */

@@ -1,8 +1,8 @@
 import type { Instant } from '../../../base/index.ts';
 import { isTerminal, runningSince, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isExpectedExit } from '../../replicas/state/index.ts';
 import { isLive, isNewer } from '../../replicas/tasks/index.ts';
-import { isExpectedExit } from './deployment.ts';
 
 /**
  * Returns the task whose outcome decides whether the new spec works in a slot.

@@ -1,11 +1,13 @@
 import { compareText } from '../../../base/index.ts';
 import { isTerminal, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { finalTask, isFinalTask, mayUpdateGlobal } from '../../replicas/restart/index.ts';
+import { mayUpdateGlobal } from '../../replicas/restart/index.ts';
 import {
+  finalTask,
   isAssigned,
   isCreatedForCurrentSpec,
   isDirty,
+  isFinalTask,
   isLive,
   isMigrating,
   isRolling,

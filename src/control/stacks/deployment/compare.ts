@@ -156,7 +156,7 @@ function compareService(
   const change: ServiceChange = hasNewCredentials
     ? { ...subject, action: 'update', startsTasks: false, reason: 'its registry credentials changed' }
     : { ...subject, action: 'none', startsTasks: false };
-  if (assessService(view, live, options.now, options.now).state !== 'failed') return change;
+  if (assessService(view, live, options.now).state !== 'failed') return change;
   if (mayStart) return withNewTasks(change, 'it has failed', options);
   return { ...subject, action: 'update', startsTasks: false, reason: 'its failed run is discarded' };
 }

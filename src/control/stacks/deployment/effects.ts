@@ -28,8 +28,7 @@ import {
   withAutoscaledReplicas,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { mayRunGlobal } from '../../replicas/restart/index.ts';
-import { isLive, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { isLive, mayRunGlobal, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { implicitMounts, locateReplica, servicesOfRecord, targetOf } from '../../volumes/records/index.ts';
 import { matches, type ServiceChange } from './compare.ts';

@@ -14,7 +14,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { updateObstacle } from '../../services/update/index.ts';
+import { describeFailedUpdate, updateObstacle } from '../../services/update/index.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
 import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './baseline.ts';
 import type { Batch } from './batch.ts';
@@ -34,7 +34,7 @@ import {
   withProgressTime,
   withState,
 } from './progress.ts';
-import { assessService, describeFailedUpdate, meetsCondition, type Readiness } from './readiness.ts';
+import { assessService, meetsCondition, observeService, type Readiness } from './readiness.ts';
 import { reasonOf } from './request.ts';
 import { RouteOrder } from './route-order.ts';
 import { advanceTransfer } from './route-transfer.ts';
@@ -198,7 +198,8 @@ export class RolloutStep {
       this.#set(withState(entry, 'failed', describeFailedUpdate(this.#view, live)));
       return;
     }
-    const readiness = assessService(this.#view, live, StartedAt, this.#context.now);
+    const version = entry.Action === 'none' || entry.Action === 'restart' ? 'current' : 'new';
+    const readiness = observeService(this.#view, live, { since: StartedAt, now: this.#context.now, version });
     this.#readiness.set(Name, readiness);
     this.scanned += readiness.scanned;
     const disconnection = this.#disconnections.get(Name);
@@ -215,7 +216,7 @@ export class RolloutStep {
     const state =
       readiness.state === 'failed' || this.#isBrokenByRemoval(readiness)
         ? 'failed'
-        : readiness.state === 'ready'
+        : readiness.state === 'settled'
           ? 'done'
           : entry.State;
     this.#set({
@@ -234,7 +235,7 @@ export class RolloutStep {
 
   /** Marks a service as done if it is not ready, but no worse than before the release. Reports whether it did. */
   #tolerate(entry: ServiceProgress, live: Service, { state, ready, desired }: Readiness): boolean {
-    if (state === 'ready') return false;
+    if (state === 'settled') return false;
     if (entry.Action === 'restart' && state !== 'failed' && this.#mayRecover(entry)) return false;
     const undone = this.#isRollback
       ? this.#stack.Deployment.Services.find(({ Name }) => Name === entry.Name)
@@ -431,7 +432,7 @@ export class RolloutStep {
     const live = this.#live.get(name);
     if (live === undefined || !this.#routeOrder.isUpToDate(name)) return undefined;
     const { now } = this.#context;
-    return this.#unmetDependencies(name).length > 0 ? undefined : assessService(this.#view, live, now, now);
+    return this.#unmetDependencies(name).length > 0 ? undefined : assessService(this.#view, live, now);
   }
 
   /** Returns the services that have yet to take requests over from this one. A rollback has no entry for an untouched one. */
@@ -458,7 +459,7 @@ export class RolloutStep {
   /** A service that was done can have lost a task since. All must be ready at the same time. */
   #isUnfinished({ Name, Action, State }: ServiceProgress): boolean {
     if (this.#tolerated.has(Name)) return false;
-    return Action !== 'remove' && State !== 'failed' && this.#readiness.get(Name)?.state !== 'ready';
+    return Action !== 'remove' && State !== 'failed' && this.#readiness.get(Name)?.state !== 'settled';
   }
 
   #isOverdue(stack: StoredStack, unfinished: readonly ServiceProgress[]): boolean {

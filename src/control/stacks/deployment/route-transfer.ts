@@ -187,7 +187,7 @@ class TransferGoal {
     const desired = this.#revision.services.find(({ Spec }) => Spec.Name === service.Spec.Name);
     return this.#remember(service, () => {
       const isWritten = desired !== undefined && matchesDuringDeployment(service, desired);
-      return isWritten && assessService(this.#view, service, this.#now, this.#now).state === 'ready';
+      return isWritten && assessService(this.#view, service, this.#now).state === 'settled';
     });
   }
 

@@ -286,7 +286,7 @@ function hasFailed(stack: StoredStack): boolean {
 
 function isStackReady(view: View, name: string, now: number): boolean {
   const services = [...servicesOfStack(view, name).values()];
-  return services.every((service) => assessService(view, service, now, now).state === 'ready');
+  return services.every((service) => assessService(view, service, now).state === 'settled');
 }
 
 /** Dependencies change no service, but a later rollback follows them. */

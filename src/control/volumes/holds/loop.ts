@@ -1,6 +1,5 @@
 import { isJob, isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { shouldRestart } from '../../replicas/restart/index.ts';
 import {
   createTask,
   isAssigned,
@@ -12,6 +11,7 @@ import {
   put,
   replaceTask,
   type SlotKey,
+  shouldRestart,
   slotKeyOf,
   specUnchanged,
   startDelayFor,

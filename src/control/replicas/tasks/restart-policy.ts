@@ -12,7 +12,9 @@ import {
   type TaskSpec,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isInCurrentIteration, isMigrating, isNewer, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
+import { isMigrating } from './migration.ts';
+import { isInCurrentIteration } from './service.ts';
+import { isNewer, newestOf, slotRefOf, tasksInSlot } from './slot.ts';
 
 /**
  * Returns whether the restart policy of the task's own spec allows another attempt, like SwarmKit's restart supervisor.

@@ -1,0 +1,43 @@
+import { formatMs, type Instant } from '../../../base/index.ts';
+import { nameOf } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { describeReplica, isSettled, replicaState } from '../../replicas/state/index.ts';
+import { mayRunGlobal, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
+
+/** How long the replicas get to become stable, in milliseconds. It covers pulling a large image and initializing a database. */
+export const START_TIMEOUT_MS = 15 * 60_000;
+
+export type Resumption =
+  | { readonly state: 'settled' }
+  /** Unless a task changes, the wait ends at the store time `recheckAt`. */
+  | { readonly state: 'waiting'; readonly recheckAt: Instant }
+  | { readonly state: 'failed'; readonly reason: string };
+
+/**
+ * Says how some replicas have fared since an operation released its hold on them. The operation has succeeded once they have
+ * settled. A replica that was removed or scaled away meanwhile has nothing to start.
+ *
+ * @param since The store time of the release.
+ */
+export function resumptionOf(view: View, slots: readonly SlotKey[], since: Instant, now: Instant): Resumption {
+  const deadline = since + START_TIMEOUT_MS;
+  const rechecks: Instant[] = [];
+  for (const key of slots) {
+    const { serviceId, slotRef } = parseSlotKey(key);
+    const service = view.get('service', serviceId);
+    const tasks = tasksInSlot(view, serviceId, slotRef).filter(({ DesiredState }) => DesiredState !== 'remove');
+    if (service === undefined || tasks.length === 0) continue;
+    const replica = replicaState(view, service, tasks, { since, now, version: 'any' });
+    const isNeeded = slotRef.kind === 'slot' || mayRunGlobal(service, view.get('node', slotRef.nodeId));
+    if (isSettled(replica) || !isNeeded) continue;
+
+    const name = nameOf('service', service);
+    const { message } = describeReplica(view, replica);
+    if (replica.state === 'failed') return { state: 'failed', reason: `${name} fails there (${message})` };
+    if (now >= deadline)
+      return { state: 'failed', reason: `${name} has not started within ${formatMs(START_TIMEOUT_MS)} (${message})` };
+    const stableAt = replica.state === 'ready' ? replica.stableAt : undefined;
+    rechecks.push(Math.min(stableAt ?? deadline, deadline));
+  }
+  return rechecks.length === 0 ? { state: 'settled' } : { state: 'waiting', recheckAt: Math.max(...rechecks) };
+}
