@@ -5,7 +5,8 @@ import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type RolloutStatus, v1, type WorkloadUsage } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printJson } from './output.ts';
-import { POLL_MS, retryDuringOutage } from './polling.ts';
+import { POLL_MS } from './polling.ts';
+import { type Change, readProgress, readRollout } from './service/wait.ts';
 
 type Version = RolloutStatus['Current'];
 type Decision = 'promote' | 'abort';
@@ -51,45 +52,32 @@ export function registerRollout(program: Command): void {
         const request = v1(`POST /services/{id}/rollout/${decision}`, { id: ServiceID, query: { version: Version } });
         const status = await fetchApi(daemon, request);
         print(`${decision === 'promote' ? 'Promoted' : 'Canceled'} the canary of ${printable(status.ServiceName)}.`);
-        if (!options.detach && !(await followRollout(daemon, status, decision === 'promote' ? 'forward' : 'back')))
-          process.exitCode = 1;
+        const change = { kind: decision === 'promote' ? 'update' : 'rollback', started: status } as const;
+        if (!options.detach && !(await followRollout(daemon, change))) process.exitCode = 1;
       });
 }
 
-/** Prints the progress until the rollout ends. Returns whether it has completed in the given direction with all tasks ready. */
-export async function followRollout(
-  daemon: DaemonAddress,
-  decided: RolloutStatus,
-  direction: 'forward' | 'back',
-): Promise<boolean> {
-  const [inProgress, finished] =
-    direction === 'forward' ? ['updating', 'completed'] : ['rollback_started', 'rollback_completed'];
+/** Prints the progress until the rollout ends. Returns whether it has succeeded. */
+export async function followRollout(daemon: DaemonAddress, change: Change): Promise<boolean> {
+  const { ServiceID, ServiceName } = change.started;
   let lastLine = '';
-  for (let status = decided; ; ) {
-    const { Rollout, Current, Previous, Version, DesiredTasks, ServiceName } = status;
-    if (Version !== decided.Version || (Rollout !== undefined && Rollout.State !== inProgress)) {
-      const hasSucceeded = Version === decided.Version && Rollout?.State === finished;
-      // With the failure action `continue`, an update completes although its tasks fail.
-      if (hasSucceeded && Current.Ready < DesiredTasks) {
-        const shortfall = `${Rollout.Message}, but only ${Current.Ready} of ${DesiredTasks} tasks are ready`;
-        print(paint('red', printable(`${shortfall}; run: ruche explain ${ServiceName}`)));
-        return false;
-      }
-      const wasReplaced = Version !== decided.Version && Rollout?.State.startsWith('rollback') !== true;
-      const message = wasReplaced ? 'another update has replaced this one' : (Rollout?.Message ?? '');
-      print(paint(hasSucceeded ? 'green' : 'red', printable(message)));
-      return hasSucceeded;
+  for (;;) {
+    const { State, Message = '' } = await readProgress(daemon, change);
+    if (State === 'failed') {
+      print(paint('red', printable(`${Message}; run: ruche explain ${ServiceName}`)));
+      return false;
     }
-    // Without a status, the leader has not seen the spec yet, or it has found nothing to replace.
-    if (Rollout === undefined && Previous === undefined) return true;
+    const { Rollout, Current, Previous } = await readRollout(daemon, ServiceID);
+    if (State === 'succeeded') {
+      // There is no status if the leader has found nothing to replace.
+      if (Rollout !== undefined) print(paint('green', printable(Rollout.Message)));
+      return true;
+    }
     const wait = Rollout?.Obstacle === undefined ? '' : `, but waiting: ${Rollout.Obstacle}`;
     const line = `${Current.Ready} ready with ${Current.Image}, ${Previous?.Tasks ?? 0} left to replace${wait}`;
     if (line !== lastLine) print(printable(line));
     lastLine = line;
     await sleep(POLL_MS);
-    status = await retryDuringOutage('update', () =>
-      fetchApi(daemon, v1('GET /services/{id}/rollout', { id: decided.ServiceID })),
-    );
   }
 }
 

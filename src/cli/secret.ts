@@ -9,8 +9,8 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
 import { paint, print, printable, writeError } from './output.ts';
-import { retryDuringOutage } from './polling.ts';
 import { followRollout } from './rollout.ts';
+import { readRollout } from './service/wait.ts';
 
 interface RotateFlags extends ConnectionOptions {
   readonly detach?: true;
@@ -63,6 +63,5 @@ async function rotate(kind: PayloadKind, name: string, file: string, flags: Rota
 
 /** Prints the progress of a service's update, and returns whether all its tasks run with the new spec in the end. */
 async function waitForUpdate(daemon: DaemonAddress, id: string): Promise<boolean> {
-  const read = () => fetchApi(daemon, v1('GET /services/{id}/rollout', { id }));
-  return followRollout(daemon, await retryDuringOutage('update', read), 'forward');
+  return followRollout(daemon, { kind: 'update', started: await readRollout(daemon, id) });
 }

@@ -126,6 +126,7 @@ const serviceSummary = named('ServiceSummary', {
   Run: optional(oneOf('none', ...runStates)),
   // A rollback of the stack restored the spec of this job without running it.
   Skipped: optional(flag()),
+  Completed: optional(flag('Set for a one-shot service that has done its work. Like a job, it then needs no task.')),
   Autoscaled: optional(flag()),
 });
 export type ServiceSummary = Type.Static<typeof serviceSummary>;
@@ -331,6 +332,14 @@ const rolloutStatusSchema = named('RolloutStatus', {
   Previous: optional(versionStatus),
 });
 export type RolloutStatus = Type.Static<typeof rolloutStatusSchema>;
+
+const changeProgressSchema = named('ChangeProgress', {
+  State: oneOf('waiting', 'succeeded', 'failed'),
+  Ready: integer('The number of replicas that are ready with the change, or have completed.'),
+  Desired: integer(),
+  Message: optional(text('What the change waits for, or why it has failed.')),
+});
+export type ChangeProgress = Type.Static<typeof changeProgressSchema>;
 
 const taskMove = { Task: text('The ID of the running task.'), To: text('The ID of the node that it moves to.') };
 
@@ -686,6 +695,16 @@ export const clusterOperations = {
     summary: 'Compare the new and the previous version of a service',
     permission: ['service', 'read'],
     response: rolloutStatusSchema,
+  },
+  'GET /services/{id}/progress': {
+    id: 'getChangeProgress',
+    summary: 'Say whether the replicas of a service are stable after an update, a rollback or scaling',
+    permission: ['service', 'read'],
+    requiredQuery: {
+      version: integer("The service's version after the change."),
+      kind: oneOf('update', 'rollback', 'scale'),
+    },
+    response: changeProgressSchema,
   },
   'POST /services/{id}/rollout/promote': {
     id: 'promoteCanary',

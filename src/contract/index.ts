@@ -16,6 +16,7 @@ export {
 export { type AuditRecord, type AuditReport, auditLimit, auditReportSchema, auditResults } from './audit.ts';
 export {
   type CertificateStatus,
+  type ChangeProgress,
   type ClusterStatus,
   type ClusterUsage,
   clusterUsageSchema,

@@ -68,7 +68,7 @@ const progressSchema = named('RecoveryProgress', {
   ),
   Services: list(
     Type.Object({ Name: text(), Reason: text(), IsFetchingImage: flag('The reason then shows the progress.') }),
-    'The services that are not ready, and do not wait for data.',
+    'The services that are not stable, and do not wait for data.',
   ),
 });
 export type RecoveryProgress = Type.Static<typeof progressSchema>;

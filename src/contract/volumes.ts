@@ -234,7 +234,7 @@ const restoreSchema = Type.Object(
         'complete',
         'failed',
       ],
-      'No data changes before swapping. Only a dump has the phases from starting to reverting.',
+      'No data changes before swapping. Only a dump has the phases from loading to reverting.',
     ),
     Error: Type.Optional(text('Why the restore has failed, or why its phase is being repeated.')),
     ProgressBytes: Type.Integer({

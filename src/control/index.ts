@@ -152,6 +152,7 @@ export {
 export { AvailabilityBudget } from './replicas/budget/index.ts';
 export { evictionTime } from './replicas/eviction-pause/index.ts';
 export { drainObstacle, isOnDrained } from './replicas/restart/index.ts';
+export { jobWarnings } from './replicas/state/index.ts';
 export {
   type AttachmentRequest,
   attach,
@@ -186,8 +187,10 @@ export {
 export { describeResolutionFailure, type ImageQuery, type ImageResolver } from './services/images/index.ts';
 export { payloadsOf } from './services/rotated/index.ts';
 export {
+  type AwaitedChange,
   budgetOverride,
   canaryPromotion,
+  changeProgress,
   isDirty,
   mayKeepPreviousSpec,
   promotionTime,

@@ -1,10 +1,10 @@
 import { compareText, formatList, type Instant } from '../base/index.ts';
 import type { ClusterStatus, ServiceSummary } from '../contract/index.ts';
 import { addressWarning, deliveryProblems, stackOf, toleratedConditions, visibleView } from '../control/index.ts';
+import { isSettled, isUp, type ReplicaState, replicaState, replicasOf } from '../control/replicas/state/index.ts';
 import {
   conditionsOf,
   conditionTraits,
-  hasCompleted,
   isJob,
   type ManagerProbe,
   type Node,
@@ -12,8 +12,8 @@ import {
   nameOf,
   type OwnHealth,
   type Permissions,
-  restartPolicy,
   type Service,
+  type Task,
   unreachablePeersOf,
   withOwnHealth,
 } from '../model/index.ts';
@@ -214,14 +214,18 @@ function unconverged(
   if (imageProblem !== undefined) return [{ Service, Problem: imageProblem }];
   // The counts of other modes do not reveal every failure.
   if (Service.Mode === 'replicated' && !isShort) return [];
-  const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);
+  const observation = { since: now, now, version: 'any' } as const;
+  const isWorking = (replica: ReplicaState) => isUp(replica) || isSettled(replica);
+  const { replicas, desired } = replicasOf(view, service, observation);
+  if (replicas.length >= desired && desired > 0 && replicas.every(isWorking)) {
+    // A replica that is between two runs has no problem, unless those runs end in crashes.
+    const crashes = isShort && !isJob(service.Spec) ? crashLoopOf(view, service, now) : undefined;
+    return crashes === undefined ? [] : [{ Service, Problem: crashes }];
+  }
+  const isDown = (slot: readonly Task[]) => !isWorking(replicaState(view, service, slot, observation));
+  const problems = serviceProblems(view, service, now, isDown).filter(({ Current, Count }) => Current && Count > 0);
   if (problems.length === 0) return isShort && !isJob(service.Spec) ? [{ Service }] : [];
-  const mayExit =
-    restartPolicy(service.Spec.TaskTemplate ?? {}).condition !== 'any' ||
-    [...view.tasksOfService(service.ID)].some((task) => hasCompleted(service.Spec, task));
-  const Problem = problems.find(
-    ({ Reason }) => !(Reason === 'exited' && mayExit) && !(Reason === 'waiting' && isJob(service.Spec)),
-  );
+  const Problem = problems.find(({ Reason }) => !(Reason === 'waiting' && isJob(service.Spec)));
   return Problem === undefined ? [] : [{ Service, Problem }];
 }
 

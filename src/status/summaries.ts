@@ -9,6 +9,7 @@ import type {
   TaskSummary,
 } from '../contract/index.ts';
 import { roleOf, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
+import { isCompletedOneShot } from '../control/replicas/state/index.ts';
 import { isKnownToRun, isLive, isOutdated, mayRunGlobal } from '../control/replicas/tasks/index.ts';
 import {
   activeRuns,
@@ -82,7 +83,7 @@ export function summarizeNode(node: Node): NodeSummary {
   };
 }
 
-/** Summarizes a service. Its tasks are read only if it is global, is a job, or has a budget or an unfinished rollout. */
+/** Summarizes a service. Its tasks are read only if it is global, is a job, may have completed, or has a budget or an unfinished rollout. */
 export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
@@ -109,6 +110,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     ...((isSkipped || isCompleteJob) && { DesiredTasks: 0 }),
     ...(UnreadyTasks > 0 && { UnreadyTasks }),
     ...(serviceModeKind(Spec) === 'global' && { DesiredTasks: countNodes(view, service) }),
+    ...(isCompletedOneShot(view, service) && { DesiredTasks: 0, Completed: true }),
     Ports: (Endpoint?.Ports ?? []).map((port) => ({
       Protocol: port.Protocol ?? 'tcp',
       TargetPort: Number(port.TargetPort ?? 0),

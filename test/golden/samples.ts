@@ -125,6 +125,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Revision: 1,
       SpecVersion: 1,
       SpecRestoredAt: 1,
+      KeepsCompletion: true,
       PreviousSpecVersion: 1,
       Credentials: { RegistryAuth: 'auth' },
       PreviousCredentials: { RegistryAuth: 'previous auth' },

@@ -67,6 +67,7 @@ export function serviceState(service: ServiceSummary): State {
   if (Run !== undefined) return { tone: runTones[Run], label: Run === 'running' ? 'Running' : `Last run ${Run}` };
   if (Rollout && !Rollout.State.endsWith('completed')) return rolloutStates[Rollout.State];
   if (service.Skipped) return { tone: 'idle', label: 'Not rerun by rollback' };
+  if (service.Completed) return { tone: 'idle', label: 'Completed' };
   if (Mode.endsWith('job')) return { tone: RunningTasks > 0 ? 'busy' : 'idle', label: `${CompletedTasks} completed` };
   if (DesiredTasks === 0) return { tone: 'idle', label: 'No tasks' };
   if (RunningTasks - UnreadyTasks >= DesiredTasks) return { tone: 'good', label: 'Running' };

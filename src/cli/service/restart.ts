@@ -43,7 +43,7 @@ async function restart(names: readonly string[], flags: ChangeFlags & { readonly
       const request = v1('POST /services/{id}/restart', { id: service.ID, query: { version: Version } });
       const started = await fetchApi(daemon, request);
       printPlain(`Restarting ${service.Name}.`);
-      if (!flags.detach) await waitForChange(daemon, { kind: 'restart', started }, timeoutSeconds);
+      if (!flags.detach) await waitForChange(daemon, { kind: 'update', started }, timeoutSeconds);
     }
   } finally {
     stopListening();

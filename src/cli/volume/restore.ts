@@ -159,9 +159,8 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
   if (flags.dryRun) return;
   if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
 
-  const { ID = '', Services } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
+  const { ID = '' } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
   await awaitRestore(daemon, ID, 'restore');
-  if (Services.length > 0) printPlain(`To see the tasks start, run: docker service ps ${Services.join(' ')}`);
 }
 
 /** Follows a restore or an import to its end, and prints the result. Ctrl-C cancels it. */
@@ -222,7 +221,7 @@ async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
       staging: `Reading and verifying: ${percent}%`,
       stopping: 'Stopping the tasks',
       swapping: 'Replacing the data',
-      starting: 'Waiting for the task to become ready',
+      starting: 'Waiting for the tasks to start',
       loading: `Loading the dump: ${percent}%`,
       restarting: 'Restarting the task',
       resuming: 'Restarting the task',

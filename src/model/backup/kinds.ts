@@ -1,6 +1,6 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -163,8 +163,10 @@ export interface BackupSnapshot {
  * `swapping` puts the new data in place. Nothing that a task can see changes before that phase.
  *
  * For a dump, that new data is an empty volume, and the phases of `DumpPhase` follow.
+ *
+ * In `monitoring`, the data is in place and the tasks are released. The restore only waits to see whether they become stable.
  */
-export type RestorePhase = 'staging' | 'stopping' | 'swapping' | DumpPhase | 'complete' | 'failed';
+export type RestorePhase = 'staging' | 'stopping' | 'swapping' | DumpPhase | 'monitoring' | 'complete' | 'failed';
 
 /**
  * `starting` waits for the replica's task, and `loading` runs the command in it. `restarting` stops that task, because it may have cached
@@ -219,7 +221,9 @@ export interface VolumeRestore extends Meta {
     readonly Receipts?: readonly string[];
     /** The volumes that have the replaced data. */
     readonly KeptVolumes?: readonly string[];
-    /** When the current `DumpPhase` began. */
+    /** The other services of the stack that worked before a dump stopped them. They must work again afterward. */
+    readonly Clients?: readonly ServiceId[];
+    /** When the current `DumpPhase`, or `monitoring`, began. */
     readonly PhaseStartedAt?: Instant;
     /** The container that loads the dump. */
     readonly ContainerID?: string;
@@ -238,6 +242,8 @@ export interface VolumeRestore extends Meta {
 
 export const volumeRestoreKind: Kind<VolumeRestore> = {
   level: LEVEL_0_4,
+  features: ({ Status }) =>
+    Status.Phase === 'monitoring' ? [{ name: 'the monitoring of a restore', level: LEVEL_0_5 }] : [],
   indexes: {},
 };
 
@@ -256,6 +262,7 @@ export function nameOfRestore({ ID, Spec }: VolumeRestore): string {
   return `${isImport(Spec) ? 'import' : 'restore'} ${ID}`;
 }
 
+/** Reports whether a restore has finished with the data. One that only monitors the tasks must not hold up another attempt. */
 export function isRestoreFinished({ Status: { Phase } }: VolumeRestore): boolean {
-  return Phase === 'complete' || Phase === 'failed';
+  return Phase === 'monitoring' || Phase === 'complete' || Phase === 'failed';
 }

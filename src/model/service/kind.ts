@@ -1,5 +1,5 @@
 import { STACK_LABEL } from '../access/grant.ts';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
 import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
@@ -48,6 +48,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
+    ...(service.Internal.KeepsCompletion ? [{ name: 'the field KeepsCompletion', level: LEVEL_0_5 } as const] : []),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {

@@ -57,6 +57,8 @@ export interface ServiceInternal extends InternalMeta {
   readonly SpecUnfinished?: true;
   /** A manual rollback saved a `PreviousSpec` whose rollout had failed or was unfinished. */
   readonly PreviousSpecUnfinished?: true;
+  /** A rollback or a rotation has changed a one-shot service that had completed. Like a job, it does not run again for that. */
+  readonly KeepsCompletion?: true;
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;
   readonly Rebalance?: Rebalance;

@@ -1,12 +1,12 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
 import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
-import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/replicas/tasks/index.ts';
+import { crashesAmong } from '../../control/replicas/state/index.ts';
+import { isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
   closedPortProblem,
   describeConditions,
-  endedOnItsOwn,
   errorReasonOf,
   fixConditions,
   hasRequiredData,
@@ -54,8 +54,15 @@ export function taskProblems(view: View, task: Task, now: Instant): Problem[] {
 /**
  * Returns why the replicas of a service do not run at store time `now`, most important first. Replicas with the same
  * cause are reported together. Reads all tasks of the service.
+ *
+ * @param includes Selects replicas by their tasks.
  */
-export function serviceProblems(view: View, service: Service, now: Instant): Problem[] {
+export function serviceProblems(
+  view: View,
+  service: Service,
+  now: Instant,
+  includes = (_slot: readonly Task[]) => true,
+): Problem[] {
   const { Cron } = service.Internal;
   if (Cron === undefined ? service.JobStatus?.IsSkipped : !Cron.Runs.some(hasTasks)) return [];
   const isPerNode = serviceModeKind(service.Spec).startsWith('global');
@@ -66,6 +73,7 @@ export function serviceProblems(view: View, service: Service, now: Instant): Pro
   const { RunningTasks, DesiredTasks } = serviceStatus(view, service);
   const groups = new Map<string, { finding: Finding; count: number }>();
   for (const slot of Map.groupBy(tasks, (task) => (isPerNode ? task.NodeID : task.Slot)).values()) {
+    if (!includes(slot)) continue;
     const live = newestOf(slot.filter(isLive));
     // The history also has the slots of drained nodes and of replicas that were scaled away.
     const isNeeded = isPerNode ? isOnActiveNode(view, slot[0]) : isJob(service.Spec) || RunningTasks < DesiredTasks;
@@ -87,15 +95,7 @@ export function serviceProblems(view: View, service: Service, now: Instant): Pro
 
 /** Returns a problem if a replica has recently failed more than once with the current spec, even if it runs now. */
 export function crashLoopOf(view: View, service: Service, now: Instant): Problem | undefined {
-  const failed: Task[] = [];
-  for (const task of view.tasksOfService(service.ID))
-    if (
-      task.Status.State === 'failed' &&
-      endedOnItsOwn(task) &&
-      task.Internal.AppliedAt > now - RECENT_FAILURE_MS &&
-      !isDirty(view, service, task)
-    )
-      failed.push(task);
+  const failed = crashesAmong(view, service, [...view.tasksOfService(service.ID)], now - RECENT_FAILURE_MS);
   if (failed.length < 2) return undefined;
   const placeOf = ({ Slot, NodeID }: Task) => Slot || NodeID;
   const occupied = new Set([...view.tasksOfService(service.ID)].filter(isLive).map(placeOf));

@@ -1,5 +1,5 @@
 import { isLoadingDump } from '../../../src/control/index.ts';
-import { taskIdOf } from '../../../src/model/index.ts';
+import { isRestoreFinished, taskIdOf } from '../../../src/model/index.ts';
 import { LEDGER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
@@ -37,7 +37,9 @@ export const dataSurvives: Invariant = {
           )
             continue;
           world.count(`branch dump ${after.Status.Phase}`);
-          if (after.Status.Phase !== 'complete') continue;
+          // The clients are released when the replica has resumed, whether or not the restore then monitors them.
+          if (before?.Status.Phase !== 'resuming' || !isRestoreFinished(after) || after.Status.Phase === 'failed')
+            continue;
           const { entries = [] } = snapshots[Number(after.Spec.Dump.Snapshot.ID)] ?? {};
           for (const { Volume } of after.Spec.Volumes) acknowledged.set(Volume.Name, entries);
         }

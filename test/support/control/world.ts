@@ -67,7 +67,7 @@ export class World {
   /** The number of Raft log entries that the loops have proposed. */
   entries = 0;
   readonly #isBare: boolean;
-  readonly #allocations = new AllocationChecker(this.store);
+  #allocations = new AllocationChecker(this.store);
   readonly #start = this.clock.now();
   readonly #names = new Map<string, string>();
   readonly #tasksPerSlot = new Map<string, number>();
@@ -93,6 +93,11 @@ export class World {
   changeLeader(): void {
     this.#loops = createLoops();
     this.#startLoops();
+  }
+
+  /** Lets addresses be reused at once, as after a restore onto other machines. */
+  forgetAddresses(): void {
+    this.#allocations = new AllocationChecker(this.store);
   }
 
   addNode(options: NodeOptions = {}): Node {

@@ -48,6 +48,10 @@ async function rotate(
 
   let step = await commitStep(exchange.param('id'));
   while (!step.isComplete) step = await commitStep(step.successor.ID);
-  const Services = step.services.map(({ ID, Spec }) => ({ ID, Name: Spec.Name ?? '', IsJob: isJob(Spec) }));
+  const Services = step.services.map(({ ID, Spec, Internal }) => ({
+    ID,
+    Name: Spec.Name ?? '',
+    IsJob: isJob(Spec) || Internal.KeepsCompletion === true,
+  }));
   return { ID: step.successor.ID, Name: step.successor.Spec.Name ?? '', Services, Warnings };
 }

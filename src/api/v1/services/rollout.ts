@@ -1,8 +1,10 @@
 import type { Instant } from '../../../base/index.ts';
 import type { RolloutStatus } from '../../../contract/index.ts';
 import {
+  type AwaitedChange,
   budgetOverride,
   canaryPromotion,
+  changeProgress,
   promotionTime,
   requireCanary,
   serviceRestart,
@@ -23,12 +25,13 @@ import {
 import { summarizeService } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { findObject, findSubject } from '../../lookup/objects.ts';
 import { commitWrite } from '../../manager/commit-write.ts';
-import { commit, consistentView } from '../../manager/manager-access.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 
@@ -50,6 +53,18 @@ export function rolloutHandlers(ports: ApiPorts) {
   };
   return {
     'GET /services/{id}/rollout': respond,
+    'GET /services/{id}/progress': async (exchange) => {
+      const change = parseChange(exchange);
+      const view = await consistentView(swarm, exchange.signal);
+      const service = findObject(view, 'service', exchange.param('id'));
+      const { state, ready, desired, message } = changeProgress(
+        view,
+        service,
+        change,
+        requireManager(swarm).storeNow(),
+      );
+      return json({ State: state, Ready: ready, Desired: desired, ...(message && { Message: message }) });
+    },
     'POST /services/{id}/rollout/promote': (exchange) => decide(exchange, (_view, service) => canaryPromotion(service)),
     'POST /services/{id}/rollout/abort': (exchange) =>
       decide(exchange, (view, service, now) => serviceRollback(view, service, now).transaction),
@@ -72,6 +87,13 @@ export function rolloutHandlers(ports: ApiPorts) {
       return respond(exchange);
     },
   } satisfies Handlers;
+}
+
+function parseChange({ query }: Exchange): AwaitedChange {
+  const kind = query.get('kind');
+  if (kind !== 'update' && kind !== 'rollback' && kind !== 'scale')
+    throw invalid('kind must be update, rollback or scale');
+  return { kind, version: parseVersionParam(query, 'service') };
 }
 
 function rolloutStatus(view: View, service: Service): RolloutStatus {

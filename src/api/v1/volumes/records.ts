@@ -10,6 +10,7 @@ import {
   findVolumeRecord,
   hostnameOfData,
   isLeftBehind,
+  jobWarnings,
   recordRemoval,
   requireNoOperation,
   servicesOfRecord,
@@ -144,6 +145,7 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
     `Give up the recorded data of ${what}. No files are deleted, and its backups stay.`,
     await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
+    ...jobWarnings(view, users).map((warning) => `Warning: ${warning}.`),
   ];
   const plan = planOf(exchange, request, { id: record.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;

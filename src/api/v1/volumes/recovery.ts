@@ -31,7 +31,7 @@ import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { findSubject } from '../../lookup/objects.ts';
-import { commit, consistentView } from '../../manager/manager-access.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
@@ -52,7 +52,7 @@ export function recoveryHandlers(ports: ApiPorts) {
       json(await recoverNode(ports, exchange, DryRun)),
     'GET /recovery': async ({ signal }) => {
       const view = await consistentView(swarm, signal);
-      return json({ ...describeRecoveries(view), Services: unreadyServices(view) });
+      return json({ ...describeRecoveries(view), Services: unreadyServices(view, requireManager(swarm).storeNow()) });
     },
   } satisfies Handlers;
 }

@@ -137,7 +137,8 @@ export function describeRestore({ ID, Spec, Status }: VolumeRestore): RestoreInf
     ID,
     Hostname: Spec.Hostname,
     Volumes: Spec.Volumes.map(({ Volume }) => Volume.Name),
-    Phase: Status.Phase,
+    // Clients of version 0.4 do not know the phase `monitoring`.
+    Phase: Status.Phase === 'monitoring' ? 'starting' : Status.Phase,
     ...(Status.Error !== undefined && { Error: Status.Error }),
     ProgressBytes: isStaged ? TotalBytes : (Status.ProgressBytes ?? 0),
     TotalBytes,

@@ -2,16 +2,14 @@ import { formatBytes } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   describeVolumes,
-  isJob,
-  isScheduled,
   type LostVolume,
-  parseInstant,
   type Recovery,
   type Service,
   STACK_LABEL,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { jobWarnings } from '../../replicas/state/index.ts';
 import { findVolumeSites, isLeftBehind, replicatingService, servicesOfRecord } from '../../volumes/records/index.ts';
 
 export type PlannedRecovery = Pick<Recovery, 'Stack' | 'Volumes'>;
@@ -56,7 +54,7 @@ export function planRecoveries(
     warnings.push(...sizeWarnings(Name, history));
   }
   const recoveries = [...groups.values()];
-  return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => jobWarnings(view, recovery))] };
+  return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => laterJobWarnings(view, recovery))] };
 }
 
 function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
@@ -118,14 +116,13 @@ function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[
 }
 
 /** Data from before a release lacks the effects of its migrations. */
-function jobWarnings(view: View, { Stack, Volumes }: PlannedRecovery): string[] {
-  // The time of a snapshot is rounded down to a second.
-  const savedBy = Math.min(...Volumes.flatMap(({ Snapshot }) => (Snapshot ? Date.parse(Snapshot.Time) + 1_000 : [])));
-  const laterJobs = [...view.find('service', 'stack', Stack ?? '')].filter(
-    ({ Spec, UpdatedAt }) => isJob(Spec) && !isScheduled(Spec) && (parseInstant(UpdatedAt) ?? 0) > savedBy,
-  );
-  return laterJobs.map(
-    ({ Spec: { Name } }) =>
-      `the job ${Name} ran after the data was saved; if it migrates that data, repeat it afterward: docker service update --force ${Name}`,
-  );
+function laterJobWarnings(view: View, { Stack, Volumes }: PlannedRecovery): string[] {
+  const times = Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []);
+  const records = Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? []);
+  const users = [
+    ...records.flatMap((record) => servicesOfRecord(view, record)),
+    ...view.find('service', 'stack', Stack ?? ''),
+  ];
+  // The reset of a volume without a backup names the jobs itself.
+  return times.length === 0 ? [] : jobWarnings(view, users, times);
 }

@@ -1,8 +1,8 @@
 /** What a recovery does next for each volume. The loop acts on it, and the status shows it, so it is not stored. */
-import { formatList, RucheError } from '../../../base/index.ts';
+
+import { formatList, type Instant, RucheError } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
-  desiredReplicas,
   errorReasonOf,
   isHostPath,
   isJob,
@@ -11,13 +11,13 @@ import {
   type Node,
   nameOf,
   type Recovery,
-  type Task,
   type VolumeRecord,
   type VolumeRestore,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { checkRestoreCanStart, planRestore } from '../../data/backups/index.ts';
-import { isDirty, isKnownReady, isLive, isReplicated, newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { crashesAmong, isSettled, isUp, type ReplicaState, replicasOf } from '../../replicas/state/index.ts';
+import { newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { findHold } from '../../volumes/holds/index.ts';
 import {
   findClaim,
@@ -179,31 +179,22 @@ interface UnreadyService {
   readonly IsFetchingImage: boolean;
 }
 
-/** Returns the services that lack ready tasks, except for jobs and for those that are held. It scans all tasks. */
-export function unreadyServices(view: View): UnreadyService[] {
+/** Returns the services with replicas that are not stable, except for jobs and for those that are held. It scans all tasks. */
+export function unreadyServices(view: View, now: Instant): UnreadyService[] {
   return [...view.list('service')].flatMap((service) => {
     if (isJob(service.Spec)) return [];
-    const tasks = [...view.tasksOfService(service.ID)];
-    const latest = [...Map.groupBy(tasks, slotKeyOf).values()]
-      .flatMap((ofSlot) => newestOf(ofSlot) ?? [])
-      .filter((task) => isReplicated(service) || isNeededOnNode(view, task));
-    const desired = isReplicated(service) ? desiredReplicas(service.Spec) : latest.length;
-    const unready = latest.filter(
-      (task) =>
-        !isKnownReady(view, task) && task.Status.State !== 'complete' && findHold(view, slotKeyOf(task)) === undefined,
-    );
-    if (latest.length - unready.length >= desired) return [];
-    const fetching = unready.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
+    const { replicas, desired } = replicasOf(view, service, { since: 0, now, version: 'any' });
+    const isHeld = ({ task }: ReplicaState) => task !== undefined && findHold(view, slotKeyOf(task)) !== undefined;
+    const unready = replicas.filter((replica) => !isSettled(replica) && !isHeld(replica));
+    if (replicas.length - unready.length >= desired) return [];
+    const tasks = unready.flatMap(({ task }) => task ?? []);
+    const fetching = tasks.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
     // The history also has the errors of releases that were rolled back.
-    const failed = tasks.filter((task) => task.Status.Err && (unready.includes(task) || !isDirty(view, service, task)));
+    const crashes = crashesAmong(view, service, [...view.tasksOfService(service.ID)], 0);
+    const failed = [...tasks, ...crashes].filter(({ Status }) => Status.Err !== undefined);
+    const isMonitored = unready.length > 0 && unready.every(isUp);
     const error = (fetching ?? newestOf(failed))?.Status.Err;
-    const Reason = error ?? 'its tasks are not ready';
+    const Reason = error ?? (isMonitored ? 'checking that its tasks keep running' : 'its tasks are not ready');
     return [{ Name: nameOf('service', service), Reason, IsFetchingImage: fetching !== undefined }];
   });
-}
-
-/** A global service keeps its last task on a node that is drained, down or excluded by a constraint. Nothing replaces that task. */
-function isNeededOnNode(view: View, task: Task): boolean {
-  const hasFailed = task.Status.State === 'failed' || task.Status.State === 'rejected';
-  return view.get('node', task.NodeID ?? '')?.Status.State === 'ready' && (isLive(task) || hasFailed);
 }

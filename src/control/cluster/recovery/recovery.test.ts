@@ -175,9 +175,11 @@ test('starts a stack on fewer machines only when all of its data is back, and re
   });
   expect(world.counts('db', 'app', 'web', 'once')).toEqual([1, 1, 1, 1]);
   expect(identities()).toEqual(before);
-  expect([...world.view.list('recovery'), ...world.view.list('volumeHold'), ...unreadyServices(world.view)]).toEqual(
-    [],
-  );
+  expect([
+    ...world.view.list('recovery'),
+    ...world.view.list('volumeHold'),
+    ...unreadyServices(world.view, world.clock.now()),
+  ]).toEqual([]);
 });
 
 test.each([
@@ -330,7 +332,7 @@ test('does not report the error of a release that was rolled back', () => {
   const [task] = world.running(world.named('web').ID);
   world.setAvailability(task?.NodeID ?? expect.unreachable(), 'drain');
   world.run(20);
-  expect(unreadyServices(world.view)).toMatchObject([{ Reason: 'its tasks are not ready' }]);
+  expect(unreadyServices(world.view, world.clock.now())).toMatchObject([{ Reason: 'its tasks are not ready' }]);
 });
 
 test('does not wait for the task of a global service on a drained node', () => {
@@ -339,7 +341,7 @@ test('does not wait for the task of a global service on a drained node', () => {
   world.setAvailability(task?.NodeID ?? expect.unreachable(), 'drain');
   world.run(30);
   expect(world.view.get('task', task?.ID ?? '')?.DesiredState).toBe('shutdown');
-  expect(unreadyServices(world.view)).toEqual([]);
+  expect(unreadyServices(world.view, world.clock.now())).toEqual([]);
 });
 
 test('names the constraint that only the lost node satisfied, and continues when another does', () => {
@@ -586,6 +588,6 @@ describe('a service with ruche.volume.rebuild', () => {
     world.restoreOn(3);
     world.work();
     expect([world.view.count('volumeRestore'), emptied()]).toEqual([1, [2, 3]]);
-    expect(unreadyServices(world.view)).toEqual([]);
+    expect(unreadyServices(world.view, world.clock.now())).toEqual([]);
   });
 });

@@ -8,9 +8,11 @@ import {
   type Node,
   nameOf,
   type RepositoryCredentials,
+  type Task,
 } from '../../../model/index.ts';
 import type { Transaction, View, WritableTable } from '../../../store/index.ts';
 import { findRepository, repositoryUpdate } from '../../data/backups/index.ts';
+import { completionsOf } from '../../replicas/state/index.ts';
 import { createTask, isReplicated } from '../../replicas/tasks/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
@@ -66,17 +68,23 @@ export function* restoredStateChanges(
   yield { preconditions: [], changes: [{ kind: 'put', table: 'clusterRestore', object }] };
 }
 
-/** Ends what was running. Services get new tasks whatever their restart policy is, and a job keeps the tasks that show that it has run. */
+/**
+ * Ends what was running. Services get new tasks whatever their restart policy is. A job or a one-shot service keeps the tasks that
+ * show that it has run, because another run could overwrite the restored data.
+ */
 function* interruptions(view: View, context: WriteContext): Generator<Transaction> {
   const { now } = context;
+  const completions = new Set(
+    [...view.list('service')].flatMap((service) => completionsOf(view, service)).map(({ ID }) => ID),
+  );
+  const needsTask = (slot: readonly Task[]) =>
+    slot.some(({ DesiredState }) => DesiredState !== 'remove') && !slot.some(({ ID }) => completions.has(ID));
   // The slots of a service can have gaps, and each must meet its own data again.
   const successors = [...view.list('service')]
     .filter((service) => isReplicated(service) && !service.Internal.Run)
     .flatMap((service) =>
       findVolumeSites(view, service.ID)
-        .filter(({ Slot }) =>
-          [...view.tasksOfSlot(service.ID, Slot)].some(({ DesiredState }) => DesiredState !== 'remove'),
-        )
+        .filter(({ Slot }) => needsTask([...view.tasksOfSlot(service.ID, Slot)]))
         .map(({ Slot: slot }) => createTask(service, { slotRef: { kind: 'slot', slot } }, context)),
     );
   yield* removals(
@@ -85,7 +93,9 @@ function* interruptions(view: View, context: WriteContext): Generator<Transactio
   );
   yield* removals(
     'task',
-    [...view.list('task')].filter(({ ServiceID }) => !isJob(view.get('service', ServiceID)?.Spec ?? {})),
+    [...view.list('task')].filter(
+      ({ ID, ServiceID }) => !completions.has(ID) && !isJob(view.get('service', ServiceID)?.Spec ?? {}),
+    ),
   );
   for (const creation of successors) yield { preconditions: [], changes: [creation] };
   for (let job of [...view.list('service')].filter(isScheduledJob)) {

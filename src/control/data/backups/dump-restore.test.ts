@@ -2,9 +2,8 @@ import { expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { type BackupSnapshot, DEFAULT_RETENTION, type Node, type VolumeRestore } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
-import { holdCreation } from '../../volumes/holds/index.ts';
+import { holdCreation, START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
 import { volumeCheckJob } from '../../volumes/records/index.ts';
-import { START_TIMEOUT_MS } from './dump-restore.ts';
 import {
   backupJob,
   loadStart,

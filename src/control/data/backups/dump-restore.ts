@@ -3,62 +3,71 @@
  *
  * The other services stay held until the dump is loaded or the previous data is back, so none of them sees a part of it.
  */
+
 import { assert, formatMs, type Instant, unreachable } from '../../../base/index.ts';
 import {
   type DumpPhase,
   describeVolumes,
   type RestoredDump,
   rebuildsVolumes,
+  type Task,
   type VolumeRecord,
   type VolumeRestore,
 } from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
-import { isAssigned, isKnownReady, isLive } from '../../replicas/tasks/index.ts';
+import { describeReplica, replicaState } from '../../replicas/state/index.ts';
+import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { holdRelease } from '../../volumes/holds/index.ts';
+import { holdRelease, START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
 import { emptyOtherCopies, findVolumeRecord, RecordWrites } from '../../volumes/records/index.ts';
 import { impossible, storedError } from './errors.ts';
-import { releaseAll, replicaHold, restoreFailure, restoreUpdate } from './restore-status.ts';
-
-/** It covers pulling the image and initializing a database. */
-export const START_TIMEOUT_MS = 15 * 60_000;
+import { monitoringStart } from './restore-monitor.ts';
+import { replicaHold, restoreFailure, restoreUpdate } from './restore-status.ts';
 
 type Start =
   | { readonly state: 'ready'; readonly containerId: string }
   | { readonly state: 'failed'; readonly reason: string }
-  | { readonly state: 'waiting'; readonly deadline: Instant; readonly detail: string };
+  | { readonly state: 'waiting'; readonly recheckAt: Instant };
 
 function dumpOf({ ID, Spec }: VolumeRestore): RestoredDump {
   assert(Spec.Dump !== undefined, 'only the restore of a dump reaches these phases', { id: ID });
   return Spec.Dump;
 }
 
-/** Describes how the replica has fared since its hold was released. */
-export function startOfReplica(view: View, restore: VolumeRestore): Start {
+/**
+ * Describes how the replica has fared since its hold was released. It must be ready to load the dump, and stable afterward. It gets
+ * only one attempt, because a database that is interrupted while it initializes may start with incomplete files.
+ */
+export function startOfReplica(view: View, restore: VolumeRestore, now: Instant): Start {
   const { ServiceID, Slot, SpecVersion } = dumpOf(restore);
   const { NodeID, Hostname } = restore.Spec;
-  const { PhaseStartedAt = 0 } = restore.Status;
+  const { Phase, PhaseStartedAt: since = 0 } = restore.Status;
+  const service = view.get('service', ServiceID);
   const tasks = [...view.tasksOfSlot(ServiceID, Slot)];
-  const ended = tasks.find(
-    (task) =>
-      task.NodeID === NodeID &&
-      task.Internal.AppliedAt > PhaseStartedAt &&
-      ['failed', 'rejected', 'complete'].includes(task.Status.State),
-  );
+  const ended = tasks.find((task) => task.NodeID === NodeID && task.Internal.AppliedAt > since && wasInterrupted(task));
   if (ended !== undefined)
     return { state: 'failed', reason: `the task has ended (${ended.Status.Err ?? ended.Status.State})` };
   const live = tasks.find(isLive);
-  if (live === undefined || live.Internal.SpecVersion !== SpecVersion)
+  if (service === undefined || live === undefined || live.Internal.SpecVersion !== SpecVersion)
     return { state: 'failed', reason: 'the service was changed or removed' };
   if (isAssigned(live) && live.NodeID !== NodeID)
     return { state: 'failed', reason: `the task cannot run on ${Hostname}` };
-  if (isKnownReady(view, live)) return { state: 'ready', containerId: live.Status.ContainerStatus?.ContainerID ?? '' };
-  return {
-    state: 'waiting',
-    deadline: PhaseStartedAt + START_TIMEOUT_MS,
-    detail: live.Status.Err ?? live.Status.State,
-  };
+
+  const replica = replicaState(view, service, [live], { since, now, version: 'any' });
+  if (replica.state === 'stable' || (replica.state === 'ready' && Phase === 'starting'))
+    return { state: 'ready', containerId: live.Status.ContainerStatus?.ContainerID ?? '' };
+  const deadline = since + START_TIMEOUT_MS;
+  const stableAt = replica.state === 'ready' ? replica.stableAt : undefined;
+  const recheckAt = stableAt ?? deadline;
+  if (now < recheckAt) return { state: 'waiting', recheckAt };
+  const { message } = describeReplica(view, replica);
+  return { state: 'failed', reason: `the task was not ready within ${formatMs(START_TIMEOUT_MS)} (${message})` };
+}
+
+/** Reports whether a task has ended without a request to stop, which includes a reboot. */
+function wasInterrupted({ Status: { State } }: Task): boolean {
+  return State === 'failed' || State === 'rejected' || State === 'complete';
 }
 
 function enter(
@@ -133,21 +142,13 @@ export function phaseCompletion(
 function startCompletion(view: View, restore: VolumeRestore, context: WriteContext): Transaction | undefined {
   const { now } = context;
   const { Phase, KeptVolumes = [] } = restore.Status;
-  const start = startOfReplica(view, restore);
+  const start = startOfReplica(view, restore, now);
   const fail = (reason: string) =>
     reversal(view, restore, `${Phase === 'starting' ? 'before' : 'after'} the dump was loaded, ${reason}`, now);
   if (start.state === 'failed') return fail(start.reason);
-  if (start.state === 'waiting')
-    return now < start.deadline
-      ? undefined
-      : fail(`the task was not ready within ${formatMs(START_TIMEOUT_MS)} (${start.detail})`);
+  if (start.state === 'waiting') return undefined;
   if (Phase === 'starting') return enter(restore, { Phase: 'loading', ContainerID: start.containerId }, now);
-  const completion = restoreUpdate(
-    restore,
-    { Phase: 'complete', KeptVolumes, FinishedAt: now },
-    releaseAll(view, restore),
-  );
-  return allOf([completion, ...memberResets(view, restore, context)]);
+  return allOf([monitoringStart(view, restore, KeptVolumes, now), ...memberResets(view, restore, context)]);
 }
 
 /** The other members keep their data until the restore can no longer fail, and they lose it in the transaction that releases them. */

@@ -15,8 +15,9 @@ import { allOf } from '../../runtime/writes.ts';
 import { dataRelocation, findVolumeRecord, isOfGlobalService, recordsOfSlot } from '../../volumes/records/index.ts';
 import { dumpAbandonment, emptyStart, phaseCompletion, reversal, startOfReplica } from './dump-restore.ts';
 import { storedError } from './errors.ts';
+import { monitoringDueAt, monitoringEnd, monitoringStart } from './restore-monitor.ts';
 import { findOriginal } from './restore-plan.ts';
-import { hasStoppingTasks, releaseAll, restoreFailure, restoreUpdate } from './restore-status.ts';
+import { hasStoppingTasks, restoreFailure, restoreUpdate } from './restore-status.ts';
 import { stagingCompletion, stagingFailure } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
@@ -48,6 +49,7 @@ type Step =
   | 'await-stop'
   | 'swap'
   | DumpPhase
+  | 'monitor'
   | 'interrupt'
   | 'abandon'
   | 'discard'
@@ -112,11 +114,12 @@ function dueTimeOf(view: View, restore: VolumeRestore): Instant | undefined {
   const { Spec, Status } = restore;
   const step = stepOf(view, restore);
   if (step === 'await-upload') return Status.UploadDeadline;
+  if (step === 'monitor') return monitoringDueAt(view, restore);
   if (step === 'expire') return (Status.FinishedAt ?? 0) + RESTORE_HISTORY_MS;
   if (step === 'discard' && view.get('node', Spec.NodeID)?.Status.State === 'down') return undefined;
   if (step === 'starting' || step === 'resuming') {
-    const start = startOfReplica(view, restore);
-    return start.state === 'waiting' ? start.deadline : 0;
+    const start = startOfReplica(view, restore, view.storeTime);
+    return start.state === 'waiting' ? start.recheckAt : 0;
   }
   const needsStop = step === 'await-stop' || step === 'restarting' || step === 'reverting';
   return needsStop && hasStoppingTasks(view, restore) ? undefined : 0;
@@ -124,8 +127,8 @@ function dueTimeOf(view: View, restore: VolumeRestore): Instant | undefined {
 
 function changedRestores({ changes }: Commit, view: View): string[] {
   const changed = changes.filter(({ table }) => table === 'volumeRestore').map(({ id }) => id);
-  if (!changes.some(({ table }) => table === 'task' || table === 'node')) return changed;
-  const waiting = [...view.list('volumeRestore')].filter((one) => !isRestoreFinished(one) || one.Status.NeedsCleanup);
+  if (!changes.some(({ table }) => table === 'task' || table === 'node' || table === 'service')) return changed;
+  const waiting = [...view.list('volumeRestore')].filter((one) => stepOf(view, one) !== 'expire');
   return [...changed, ...waiting.map(({ ID }) => ID)];
 }
 
@@ -134,6 +137,7 @@ function stepOf(view: View, restore: VolumeRestore): Step {
   const node = view.get('node', restore.Spec.NodeID);
   const hasNode = node !== undefined;
   if (Phase === 'complete' || Phase === 'failed') return NeedsCleanup && hasNode ? 'discard' : 'expire';
+  if (Phase === 'monitoring') return 'monitor';
   if (!hasNode) return 'abandon';
   // The connection to a node that has lost power can stay open for a long time.
   if (Phase === 'loading' && node.Status.State === 'down') return 'interrupt';
@@ -167,7 +171,7 @@ function recordStep(
     case 'await-upload':
       return now < (Status.UploadDeadline ?? 0) ? undefined : failUnchanged('the upload was interrupted');
     case 'await-stop':
-      return restoreUpdate(restore, { Phase: 'swapping', Receipts: receipts });
+      return restoreUpdate(restore, { ...Status, Phase: 'swapping', Receipts: receipts });
     case 'swap':
       if (swap === undefined) return undefined;
       if ('refusal' in swap) return failUnchanged(storedError(swap.refusal));
@@ -178,6 +182,8 @@ function recordStep(
     case 'resuming':
     case 'reverting':
       return phaseCompletion(view, restore, step, context);
+    case 'monitor':
+      return monitoringEnd(view, restore, now);
     case 'interrupt':
       return reversal(view, restore, `${Spec.Hostname} went down while it loaded the dump`, now);
     case 'abandon':
@@ -200,8 +206,7 @@ function completion(
   context: WriteContext,
 ): Transaction {
   const { Spec } = restore;
-  const Status = { Phase: 'complete', KeptVolumes, FinishedAt: context.now } as const;
-  const update = restoreUpdate(restore, Status, releaseAll(view, restore));
+  const update = monitoringStart(view, restore, KeptVolumes, context.now);
   const node = view.get('node', Spec.NodeID);
   if (node === undefined) return update;
   const slots = Spec.MovedSlots.flatMap(({ ServiceID, Slot: slot }) => {

@@ -16,6 +16,7 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import {
   dataMountsOn,
@@ -64,6 +65,12 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
  * @throws {RucheError} `restore-impossible`
  */
 export function planRestore(view: View, request: RestoreRequest): RestorePlan {
+  const plan = planSnapshots(view, request);
+  const times = request.snapshots.map(({ Time }) => Time);
+  return { ...plan, warnings: [...plan.warnings, ...jobWarnings(view, plan.services, times)] };
+}
+
+function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const { snapshots } = request;
   const [first] = snapshots;
   if (first === undefined) throw impossible('name at least one snapshot');

@@ -21,6 +21,7 @@ import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { findConflictingOperation, restoreClaims } from '../../volumes/records/index.ts';
 import { dumpAbandonment, reversal } from './dump-restore.ts';
 import { backupError } from './errors.ts';
+import { workingClients } from './restore-monitor.ts';
 import { holdAll, restoreFailure, restoreUpdate } from './restore-status.ts';
 import { backupStateOf, findRepository, requireNoRehearsal, requireRepository } from './state.ts';
 
@@ -142,7 +143,12 @@ export function stagingCompletion(
   Receipts: readonly string[],
   now: Instant,
 ): Transaction {
-  return restoreUpdate(restore, { Phase: 'stopping', Receipts }, holdAll(view, restore, now));
+  const Clients = workingClients(view, restore, now);
+  return restoreUpdate(
+    restore,
+    { Phase: 'stopping', Receipts, ...(Clients.length > 0 && { Clients }) },
+    holdAll(view, restore, now),
+  );
 }
 
 /** Returns the transaction that ends a restore which has replaced nothing. The leader then deletes the staged data. */
@@ -170,6 +176,7 @@ export function restoreCancellation(
   const { now } = context;
   const { ID: id, Status, Spec } = restore;
   const refuse = (reason: string) => backupError('restore-not-cancelable', { id, reason });
+  if (Status.Phase === 'monitoring') throw refuse('the data is already in place, and the tasks are starting');
   if (isRestoreFinished(restore)) throw refuse('it has ended');
   if (isDumpPhase(Status.Phase) && Status.Phase !== 'reverting') return reversal(view, restore, 'it was canceled', now);
   if (Status.Phase !== 'swapping' && Status.Phase !== 'reverting')

@@ -1,6 +1,7 @@
-import { unreachable } from '../../../base/index.ts';
+import { formatList, unreachable } from '../../../base/index.ts';
 import { rebuildsVolumes, type Service, type Task, type VolumeNotice } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
+import { jobsToRepeat } from '../../replicas/state/index.ts';
 import { PENDING_MESSAGE, put, specUnchanged, taskUnchanged, withDesiredState } from '../../replicas/tasks/index.ts';
 import { type Decision, settled } from '../../runtime/worklist.ts';
 import { unchanged } from '../../runtime/writes.ts';
@@ -117,16 +118,21 @@ function assign(
   return { transactions: [assignWithVolumes(pass, task, candidate, request, PLACED_MESSAGE, all)] };
 }
 
+/** The notice is stored in the task, so it must stay short. */
+const MAX_NAMED_JOBS = 5;
+
 function noticeOf(Kind: VolumeNotice['Kind'], view: View, service: Service, plan: VolumePlan): VolumeNotice {
   const { NodeID, Volumes } = plan.site;
   const Hostname = hostnameOfData(view, plan.site);
+  const jobs = plan.kind === 'move' ? jobsToRepeat(view, [service]) : [];
+  const advice = jobs.length === 0 ? '' : `; ${formatList(jobs.slice(0, MAX_NAMED_JOBS))} may have to run again`;
   return {
     Kind,
     ServiceName: service.Spec.Name ?? '',
     NodeID,
     Hostname,
     Volumes,
-    Message: describeVolumePlan(view, plan),
+    Message: describeVolumePlan(view, plan) + advice,
   };
 }
 

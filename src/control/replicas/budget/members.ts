@@ -10,8 +10,8 @@ const RETURN_WAIT_MS = 15_000;
 /**
  * | State | Meaning | Counts as available | Stopping it |
  * |---|---|---|---|
- * | `available` | It is ready. | yes | needs budget |
- * | `monitored` | It is ready, but its update has yet to see that it stays so. | no | needs budget |
+ * | `available` | It is stable. | yes | needs budget |
+ * | `monitored` | It is ready, but not stable yet. | no | needs budget |
  * | `unconfirmed` | It is ready according to a report that may be old. | no | waits |
  * | `recovering` | It runs, is not ready, and is within its start period. | no | waits |
  * | `absent` | It waits for its node. | no | is free, but repairs nothing |
@@ -52,13 +52,8 @@ function assess(view: View, service: Service, replica: ReplicaState, task: Task,
   if (reason === 'node-down') return ['absent', `is on ${nameOf('node', node)}, which is down`];
   // The other members rely on a replica whether or not the proxies can reach it.
   if (replica.state === 'ready' || replica.state === 'stable' || reason === 'route-port') {
-    // A switchover makes the standbys unready for a moment, which would fail the update while it monitors one of them.
-    const isUpdating = Internal.ByUpdate === true && service.UpdateStatus?.CompletedAt === undefined;
-    const isMonitored = isUpdating && replica.state === 'ready';
-    return (
-      doubtAboutNode(task, node, now) ??
-      (isMonitored ? ['monitored', 'has just been updated'] : ['available', 'is ready'])
-    );
+    const doubt = doubtAboutNode(task, node, now);
+    return doubt ?? (replica.state === 'ready' ? ['monitored', 'has just become ready'] : ['available', 'is ready']);
   }
   if (Status.IsFailing || (Status.State !== 'starting' && Status.State !== 'running'))
     return ['broken', 'is not running'];

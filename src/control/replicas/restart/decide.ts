@@ -16,6 +16,7 @@ import { type Decision, settled } from '../../runtime/worklist.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { AvailabilityBudget, BUDGET_POLL_MS } from '../budget/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
+import { ranWithoutDependency } from '../state/index.ts';
 import {
   blockingConditions,
   cachedToleratedConditions,
@@ -114,9 +115,17 @@ export function decideReplacement(view: View, service: Service, task: Task, cont
   const delayedUntil = task.DesiredState === 'ready' ? task.Internal.StartAt : undefined;
   if (isTerminated && delayedUntil !== undefined && context.now < delayedUntil)
     return { transactions: [], recheckAt: delayedUntil };
-  if (hasSuccessor(view, task) || !shouldRestart(view, service, task))
+  const isExcused = isExcusedExit(view, service, task);
+  if (hasSuccessor(view, task) || !(isExcused || shouldRestart(view, service, task)))
     return { transactions: stopTask(task, 'shutdown') };
-  return { transactions: [replace(view, service, task, node, context)] };
+  return { transactions: [replace(view, service, task, { node, isExcused }, context)] };
+}
+
+/** Reports whether a task's failure uses up none of its limited restart attempts, because a dependency was not up. */
+function isExcusedExit(view: View, service: Service, task: Task): boolean {
+  if (task.Status.State !== 'failed' || isJob(service.Spec)) return false;
+  const { condition, maxAttempts } = restartPolicy(taskSpec(view, service, task));
+  return condition !== 'none' && maxAttempts > 0 && ranWithoutDependency(view, service, task);
 }
 
 /** Returns whether a node is deleted, down or drained. SwarmKit calls this an invalid node. */
@@ -124,14 +133,21 @@ export function isInvalidNode(node: Node | undefined): boolean {
   return node === undefined || node.Status.State === 'down' || node.Spec.Availability === 'drain';
 }
 
-function replace(view: View, service: Service, task: Task, node: Node | undefined, context: LoopContext): Transaction {
+function replace(
+  view: View,
+  service: Service,
+  task: Task,
+  { node, isExcused }: { readonly node: Node | undefined; readonly isExcused: boolean },
+  context: LoopContext,
+): Transaction {
   const drained = node?.Spec.Availability === 'drain';
   const delayMs = drained
     ? 0
     : Math.max(restartPolicy(taskSpec(view, service, task)).delayMs, rejectionBackoffMs(view, task));
   const delay = inheritStartDelay(startDelayFor(view, task, context.now, delayMs), task, context);
   // The first task of a new spec starts with all of its attempts.
-  const isRestart = endedOnItsOwn(task) && task.Internal.SpecVersion === specVersionOfSlot(service, task.Slot);
+  const hasSameSpec = task.Internal.SpecVersion === specVersionOfSlot(service, task.Slot);
+  const isRestart = endedOnItsOwn(task) && hasSameSpec && !isExcused;
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [

@@ -3,6 +3,7 @@ import {
   clockOffsetMs,
   desiredReplicas,
   equalCanonical,
+  haveSameContainers,
   imageReferenceOf,
   isEquivalentSpec,
   isJob,
@@ -190,8 +191,13 @@ function withSpecs(
     Canary: _canary,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,
+    KeepsCompletion,
     ...internal
   } = service.Internal;
+  const keepsCompletion =
+    KeepsCompletion &&
+    haveSameContainers(service.Spec, current.spec) &&
+    isSameImage(service.Internal.Image, current.image);
   return {
     ...unchanged,
     Spec: current.spec,
@@ -202,6 +208,7 @@ function withSpecs(
       ...(previous?.credentials && { PreviousCredentials: previous.credentials }),
       ...(current.image && { Image: current.image }),
       ...(previous?.image && { PreviousImage: previous.image }),
+      ...(keepsCompletion && { KeepsCompletion }),
       ...flags,
     },
   };

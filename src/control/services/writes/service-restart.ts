@@ -1,6 +1,7 @@
 import { isJob, nameOf, pinOf, type Service } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
+import { isCompletedOneShot } from '../../replicas/state/index.ts';
 import { isDirty, isLive, isPaused, isRolling } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { serviceUpdate } from './service.ts';
@@ -30,6 +31,8 @@ export function serviceRestart(view: View, service: Service, context: WriteConte
 function findObstacle(view: View, service: Service): string | undefined {
   const { Spec, Internal } = service;
   if (isJob(Spec)) return 'it is a job';
+  if (isCompletedOneShot(view, service))
+    return `it has completed; to repeat it, run: docker service update --force ${Spec.Name}`;
   if (Internal.Canary !== undefined) return 'it has a canary; promote or cancel that first';
   if (isRolling(service) || Internal.Image?.State === 'resolving')
     return `it is being updated; see: ruche rollout status ${Spec.Name}`;

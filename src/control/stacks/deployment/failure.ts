@@ -13,6 +13,7 @@ import { compareStack, matches } from './compare.ts';
 import { contentOf, latestRecord, withLatestRecord } from './find.ts';
 import { initialProgress, withDeployment } from './progress.ts';
 import { mayHaveConvertedData } from './volumes.ts';
+import { staysCompleted } from './write-service.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
 const MAX_NOTES = 10;
@@ -55,7 +56,11 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
   const rollingBack = withLatestRecord(stack, { State: 'rolling-back', Failure: failure });
   // A deployment starts no run of a scheduled job.
   const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
-  const noted = startedJobs.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(startedJobs));
+  const oneShots = changes.filter(
+    ({ name, live, desired }) => wasWritten(name) && live && desired && staysCompleted(view, live, desired.Spec),
+  );
+  const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
+  const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
   return withDeployment(noted, { Rollback, ProgressAt: now });
 }
 

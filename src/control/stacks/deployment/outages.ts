@@ -1,4 +1,5 @@
 /** The outages that a deployment causes even if every new task works. */
+
 import { formatList } from '../../../base/index.ts';
 import {
   type HttpRoute,
@@ -18,13 +19,13 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type RouteOwners, routeHolder, routeOwners, workingTasks } from '../../network/ingress/index.ts';
+import { hasCheck } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
 import type { ServiceChange } from './compare.ts';
 import { replicasAfter, taskEffects } from './effects.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
 import { claimedPorts, portReleases } from './port-handover.ts';
 import { routeGapWarnings } from './route-order.ts';
-import { hasCheck } from './startup.ts';
 
 /** The change of a service that has ready tasks. Any other service has nothing to lose. */
 interface ServingChange extends ServiceChange {

@@ -160,3 +160,12 @@ test.each(['pause', 'rollback'] as const)('a rotation that fails can be undone (
   if (action === 'pause') world.apply([serviceRollback(world.view, world.named('web'), world.clock.now()).transaction]);
   expect(mounted(world)).toBe('one');
 });
+
+test('does not run a one-shot service again', () => {
+  const world = new StackWorld();
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, completes: true });
+  world.deploy([web()], file('one'));
+  const runs = world.taskIds('web');
+  for (const value of ['second', 'third']) rotate(world, value);
+  expect([mounted(world), world.taskIds('web')]).toEqual(['third', runs]);
+});

@@ -12,6 +12,7 @@ import {
 } from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
+import { mayKeepCompletion } from '../../replicas/state/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
@@ -234,9 +235,15 @@ function rotatedService(view: View, service: Service, spec: ServiceSpec, context
   const { transaction, warnings } = serviceUpdate(view, service, request, context);
   const { JobStatus } = service;
   // A new iteration would run a migration again. The job gets the new content with its next run.
+  const withoutRun = (updated: Service): Service => {
+    if (isJob(spec) && JobStatus) return { ...updated, JobStatus };
+    return mayKeepCompletion(view, service)
+      ? { ...updated, Internal: { ...updated.Internal, KeepsCompletion: true } }
+      : updated;
+  };
   const changes = transaction.changes.map((change): Change => {
     const isService = change.kind === 'put' && change.table === 'service';
-    return isService && isJob(spec) && JobStatus ? { ...change, object: { ...change.object, JobStatus } } : change;
+    return isService ? { ...change, object: withoutRun(change.object) } : change;
   });
   return { transaction: { ...transaction, changes }, warnings };
 }

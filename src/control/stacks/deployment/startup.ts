@@ -1,25 +1,23 @@
 /** Makes the services of a deployment start as under Compose. See docs/decisions/85-startup-and-hooks.md. */
+
 import type { Instant } from '../../../base/index.ts';
 import {
   hasComposeStartup,
   hasHttpRoutes,
   hasRequiredData,
   isJob,
-  probesOf,
   type RevisionService,
   type Service,
   type ServiceProgress,
   type ServiceSpec,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { hasCheck, RETRY_PERIOD_MS } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { matches } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 import { meetsCondition, type Readiness } from './readiness.ts';
-
-/** How long an application may keep exiting if it is unknown whether its dependencies are up, in milliseconds. */
-const RETRY_PERIOD_MS = 120_000;
 
 /** Adds the labels that select Compose's behavior. A service of `docker stack deploy` gets them with its next change. */
 export function withComposeStartup(candidate: Candidate): Candidate {
@@ -92,13 +90,6 @@ function isKnownToBeUp(view: View, services: DeployedServices, name: string): bo
   if (hasCheck(live.Spec) || isAwaitedAsHealthy(services, name)) return true;
   const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
   return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
-}
-
-/** Reports whether the spec has a check that a new task must pass before it is ready. */
-export function hasCheck({ Labels, TaskTemplate }: ServiceSpec): boolean {
-  const container = TaskTemplate?.ContainerSpec;
-  const [test = 'NONE'] = container?.Healthcheck?.Test ?? [];
-  return test !== 'NONE' || hasHttpRoutes(Labels) || probesOf(container).some(({ kind }) => kind === 'Readiness');
 }
 
 /** This reveals a health check in the image, which the managers do not know. */

@@ -35,7 +35,7 @@ import { CLAIM_CONFLICTS } from './rollout.ts';
 import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData } from './volumes.ts';
-import { writeService } from './write-service.ts';
+import { staysCompleted, writeService } from './write-service.ts';
 
 /** A port can pass through this many services in one deployment. The limit bounds the cost of a request. */
 const MAX_REHEARSAL_ROUNDS = 3;
@@ -183,9 +183,7 @@ function newRevisions(
   }
   const runningRevision = adopted ?? fallback?.number;
   const revision = (adopted ?? latest) + 1;
-  const jobs = changes
-    .filter(({ desired }) => desired !== undefined && isJob(desired.Spec) && !isScheduled(desired.Spec))
-    .map(({ name }) => name);
+  const jobs = changes.filter((change) => isSkippedByRollback(view, change)).map(({ name }) => name);
   const record: RevisionRecord = {
     Number: revision,
     Origin: origin,
@@ -367,4 +365,10 @@ function dataWarnings(view: View, changes: readonly ServiceChange[]): string[] {
   return changes
     .filter(({ live, desired }) => live !== undefined && mayHaveConvertedData(view, live, desired))
     .map(({ name }) => `${name}: another image has written to its volumes, and this one may not be able to read them`);
+}
+
+function isSkippedByRollback(view: View, { live, desired }: ServiceChange): boolean {
+  if (desired === undefined) return false;
+  if (isJob(desired.Spec)) return !isScheduled(desired.Spec);
+  return live !== undefined && staysCompleted(view, live, desired.Spec);
 }

@@ -1,14 +1,17 @@
 import { assert } from '../../../base/index.ts';
 import {
+  hasCompleted,
   haveSameContainers,
   isUploadPin,
   pinOf,
   type RevisionService,
   type Service,
   type ServiceId,
+  type ServiceSpec,
 } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
 import type { RouteOwners } from '../../network/ingress/index.ts';
+import { mayKeepCompletion } from '../../replicas/state/index.ts';
 import { isFinished } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../services/update/index.ts';
@@ -52,7 +55,7 @@ export function writeService(
       : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, restarts ? 1 : 0) }, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
-  const service = isRollback ? asRollback(put.object, live) : put.object;
+  const service = isRollback ? asRollback(view, put.object, live) : put.object;
   const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1)];
   return { ...write, service, transaction: { ...write.transaction, changes } };
 }
@@ -67,10 +70,27 @@ export function hasStopped(view: View, id: ServiceId): boolean {
 }
 
 /** A rollback runs no job, and it keeps `ruche.image.watch` from deploying the image again that it has left. */
-function asRollback(service: Service, before: Service | undefined): Service {
+function asRollback(view: View, service: Service, before: Service | undefined): Service {
   if (before === undefined) return withoutRun(service, undefined);
   const restored = withRolledBackImage(withPreviousImage(service, before), before);
-  return withoutRun(restored, before);
+  if (!staysCompleted(view, before, service.Spec)) return withoutRun(restored, before);
+  return { ...restored, Internal: { ...restored.Internal, KeepsCompletion: true } };
+}
+
+/**
+ * Reports whether a rollback treats a service as a job, and so does not run it. The older spec must have completed too. Otherwise, the
+ * service may be a server whose bad release has exited with code 0.
+ */
+export function staysCompleted(view: View, live: Service, older: ServiceSpec): boolean {
+  if (!mayKeepCompletion(view, live)) return false;
+  return [...view.tasksOfService(live.ID)].some((task) => {
+    const { ContainerSpec = {} } = view.template(live.ID, task.Internal.SpecVersion)?.Spec ?? {};
+    const hasSameContainer = haveSameContainers(
+      { ...older, TaskTemplate: { ...older.TaskTemplate, ContainerSpec } },
+      older,
+    );
+    return hasSameContainer && hasCompleted(older, task);
+  });
 }
 
 /**

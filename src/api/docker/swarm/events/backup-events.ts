@@ -1,5 +1,5 @@
 import { stackOf } from '../../../../control/index.ts';
-import { isMoveFinished, isRestoreFinished, nameOf, STACK_LABEL, type VolumeMove } from '../../../../model/index.ts';
+import { isMoveFinished, nameOf, STACK_LABEL, type VolumeMove } from '../../../../model/index.ts';
 import type { Changed, View } from '../../../../store/index.ts';
 import type { EventSubject } from './swarm-events.ts';
 
@@ -20,8 +20,9 @@ export function backupEvent(changed: Changed, view: View): EventSubject | undefi
   const { ID, Spec, Status } = changed.after;
   const details = { name: Spec.Volumes.map(({ Volume }) => Volume.Name).join(','), node: Spec.Hostname };
   if (changed.before === undefined) return event('restore', 'start', ID, Spec.Stack, details);
-  if (isRestoreFinished(changed.before) || !isRestoreFinished(changed.after)) return undefined;
+  if (Status.Phase === changed.before.Status.Phase) return undefined;
   if (Status.Phase === 'complete') return event('restore', 'complete', ID, Spec.Stack, details);
+  if (Status.Phase !== 'failed') return undefined;
   return event('restore', 'fail', ID, Spec.Stack, { ...details, error: Status.Error ?? '' });
 }
 

@@ -1,0 +1,410 @@
+/** Every operation that waits for replicas, against every kind of service. */
+import { describe, expect, test } from 'vitest';
+import type { ImageBehavior } from '../../test/support/control/agents.ts';
+import { OperationWorld } from '../../test/support/control/operation-world.ts';
+import { routed } from '../../test/support/control/route-world.ts';
+import { toImage, toReplicas } from '../../test/support/control/specs.ts';
+import { type RequestedService, service } from '../../test/support/control/stack-world.ts';
+import { isInProgress, type Task } from '../model/index.ts';
+import { assessCluster } from '../status/index.ts';
+import { AvailabilityBudget, type AwaitedChange, changeProgress, serviceRestart, unreadyServices } from './index.ts';
+import { rebalanceStart } from './placement/rebalance/index.ts';
+import { runToCompletion } from './runtime/steps.ts';
+
+const MONITOR_MS = 5_000;
+/** This is longer than the deadline of any operation. */
+const MAX_SECONDS = 1_000;
+
+const behaviors = {
+  healthy: {},
+  'slow to start': { startMs: 40_000 },
+  'crashing after two seconds': { exitsAfterMs: 2_000, exitCode: 1 },
+  'never listening': { ports: [] },
+  'one-shot': { exitsAfterMs: 1_000, completes: true },
+  'exiting at intervals': { exitsAfterMs: 15_000 },
+  unplaceable: {},
+} satisfies Record<string, ImageBehavior>;
+type Kind = keyof typeof behaviors;
+const kinds = Object.keys(behaviors) as Kind[];
+const BROKEN: readonly Kind[] = ['crashing after two seconds', 'never listening', 'unplaceable'];
+
+type Result = 'succeeded' | 'failed' | 'waiting';
+
+/** A stack whose service `app` works until `turn` is called. From then on, its new tasks are of the given kind. */
+class Scene extends OperationWorld {
+  readonly kind: Kind;
+
+  constructor(kind: Kind) {
+    super();
+    this.kind = kind;
+  }
+
+  get app() {
+    return this.named('app');
+  }
+
+  spec(image: string, options: Parameters<typeof service>[2] = {}): RequestedService {
+    // A service with a route must not complete.
+    return this.kind === 'one-shot' ? service('app', image, options) : routed('app', image, ['a.test/'], options);
+  }
+
+  prepare(options: Parameters<typeof service>[2] = {}): void {
+    expect(this.deploy([this.spec('app:1', options)]).State).toBe('succeeded');
+  }
+
+  prepareWithData(): void {
+    const Labels = {
+      'ruche.volume.affinity': 'require',
+      'ruche.backup.schedule': '@daily',
+      'ruche.backup.restore-command': 'load',
+    };
+    const Mounts = [{ Type: 'volume', Source: 'shop_data', Target: '/data' } as const];
+    this.prepare({ Labels, container: { Mounts }, UpdateConfig: { Order: 'stop-first' } });
+  }
+
+  turn(): void {
+    for (const image of ['app:1', 'app:2']) this.agents.setBehavior(image, behaviors[this.kind]);
+    if (this.kind === 'unplaceable')
+      for (const { ID } of [...this.view.list('node')]) this.setAvailability(ID, 'pause');
+  }
+
+  /** Turns when a move or a restore releases the replica for the last time. */
+  turnIn(phase: string): () => Result {
+    for (let second = 0; this.operation.Phase !== phase; second++) {
+      expect(second, this.operation.Error).toBeLessThan(60);
+      this.step();
+    }
+    this.turn();
+    return () => resultOf(this.operation.Phase, 'complete', ['failed']);
+  }
+
+  follow(kind: AwaitedChange['kind']): () => Result {
+    const change = { kind, version: this.app.Version.Index };
+    return () => changeProgress(this.view, this.app, change, this.now).state;
+  }
+
+  followDeployment(): () => Result {
+    return () =>
+      isInProgress(this.record.State) ? 'waiting' : resultOf(this.record.State, 'succeeded', [this.record.State]);
+  }
+
+  /** Stops the first replica as `docker kill` would. */
+  kill(): void {
+    this.agents.exit(this.assignedTask(this.app.ID), 137);
+  }
+
+  get unconverged(): string[] {
+    const source = { view: () => this.view, storeNow: () => this.now, leader: () => undefined };
+    const { Services } = runToCompletion(
+      assessCluster(source, {
+        probes: undefined,
+        own: undefined,
+        permissions: undefined,
+        accessWarnings: [],
+        environment: { now: this.now, sha256: String },
+      }),
+    );
+    return Services.Unconverged.map(({ Service }) => Service.Name);
+  }
+}
+
+function resultOf(state: string | undefined, success: string, failures: readonly string[]): Result {
+  if (state === success) return 'succeeded';
+  return failures.includes(state ?? '') ? 'failed' : 'waiting';
+}
+
+interface Operation {
+  /** Starts the operation, and returns a function that reads its result. */
+  start(scene: Scene): () => Result;
+  /** The broken kinds for which only a person or a client's timeout ends the wait. */
+  readonly waitsFor?: readonly Kind[];
+  /** The result for a one-shot service, if the operation needs a task that keeps running. */
+  readonly oneShot?: Result;
+}
+
+const operations: Record<string, Operation> = {
+  'a first deployment': {
+    start(scene) {
+      scene.turn();
+      scene.start([scene.spec('app:1')], { TimeoutSeconds: 60 });
+      return scene.followDeployment();
+    },
+  },
+  'a release': {
+    start(scene) {
+      scene.prepare();
+      scene.turn();
+      scene.start([scene.spec('app:2')], { TimeoutSeconds: 60 });
+      return scene.followDeployment();
+    },
+  },
+  'an update': {
+    start(scene) {
+      scene.prepare();
+      scene.turn();
+      scene.updateService(scene.app.ID, toImage('app:2'));
+      return () => resultOf(scene.app.UpdateStatus?.State, 'completed', ['paused', 'rollback_completed']);
+    },
+  },
+  'a restart': {
+    start(scene) {
+      scene.prepare();
+      scene.turn();
+      scene.commit(serviceRestart(scene.view, scene.app, scene.context).transaction);
+      return scene.follow('update');
+    },
+  },
+  'a restart that continues after failures': {
+    start(scene) {
+      scene.prepare({ UpdateConfig: { FailureAction: 'continue', Order: 'stop-first' } });
+      scene.turn();
+      scene.commit(serviceRestart(scene.view, scene.app, scene.context).transaction);
+      return scene.follow('update');
+    },
+  },
+  scaling: {
+    waitsFor: ['unplaceable'],
+    start(scene) {
+      scene.prepare();
+      scene.turn();
+      scene.updateService(scene.app.ID, toReplicas(2));
+      return scene.follow('scale');
+    },
+  },
+  rebalancing: {
+    start(scene) {
+      scene.prepare();
+      const move = { Task: scene.assignedTask(scene.app.ID).ID, To: scene.addNode().ID };
+      scene.commit(rebalanceStart(scene.view, scene.app, [move], scene.now));
+      scene.turn();
+      return () => resultOf(scene.app.Internal.Rebalance?.State, 'completed', ['failed', 'interrupted']);
+    },
+  },
+  'a move': {
+    start(scene) {
+      scene.prepareWithData();
+      scene.startMove('app');
+      return scene.turnIn('starting');
+    },
+  },
+  'a restore of files': {
+    start(scene) {
+      scene.prepareWithData();
+      scene.startRestore(scene.snapshot('app', 'files'));
+      return scene.turnIn('monitoring');
+    },
+  },
+  'a restore of a dump': {
+    oneShot: 'failed',
+    start(scene) {
+      scene.prepareWithData();
+      scene.startRestore(scene.snapshot('app', 'dump'));
+      return scene.turnIn('resuming');
+    },
+  },
+  'a recovery': {
+    waitsFor: BROKEN,
+    start(scene) {
+      scene.prepareWithData();
+      scene.startClusterRestore(scene.snapshot('app', 'files'));
+      scene.turn();
+      return () =>
+        scene.view.count('recovery') + unreadyServices(scene.view, scene.now).length === 0 ? 'succeeded' : 'waiting';
+    },
+  },
+  'the wait for an availability budget': {
+    waitsFor: BROKEN,
+    oneShot: 'waiting',
+    start(scene) {
+      scene.prepare({
+        Mode: { Replicated: { Replicas: 2 } },
+        Labels: { 'ruche.max-unavailable': '1' },
+        UpdateConfig: { Order: 'stop-first' },
+      });
+      scene.turn();
+      scene.kill();
+      return () =>
+        AvailabilityBudget.of(scene.view, scene.app, scene.now)?.obstacle([2]) === undefined ? 'succeeded' : 'waiting';
+    },
+  },
+};
+
+/** Checks a success against the tasks themselves, without the code under test. */
+function expectToWork(scene: Scene): void {
+  const hasProvenItself = ({ Status, Internal }: Task) =>
+    Status.State === 'running' ? scene.now - Internal.AppliedAt >= MONITOR_MS : Status.State === 'complete';
+  const slots = Map.groupBy(scene.tasks(scene.app.ID), ({ Slot }) => Slot);
+  expect(slots.size).toBe(scene.app.Spec.Mode?.Replicated?.Replicas ?? 1);
+  for (const tasks of slots.values()) expect(tasks.slice(-1).map(hasProvenItself)).toEqual([true]);
+  if (scene.kind !== 'one-shot') expect(scene.get('a.test/')).toMatch(/^app app:/);
+}
+
+describe.each(Object.entries(operations))('%s', (_name, { start, waitsFor = [], oneShot = 'succeeded' }) => {
+  const expectedFor = (kind: Kind): Result => {
+    if (kind === 'one-shot') return oneShot;
+    if (!BROKEN.includes(kind)) return 'succeeded';
+    return waitsFor.includes(kind) ? 'waiting' : 'failed';
+  };
+
+  test.each(
+    kinds.map((kind) => [kind, expectedFor(kind)] as const),
+  )('of a service that is %s: %s', (kind, expected) => {
+    const scene = new Scene(kind);
+    const result = start(scene);
+    const seconds = expected === 'waiting' ? 120 : MAX_SECONDS;
+    for (let second = 0; second < seconds && result() === 'waiting'; second++) scene.step();
+    expect(result()).toBe(expected);
+    if (expected === 'succeeded') expectToWork(scene);
+  });
+});
+
+test.each(kinds)('the status keeps reporting a service that is %s only if it is broken', (kind) => {
+  const scene = new Scene(kind);
+  scene.prepare();
+  scene.turn();
+  scene.kill();
+  scene.run(60);
+  for (let second = 0; second < 45; second++) {
+    scene.run(1);
+    expect(scene.unconverged).toEqual(BROKEN.includes(kind) ? ['shop_app'] : []);
+  }
+});
+
+describe('a worker that exits at intervals', () => {
+  const workers = (image: string) =>
+    service('worker', image, {
+      Mode: { Replicated: { Replicas: 4 } },
+      TaskTemplate: { RestartPolicy: { Condition: 'any' } },
+    });
+  const web = (image: string) =>
+    service('web', image, {
+      Mode: { Replicated: { Replicas: 2 } },
+      Labels: { 'ruche.update.canary': '1', 'ruche.update.promote': '3m' },
+    });
+
+  test.each([
+    ['unchanged', 0, 'succeeded'],
+    ['unchanged', 1, 'succeeded'],
+    ['changed', 0, 'succeeded'],
+    ['changed', 1, 'rolled-back'],
+  ])('is %s and exits with %i, so a release with a canary has %s', (change, exitCode, expected) => {
+    const world = new OperationWorld();
+    const isChanged = change === 'changed';
+    world.agents.setBehavior(isChanged ? 'worker:2' : 'worker:1', { exitsAfterMs: 8_000, exitCode });
+    expect(world.deploy([web('web:1'), workers('worker:1')]).State).toBe('succeeded');
+    expect(world.deploy([web('web:2'), workers(isChanged ? 'worker:2' : 'worker:1')]).State).toBe(expected);
+  });
+});
+
+describe('a one-shot service that has completed', () => {
+  const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data' } as const] };
+  const db = service('db', 'db:1', { container, Labels: { 'ruche.volume.affinity': 'require' } });
+  const Labels = { 'ruche.placement.with': 'shop_db' };
+  const seed = (image: string) => service('seed', image, { container, Labels, after: { db: 'started' } });
+
+  function deploySeed() {
+    const world = new OperationWorld();
+    for (const image of ['seed:1', 'seed:2']) world.agents.setBehavior(image, behaviors['one-shot']);
+    world.deploy([db, seed('seed:1')]);
+    return world;
+  }
+
+  test.each<[string, (world: OperationWorld) => unknown]>([
+    ['a move', (world) => world.startMove('db')],
+    ['a restore', (world) => world.startRestore(world.snapshot('db', 'files'))],
+    ['the restore of the cluster', (world) => world.startClusterRestore(world.snapshot('db', 'files'))],
+  ])('does not run again after %s', (name, start) => {
+    const world = deploySeed();
+    const [runs, [before]] = [world.taskIds('seed'), world.taskIds('db')];
+    start(world);
+    world.work(60);
+    expect(world.running(world.named('db').ID).map(({ ID }) => ID === before)).toEqual([false]);
+    expect(world.taskIds('seed')).toEqual(runs);
+    expect(unreadyServices(world.view, world.now)).toEqual([]);
+    if (name !== 'the restore of the cluster') expect(world.operation.Phase).toBe('complete');
+  });
+
+  test('is named by a restore of data from before its last run', () => {
+    const world = deploySeed();
+    const older = world.snapshot('db', 'files');
+    world.run(10);
+    world.deploy([db, seed('seed:2')]);
+    world.run(10);
+    const newer = world.snapshot('db', 'files');
+    const advice = [expect.stringContaining('docker service update --force shop_seed')];
+    expect(world.startRestore(older)).toEqual(advice);
+    world.work(60);
+    expect(world.startRestore(newer)).toEqual([]);
+    expect(world.startClusterRestore(older)).toEqual(advice);
+  });
+
+  test('is not run by a restart or a rollback, but by a forced update', () => {
+    const world = deploySeed();
+    world.deploy([db, seed('seed:2')]);
+    const runs = world.taskIds('seed');
+    expect(() => serviceRestart(world.view, world.named('seed'), world.context)).toThrow('it has completed');
+    expect(world.rollBack()).toMatchObject({ State: 'succeeded', Notes: [expect.stringContaining('shop_seed')] });
+    world.updateService(world.named('seed').ID, (spec) => ({ ...spec, Labels: { ...spec.Labels, team: 'data' } }));
+    world.changeLeader();
+    world.run(30);
+    expect([world.images.seed, world.taskIds('seed')]).toEqual(['seed:1', runs]);
+    world.updateService(world.named('seed').ID, (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 },
+    }));
+    world.run(30);
+    expect(world.taskIds('seed')).toHaveLength(runs.length + 1);
+  });
+
+  test('runs again after a rollback to a version that keeps running', () => {
+    const world = new OperationWorld();
+    world.agents.setBehavior('seed:2', behaviors['one-shot']);
+    for (const image of ['seed:1', 'seed:2']) world.deploy([db, seed(image)]);
+    world.rollBack();
+    expect(world.running(world.named('seed').ID)).toHaveLength(1);
+  });
+});
+
+test.each([
+  ['worked', 'failed'],
+  ['was already crashing', 'complete'],
+])('a client that %s crashes after the restore of a dump, whose phase is then %s', (before, phase) => {
+  const world = new OperationWorld();
+  const Labels = { 'ruche.backup.schedule': '@daily', 'ruche.backup.restore-command': 'load' };
+  const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data' } as const] };
+  world.deploy([service('db', 'db:1', { Labels, container }), service('web', 'web:1')]);
+  world.agents.setBehavior('web:1', behaviors['crashing after two seconds']);
+  if (before !== 'worked') world.agents.exit(world.assignedTask(world.named('web').ID), 1);
+  world.startRestore(world.snapshot('db', 'dump'));
+  world.work(90);
+  expect(world.operation.Phase).toBe(phase);
+});
+
+describe.each(['healthy', 'started'] as const)('with the condition %s, a worker with three attempts', (condition) => {
+  /** Replaces the database with one that needs 40 s to recover, and lets the worker exit from now on. */
+  function reboot() {
+    const world = new OperationWorld();
+    const TaskTemplate = { RestartPolicy: { Condition: 'on-failure', MaxAttempts: 3 } } as const;
+    world.deploy([service('db', 'db:1'), service('worker', 'worker:1', { TaskTemplate, after: { db: condition } })]);
+    world.run(600);
+    world.agents.setBehavior('db:1', condition === 'healthy' ? { startMs: 40_000 } : {});
+    world.agents.setBehavior('worker:1', behaviors['crashing after two seconds']);
+    for (const key of ['db', 'worker']) world.agents.exit(world.assignedTask(world.named(key).ID), 137);
+    world.run(45);
+    return { world, id: world.named('worker').ID };
+  }
+
+  test('uses none of them while its database recovers', () => {
+    const { world, id } = reboot();
+    world.agents.setBehavior('worker:1', {});
+    world.run(30);
+    expect(world.running(id)).toHaveLength(1);
+    expect(world.tasks(id).filter(({ Internal }) => Internal.IsRestart)).toEqual([]);
+  });
+
+  test('still gives up if it keeps failing afterward', () => {
+    const { world, id } = reboot();
+    world.run(200);
+    expect(world.live(id)).toEqual([]);
+  });
+});

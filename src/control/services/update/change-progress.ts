@@ -1,0 +1,85 @@
+import type { Instant } from '../../../base/index.ts';
+import { clockOffsetMs, desiredSlots, parseInstant, type Service } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import {
+  describeReplica,
+  describeWait,
+  isCleanExit,
+  isSettled,
+  isUp,
+  type ReplicaState,
+  replicasOf,
+} from '../../replicas/state/index.ts';
+import { describeMissingPrimary, isPaused, isReplicated, isRolling } from '../../replicas/tasks/index.ts';
+import { updateObstacle } from './budget.ts';
+import { describeFailedUpdate } from './failure.ts';
+
+/** A write of one service that a user waits for. */
+export interface AwaitedChange {
+  /** An `update` or a `rollback` replaces tasks. `scale` waits for no update or canary, so it accepts tasks of any version. */
+  readonly kind: 'update' | 'rollback' | 'scale';
+  /** The service's `Version.Index` after the write. */
+  readonly version: number;
+}
+
+interface Outcome {
+  readonly state: 'waiting' | 'succeeded' | 'failed';
+  /** What the change waits for, or why it has failed. */
+  readonly message?: string | undefined;
+}
+
+export interface ChangeProgress extends Outcome {
+  /** The number of replicas that are ready or have completed. */
+  readonly ready: number;
+  readonly desired: number;
+}
+
+/** Says whether a change of a service has succeeded. Reads all its tasks. */
+export function changeProgress(view: View, service: Service, change: AwaitedChange, now: Instant): ChangeProgress {
+  const since = (parseInstant(service.UpdatedAt) ?? 0) - clockOffsetMs(view);
+  const version = change.kind === 'scale' ? 'any' : 'current';
+  const { replicas, desired: eligible } = replicasOf(view, service, { since, now, version });
+  const desired = isReplicated(service) ? desiredSlots(service) : eligible;
+  const ready = replicas.filter(isUp).length;
+  const message = findInterruption(view, service, change);
+  if (message !== undefined) return { ready, desired, state: 'failed', message };
+  return { ready, desired, ...outcomeOf(view, service, change, replicas, desired) };
+}
+
+function findInterruption(view: View, service: Service, { kind, version }: AwaitedChange): string | undefined {
+  const status = service.UpdateStatus;
+  const isRolledBack = kind !== 'rollback' && status?.State.startsWith('rollback') === true;
+  if (!isPaused(service) && !isRolledBack)
+    return service.Version.Index === version ? undefined : 'another update has replaced this one';
+  const cause = describeFailedUpdate(view, service);
+  return cause.taskId === undefined ? cause.message : `${status?.Message} (${cause.message})`;
+}
+
+function outcomeOf(
+  view: View,
+  service: Service,
+  { kind }: AwaitedChange,
+  replicas: readonly ReplicaState[],
+  desired: number,
+): Outcome {
+  const replacesTasks = kind !== 'scale';
+  const wait = describeWait(view, replicas)?.message;
+  // The update decides how many failures it tolerates, and whether it rolls back.
+  if (replacesTasks && isRolling(service)) return { state: 'waiting', message: updateObstacle(service) ?? wait };
+  // With the failure action `continue`, an update completes although its tasks fail.
+  if (replacesTasks && service.UpdateStatus !== undefined && replicas.some((replica) => isDown(service, replica))) {
+    const shortfall = `only ${replicas.filter(isUp).length} of ${desired} tasks are ready`;
+    return { state: 'failed', message: `${service.UpdateStatus.Message}, but ${shortfall}${wait ? ` (${wait})` : ''}` };
+  }
+  const failed = replicas.find(({ state }) => state === 'failed');
+  if (failed !== undefined)
+    return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
+  if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
+  const missingPrimary = describeMissingPrimary(view, service);
+  return missingPrimary === undefined ? { state: 'succeeded' } : { state: 'waiting', message: missingPrimary };
+}
+
+function isDown(service: Service, replica: ReplicaState): boolean {
+  if (replica.state !== 'waiting') return replica.state === 'failed';
+  return !isSettled(replica) && !(replica.lastExit !== undefined && isCleanExit(service, replica.lastExit));
+}
