@@ -264,3 +264,11 @@ test('quarantines a stack whose revision cannot be read, and tries again later',
   expect(keys).toEqual(['stack:shop']);
   expect(loop.nextDeadline()).toBeGreaterThan(world.clock.now());
 });
+
+test('a manual rollback returns to the previous release, although the current one was scaled', () => {
+  const world = new StackWorld();
+  for (const image of ['web:1', 'web:2']) world.deploy([service('web', image)]);
+  world.updateService(world.named('web').ID, toReplicas(2));
+  world.run(10);
+  expect([world.rollBack().CopyOf, world.images.web]).toEqual([1, 'web:1']);
+});

@@ -24,7 +24,7 @@ import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { describeJobs } from './failure.ts';
-import { contentOf, latestRecord, servicesOfStack } from './find.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
 import { removedFirst } from './handover.ts';
 import { outageWarnings } from './outages.ts';
 import { portReleases } from './port-handover.ts';
@@ -231,10 +231,22 @@ function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord |
     if (record.Number > (rollback?.CopyOf ?? record.Number)) continue;
     const runsAsCopy = rollback?.State === 'succeeded' && rollback.CopyOf === record.Number;
     const isEligible = record.State === 'succeeded' && !runsAsCopy;
-    if (isEligible && !matchesRevision(view, stack.Spec.Name, contentOf(view, stack, record.Number))) return record;
+    if (isEligible && !isRunning(view, stack, record.Number)) return record;
     if (record.Origin === 'rollback' && record.State !== 'rolled-back') rollback = record;
   }
   return undefined;
+}
+
+/** Reports whether the services run a revision. Scaling them since its deployment does not make them another release. */
+function isRunning(view: View, stack: StoredStack, number: number): boolean {
+  const content = contentOf(view, stack, number);
+  if (number !== stack.Current || hasFailed(stack)) return matchesRevision(view, stack.Spec.Name, content);
+  const live = servicesOfStack(view, stack.Spec.Name);
+  const Services = content.Services.map((service) => {
+    const Mode = live.get(nameOfSpec(service.Spec))?.Spec.Mode;
+    return Mode === undefined ? service : { ...service, Spec: { ...service.Spec, Mode } };
+  });
+  return matchesRevision(view, stack.Spec.Name, { ...content, Services });
 }
 
 /**
