@@ -14,11 +14,10 @@ function waiting(Spec: TaskSpec = {}) {
 test('reports a start that keeps failing, and holds the report after the task has left', () => {
   const { clock, progress } = waiting();
   clock.time += STALLED_AFTER_MS - 1;
-  progress.fail(first, 'timed out');
   progress.begin(first, 'start', { Spec: {} } as TaskTemplate);
   expect(progress.problem()).toBeUndefined();
   clock.time += 1;
-  expect(progress.problem()).toBe('the node could not start a container within 20 s: timed out');
+  expect(progress.problem()).toBe('the node could not start a container within 20 s');
   progress.forget(first);
   clock.time += STALL_HOLD_MS - 1;
   expect(progress.problem()).toBeDefined();

@@ -15,7 +15,6 @@ type StartStep = 'create' | 'start';
 interface Attempt {
   readonly step: StartStep;
   readonly since: Instant;
-  readonly error?: string;
 }
 
 /** Detects that a node starts no containers, whatever the cause is. A node that is only busy still completes steps. */
@@ -43,11 +42,6 @@ export class StartProgress {
     if (step === 'start' || this.#stall?.step === step) this.#stall = undefined;
   }
 
-  fail(taskId: TaskId, error: string): void {
-    const attempt = this.#attempts.get(taskId);
-    if (attempt !== undefined) this.#attempts.set(taskId, { ...attempt, error });
-  }
-
   /** Records that a task no longer waits for its container to be created or started. */
   forget(taskId: TaskId): void {
     this.#attempts.delete(taskId);
@@ -63,10 +57,11 @@ export class StartProgress {
   /** Describes the stall, or returns `undefined` if there is none. Call it every few seconds. */
   problem(): string | undefined {
     const now = this.#clock.now();
-    for (const { step, since, error } of this.#attempts.values()) {
+    for (const { step, since } of this.#attempts.values()) {
       if (now - Math.max(since, this.#progressAt[step]) < STALLED_AFTER_MS) continue;
-      const summary = `the node could not ${step} a container within ${formatMs(STALLED_AFTER_MS)}`;
-      this.#stall = { step, text: error === undefined ? summary : `${summary}: ${error}`, until: now + STALL_HOLD_MS };
+      // All users see the conditions of a node, so the text must not quote the error of a task.
+      const text = `the node could not ${step} a container within ${formatMs(STALLED_AFTER_MS)}`;
+      this.#stall = { step, text, until: now + STALL_HOLD_MS };
       break;
     }
     return this.#stall !== undefined && now < this.#stall.until ? this.#stall.text : undefined;

@@ -517,7 +517,6 @@ export class TaskManager {
         const temporary = isRetryable(error);
         // An engine quotes the options of a mount that fails, and viewers can read the error but not the options.
         const text = maskPasswords(messageOf(error));
-        if (isStartStep) this.starts.fail(task.ID, text);
         this.#dispatch(entry, {
           kind: 'failed',
           token,

@@ -70,6 +70,15 @@ export function authorizeRestore(view: View, permissions: Permissions | undefine
   return { ...plan, spec: { ...plan.spec, Volumes } };
 }
 
+/** Requires the right to a volume's name. It precedes the plan, whose errors depend on the volume's existence and its users. */
+export function authorizeVolumeName(permissions: Permissions | undefined, name: string): void {
+  if (permissions === undefined || permissions.isAdmin || permissions.operates(undefined)) return;
+  const mayUse = (stack: string | undefined) =>
+    permissions.operates(stack) && (isNameOfStack(name, stack) || permissions.allowsIn(stack, `volume:${name}`));
+  if (!permissions.grants.some(({ Stack }) => mayUse(Stack)))
+    throw denied(`writing to ${name} requires the privilege volume:${name}, or a name that starts with STACK_`);
+}
+
 /** Requires the operator role for the owner of a volume, before a plan reveals anything about it. `stack` is the owner of a new one. */
 export function authorizeImport(
   view: View,
@@ -78,6 +87,7 @@ export function authorizeImport(
   stack: string | undefined,
 ): void {
   if (permissions === undefined || permissions.isAdmin) return;
+  authorizeVolumeName(permissions, name);
   const owners = Array.from(view.find('volumeRecord', 'volume', name), ({ Stack }) => Stack);
   if (stack !== undefined || owners.length === 0) owners.push(stack);
   if (!owners.every((owner) => permissions.operates(owner)))

@@ -77,7 +77,7 @@ export class AccessGate {
       : cause;
     if (identity === undefined || identity.permissions.viewsAllStacks) return error;
     const view = this.#ports.swarm.manager()?.view();
-    return view === undefined ? error : withoutHiddenNames(error, visibleView(view, identity.permissions));
+    return view === undefined ? error : withoutHiddenNames(error, view, identity.permissions);
   }
 
   async #serve(exchange: Exchange, next: () => Promise<ApiResponse>): Promise<ApiResponse> {

@@ -136,6 +136,16 @@ test('conflicts and shared networks do not name the objects of another stack', a
   }
 });
 
+test("an error does not name another stack's service that uses a secret in a route", async () => {
+  await api.root('POST', '/secrets/create', { Name: 'shop_users', Labels: inStack('shop'), Data: btoa('a:b') });
+  const route = { 'ruche.http.host': 'a.test', 'ruche.http.port': '80', 'ruche.http.basic-auth': 'secret:shop_users' };
+  const service = stackService('bank_web');
+  await api.root('POST', '/services/create', { ...service, Labels: { ...service.Labels, ...route } });
+  const { raw } = await api.send(operator, 'DELETE', '/secrets/shop_users');
+  expect(raw).toContain('is in use outside your stacks');
+  expect(raw).not.toContain('bank');
+});
+
 test('an operator is told which privilege another network needs, and other names stay unknown', async () => {
   await api.root('POST', '/networks/create', { Name: 'shared', Driver: 'overlay' });
   expect(await api.send(operator, 'GET', '/networks/shared')).toMatchObject({

@@ -11,7 +11,12 @@ import {
 } from '../../../control/index.ts';
 import { type BackupSnapshot, nameOf, newId, type Permissions, type VolumeRestore } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { authorizeRestore, authorizeSnapshot, isSnapshotVisible } from '../../access/backup-rules.ts';
+import {
+  authorizeRestore,
+  authorizeSnapshot,
+  authorizeVolumeName,
+  isSnapshotVisible,
+} from '../../access/backup-rules.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
@@ -79,6 +84,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix));
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeSnapshot(view, identity?.permissions, snapshot);
+    if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
     const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
     const plan = planRestore(view, { snapshots, node, name: request.Name, volumes: request.Volumes });
     return authorizeRestore(view, identity?.permissions, plan);

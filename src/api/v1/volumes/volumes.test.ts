@@ -214,7 +214,8 @@ describe('an import', () => {
 
   test.each([
     ['name=blog_new&stack=blog&node=vm', 403],
-    ['name=blog_data&stack=shop&node=vm', 400],
+    ['name=blog_data&stack=shop&node=vm', 403],
+    ['name=blog_new&stack=shop&node=vm', 403],
     ['name=loose&node=vm', 403],
     ['name=shop_keys', 403],
     ['name=shop_shared', 403],

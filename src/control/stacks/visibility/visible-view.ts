@@ -70,15 +70,15 @@ export function hasHiddenContainers(permissions: Permissions | undefined): boole
   return permissions !== undefined && !permissions.viewsAllStacks && !permissions.allows('containers');
 }
 
-/** Returns an error about a conflict without the names and IDs of the objects that are not in the view `visible`. */
-export function withoutHiddenNames(error: unknown, visible: View): unknown {
+/** Returns an error about a conflict without the names and IDs of the objects that the permissions do not cover. */
+export function withoutHiddenNames(error: unknown, view: View, permissions: Permissions): unknown {
   if (!(error instanceof RucheError)) return error;
-  const message = anonymousMessage(error, visible);
+  const message = anonymousMessage(error, view, visibleView(view, permissions));
   const { code, kind, retryable } = error;
   return message === undefined ? error : new RucheError({ code, kind, retryable, message });
 }
 
-function anonymousMessage({ code, params }: RucheError, visible: View): string | undefined {
+function anonymousMessage({ code, params, message }: RucheError, view: View, visible: View): string | undefined {
   const hasId = (table: TableName, id: unknown) => visible.get(table, String(id)) !== undefined;
   const hasName = (table: TableName, name: unknown) => visible.byName(table, String(name)).length > 0;
   if (code === 'port-in-use' && !hasId('service', params.id))
@@ -89,6 +89,13 @@ function anonymousMessage({ code, params }: RucheError, visible: View): string |
     return `subnet ${params.subnet} overlaps a network outside your stacks: choose another subnet`;
   if (code === 'vxlan-id-in-use' && !hasName('network', params.network))
     return `VXLAN ID ${params.id} is already used by a network outside your stacks: choose another ID`;
+  if (code === 'route-secret-in-use' && !hasName('service', params.service))
+    return `secret '${params.name}' is in use outside your stacks`;
+  if (code === 'move-impossible' || code === 'restore-impossible') {
+    // Any replica that shares the volume can be the reason. The request has only names that the user may use.
+    const isHidden = (word: string) => view.byName('service', word).length > 0 && !hasName('service', word);
+    return message.split(/[^\w-]+/).some(isHidden) ? 'a service that you do not operate uses the volume' : undefined;
+  }
   if (code !== 'object-in-use') return undefined;
   const services = String(params.services).split(', ');
   const own = services.filter((name) => hasName('service', name));
