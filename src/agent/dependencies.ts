@@ -30,6 +30,8 @@ export interface AgentLog {
 /** A host-mode port on one address of the node, or on all of them. */
 export interface HostPortBinding extends PortConfig {
   readonly HostIp?: string;
+  /** Set if the service has the label `ruche.ports.yield`. */
+  readonly Yields?: true;
 }
 
 export interface ContainerWithDevices {

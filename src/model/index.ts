@@ -26,6 +26,7 @@ export {
   type User,
 } from './access/kinds.ts';
 export { Permissions } from './access/permissions.ts';
+export { markPortClaims, yieldsPorts } from './access/port-claims.ts';
 export { isConfined, narrowGrants, type TokenScope, tokenScopeSchema } from './access/token-scope.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export {
@@ -687,6 +688,7 @@ export {
   endedOnItsOwn,
   exitCodeOf,
   interruptionMessages,
+  isStopping,
   LOG_SIGNATURE_LABEL,
   MOVED_MESSAGE,
   NO_SERVICE,
@@ -700,6 +702,7 @@ export {
   runningSince,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
+  SLOW_STOP_MS,
   TASK_ID_LABEL,
   TASK_LABEL,
   TASK_NAME_LABEL,

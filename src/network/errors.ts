@@ -59,6 +59,11 @@ export const networkError = defineErrors({
         ? `no free ${protocol} port is available to publish on this node`
         : `port ${port}/${protocol} is already in use on this node by another process or service: run \`ss -lnp\` to find the process`,
   },
+  'host-port-of-program': {
+    kind: 'conflict',
+    message: ({ port }: { port: string }) =>
+      `a program of this node has used port ${port} in the last hour: publish another port, or ask an administrator for the privilege port`,
+  },
   'host-address-port-in-use': {
     kind: 'conflict',
     message: ({ address, ports }: { address: string; ports: string }) =>

@@ -49,6 +49,8 @@ export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCKER_TABLE, DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { hostAddressFor, NAME_SERVER, SUBSTITUTE_CLIENTS } from './plan/uplink.ts';
 export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace, VXLAN6_OVERHEAD } from './plan/wireguard.ts';
+export { programPortScanner } from './ports/listeners.ts';
+export { ProgramPorts } from './ports/program-ports.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
 export { ReconcileLoop } from './reconcile-loop.ts';
 export { ConnectionResetter } from './resets/resetter.ts';

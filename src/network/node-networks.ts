@@ -65,6 +65,7 @@ export class NodeNetworks {
     this.#state.records = records;
     this.#hasRecords = true;
     this.#state.nodeId = nodeId;
+    this.#options.programPorts?.start();
     this.#reconciler.update();
   }
 
@@ -96,6 +97,7 @@ export class NodeNetworks {
   /** Stops reconciling until the next `setRecords` call. The kernel state stays in place. */
   close(): void {
     this.#reconciler.close();
+    this.#options.programPorts?.stop();
   }
 
   /** Repairs changes that other processes made in these namespaces (by default, all). */
@@ -119,6 +121,7 @@ export class NodeNetworks {
     const { hostLock, isNftMissing } = this.#options;
     await this.#state.restore();
     await this.waitForIngressRelease(requestedPorts, signal);
+    await this.checkProgramPorts(taskId, requestedPorts);
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
     if (networks.length === 0 || isNftMissing) {
       const path = await this.#createNamespace(taskId);
@@ -173,6 +176,14 @@ export class NodeNetworks {
     const isHeld = (port: PortConfig) => this.#state.ports.owners.get(portKey(port)) === INGRESS_OWNER;
     const timing = { timeoutMs: INGRESS_RELEASE_TIMEOUT_MS, intervalMs: INGRESS_RELEASE_POLL_MS, signal };
     await poll(clock, timing, () => !ports.some(isHeld));
+  }
+
+  /** Rejects if a task would get a port that it must leave to a program of the host. */
+  async checkProgramPorts(taskId: TaskId, ports: readonly HostPortConfig[]): Promise<void> {
+    const yielding = ports.filter(({ Yields, PublishedPort }) => Yields && PublishedPort);
+    if (yielding.length === 0 || this.#state.allocations.hostPorts.has(taskId)) return;
+    const [port] = (await this.#options.programPorts?.among(yielding.map(portKey))) ?? [];
+    if (port !== undefined) throw networkError('host-port-of-program', { port });
   }
 
   async unpublish(taskId: TaskId): Promise<void> {
@@ -265,7 +276,9 @@ export class NodeNetworks {
 
   /** Frees a standalone container's ports immediately, and then removes its namespace and its links to `networks`. */
   async removeSandbox(id: TaskId, networks: readonly NetworkId[]): Promise<void> {
-    const { kernel, owner } = this.#options;
+    const { kernel, owner, programPorts } = this.#options;
+    // The container may be restarting.
+    programPorts?.remember(this.#state.allocations.hostPorts.get(id)?.map(portKey) ?? []);
     this.#state.allocations.release(id);
     try {
       await this.release(id);

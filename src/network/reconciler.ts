@@ -3,6 +3,7 @@ import {
   MAX_UNREACHABLE_PEERS,
   type NetworkId,
   type NodeId,
+  portKey,
   type TaskId,
   type UnreachablePeers,
 } from '../model/index.ts';
@@ -23,6 +24,7 @@ import { planNode, watchedPlan } from './plan/plan.ts';
 import { isEncrypted } from './plan/wireguard.ts';
 import { planWithoutNft, relayWithHostPorts } from './plan/without-nft.ts';
 import { IngressPorts } from './ports/ingress-ports.ts';
+import type { ProgramPorts } from './ports/program-ports.ts';
 import { ReconcileLoop } from './reconcile-loop.ts';
 import { resetFormerPrimaries } from './resets/former-primaries.ts';
 import { type LostTaskOptions, LostTaskResets } from './resets/lost-tasks.ts';
@@ -70,6 +72,8 @@ export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAlloca
   /** Detects changes that other processes make. */
   readonly watch: Pick<KernelWatch, 'expect' | 'resume' | 'close' | 'namespaces'>;
   readonly netd: Pick<NetdSupervisor, 'mayBeRunning' | 'configure' | 'bindPorts' | 'stop' | 'close'>;
+  /** Undefined on a simulated host. */
+  readonly programPorts?: Pick<ProgramPorts, 'start' | 'stop' | 'remember' | 'among'>;
   /** The host's firewall, which other software also manages. */
   readonly firewall: Pick<Firewall, 'isPresent' | 'open' | 'close' | 'remove'>;
   /** Undefined if the host has no WireGuard. The scheduler then places no task here that needs encryption. */
@@ -300,10 +304,21 @@ export class NetworkReconciler {
     await state.restore();
     const tunnels = await this.#options.tunnelKeys?.rotate(localTunnelKeys(state.records.values(), state.nodeId));
     state.reclaimPortsOfRunningTasks();
-    const desired = await this.#ingressPorts.reserve(state.desired(tunnels));
+    // Both are read before the scan, because the records can change during it.
+    const [requested, yielding] = [state.desired(tunnels), this.#newYieldingPorts()];
+    const withheld = yielding.length === 0 ? [] : await this.#options.programPorts?.among(yielding);
+    const desired = await this.#ingressPorts.reserve(requested, withheld);
     if (this.portConflicts.length > 0) this.#loop.requeueAfter(PORT_CONFLICT_RETRY_MS);
     else this.#loop.cancelRequeue();
     return desired;
+  }
+
+  /** Returns the ingress ports of the services with `ruche.ports.yield` that this node does not publish yet. */
+  #newYieldingPorts(): string[] {
+    const ports: string[] = [];
+    for (const record of this.#state.records.values())
+      if (record.Kind === 'service' && record.YieldsPorts) ports.push(...record.Ports.map(portKey));
+    return ports.filter((port) => !this.#ingressPorts.has(port));
   }
 
   /**

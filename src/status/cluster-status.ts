@@ -36,6 +36,7 @@ import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { stackProblems } from './stacks.ts';
 import { statusProblems } from './status-problems.ts';
+import { stoppingTaskWarnings } from './stopping-tasks.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
 
@@ -104,6 +105,7 @@ export function* assessCluster(
       ...deliveries,
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
       ...stacks,
+      ...stoppingTaskWarnings(view, permissions, manager.storeNow()),
       ...backups.problems,
       ...backups.notes,
       ...cron.problems,

@@ -44,6 +44,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   StartBy: 3,
   HasSlot: true,
   LeaveBy: 4,
+  StoppingSince: 9,
   MoveTo: nodeId,
   Attachment: { Network, ContainerID: 'container1' },
   ByUpdate: true,

@@ -59,7 +59,7 @@ function withFixedShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, fi
 /** Returns a task's `Internal` field with a new revision and `AppliedAt`. Most tasks get a fixed object shape. */
 export function internalRow(internal: TaskInternal, Revision: number, AppliedAt: number): TaskInternal {
   const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
-  const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy;
+  const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy ?? internal.StoppingSince;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
   const readiness = internal.FirstUnreadyAt ?? internal.LastUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
   if (

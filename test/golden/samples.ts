@@ -193,6 +193,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       StartBy: NOW,
       HasSlot: true,
       LeaveBy: NOW,
+      StoppingSince: NOW,
       MoveTo: nodeId,
       Attachment: { Network: networkId, ContainerID: containerId, Names: ['shell'] },
       ByUpdate: true,

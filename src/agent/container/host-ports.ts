@@ -1,5 +1,12 @@
 import type { ContainerCreate, ContainerInspect } from '../../engine/index.ts';
-import { type PortConfig, portKey, publishAddressesOf, TASK_ID_LABEL, type TaskTemplate } from '../../model/index.ts';
+import {
+  type PortConfig,
+  portKey,
+  publishAddressesOf,
+  TASK_ID_LABEL,
+  type TaskTemplate,
+  yieldsPorts,
+} from '../../model/index.ts';
 import type { HostPortBinding } from '../dependencies.ts';
 
 /** The values that an engine reports for a port that is published on all addresses. */
@@ -12,7 +19,7 @@ const ALL_ADDRESSES: readonly string[] = ['', '0.0.0.0', '::'];
  *   The status has no addresses, so those always come from the spec.
  */
 export function hostPorts(
-  template: Pick<TaskTemplate, 'Spec' | 'EndpointSpec'> | undefined,
+  template: Pick<TaskTemplate, 'Spec' | 'EndpointSpec' | 'ServiceLabels'> | undefined,
   reported: readonly PortConfig[] = [],
 ): readonly HostPortBinding[] {
   const ports = (template?.EndpointSpec?.Ports ?? []).filter(({ PublishMode }) => PublishMode === 'host');
@@ -31,7 +38,8 @@ export function hostPorts(
       const addresses = addressesOf(port);
       return addresses.length === 0 ? [port] : addresses.map((HostIp) => ({ ...port, HostIp }));
     })
-    .map(withNumber);
+    .map(withNumber)
+    .map((binding) => (yieldsPorts(template?.ServiceLabels) ? { ...binding, Yields: true } : binding));
 }
 
 function targetKey({ Protocol = 'tcp', TargetPort }: PortConfig): string {

@@ -1,6 +1,6 @@
 import type { RequestOptions } from 'node:https';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';
 import { routeLabels } from '../../../test/support/ingress/records.ts';
 
 let api: AccessApi;
@@ -33,6 +33,8 @@ const Mounts = Array.from({ length: 20 }, (_, at) => ({
   VolumeOptions: { Labels: { 'com.docker.stack.namespace': 'shop' } },
 }));
 
+const slowHook = { 'ruche.hook.pre-stop': '[{"Cmd":["true"]}]', 'ruche.hook.pre-stop.timeout': '500h' };
+
 test.for([
   ['replicas', 'stack-tasks', service('shop_x', 1_001)],
   ['completions', 'stack-tasks', { ...service('shop_x', 1), Mode: { ReplicatedJob: { TotalCompletions: 5_000 } } }],
@@ -40,6 +42,13 @@ test.for([
   ['a large spec', 'stack-tasks', service('shop_x', 200, { Env: [`A=${'a'.repeat(100_000)}`] })],
   ['volumes for each replica', 'stack-tasks', service('shop_x', 900, { Mounts })],
   ['addresses', 'stack-addresses', { ...service('shop_x', 300), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }],
+  ['a grace period', 'stop-time', service('shop_x', 1, { StopGracePeriod: 601e9 })],
+  ['a hook', 'stop-time', service('shop_x', 1, { Labels: slowHook })],
+  [
+    'a drain timeout',
+    'stop-time',
+    { ...service('shop_x', 1), Labels: { ...inStack('shop'), 'ruche.drain.timeout': '1h' } },
+  ],
   ['unlimited processes', 'task-pids', service('shop_x', 1, {}, { Resources: { Limits: { Pids: -1 } } })],
 ] as const)('an operator cannot exceed a default limit with %s', async ([, limit, spec]) => {
   expect((await create(spec)).raw).toContain(`ruche.limits.${limit}`);
@@ -104,4 +113,29 @@ test('the hashes in the new secrets of a deployment count', async () => {
   }));
   const { raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/deploy?dry-run=true', { Services, Secrets });
   expect(raw).toContain('600 hashed passwords');
+});
+
+test('a service keeps a long grace period that an administrator gave it, but cannot get a longer one', async () => {
+  await api.root('POST', '/services/create', service('shop_slow', 1, { StopGracePeriod: 3_600e9 }));
+  const update = async (StopGracePeriod: number) => {
+    const { Version } = await api.root('GET', '/services/shop_slow');
+    const path = `/services/shop_slow/update?version=${Version.Index}`;
+    return (await api.send(operator, 'POST', path, service('shop_slow', 2, { StopGracePeriod }))).status;
+  };
+  expect([await update(3_600e9), await update(3_601e9)]).toEqual([200, 403]);
+});
+
+test("an operator's new port yields to the programs of the nodes, and the operator cannot undo that", async () => {
+  const spec = { ...service('shop_x', 1), EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 15_000 }] } };
+  const stored = () => api.root('GET', '/services/shop_x');
+  const yieldsAfterUpdate = async (user: RequestOptions) => {
+    const path = `/services/shop_x/update?version=${(await stored()).Version.Index}`;
+    expect((await api.send(user, 'POST', path, spec)).status).toBe(200);
+    return (await stored()).Spec.Labels['ruche.ports.yield'];
+  };
+  await create(spec);
+  expect((await stored()).Spec.Labels['ruche.ports.yield']).toBe('true');
+  expect(await yieldsAfterUpdate(operator)).toBe('true');
+  const granted = await api.user('greta', { Role: 'operator', Stack: 'shop', Allow: ['port:15000'] });
+  expect(await yieldsAfterUpdate(granted)).toBeUndefined();
 });

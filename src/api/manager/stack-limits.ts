@@ -4,12 +4,14 @@
  * Only a change that increases the usage is refused. A stack that is above a limit, because of an upgrade or an
  * administrator, can therefore still be deployed and scaled down.
  */
+import { formatMs } from '../../base/index.ts';
 import { addressUsage, findRouteSecret, networksOfService, stackOf } from '../../control/index.ts';
 import {
   autoscalePolicy,
   type BasicAuthUser,
   dataMounts,
   desiredReplicas,
+  drainPolicy,
   encodeJson,
   httpRoutes,
   isJob,
@@ -20,9 +22,11 @@ import {
   type Permissions,
   ProxyLoad,
   parsePasswordFile,
+  preStopTimeoutMs,
   type Secret,
   type ServiceSpec,
   serviceModeKind,
+  stopGraceMs,
   taskNetworks,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -85,7 +89,28 @@ export function checkStackLimits(view: View, before: readonly ServiceSpec[], aft
       `the pids limit of service ${excessive.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids')}`,
     );
 
+  checkStopDelays(view, before, after);
   checkProxyLoad(view, before, after);
+}
+
+/** The settings that keep a task running after its node was drained or its service removed, in milliseconds. */
+const stopDelays: Readonly<Record<string, (spec: ServiceSpec) => number>> = {
+  // It also limits the wait for open HTTP requests.
+  'the stop grace period': ({ TaskTemplate }) => stopGraceMs(TaskTemplate?.ContainerSpec ?? {}),
+  'ruche.hook.pre-stop.timeout': ({ TaskTemplate }) => preStopTimeoutMs(TaskTemplate?.ContainerSpec),
+  'ruche.drain.timeout': (spec) => drainPolicy(spec).timeoutMs,
+};
+
+/** A service keeps the delays that it has. A new one can have those of an empty spec, even if the limit is lower. */
+function checkStopDelays(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
+  const limitMs = labelValue(view.cluster()?.Spec ?? {}, 'ruche.limits.stop-time');
+  const earlier = new Map(before.map((spec) => [spec.Name, spec]));
+  for (const spec of after)
+    for (const [setting, delayOf] of Object.entries(stopDelays))
+      if (delayOf(spec) > Math.max(limitMs, delayOf(earlier.get(spec.Name) ?? {})))
+        throw denied(
+          `${setting} of service ${spec.Name} must be at most ${formatMs(limitMs)}; ${advice('ruche.limits.stop-time')}`,
+        );
 }
 
 function checkProxyLoad(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {

@@ -1,7 +1,7 @@
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { sizeType } from './option-types.ts';
 import type { LabelRule } from './rule.ts';
-import { wholeNumberType } from './value-types.ts';
+import { positiveDurationType, wholeNumberType } from './value-types.ts';
 
 const MAX_STACK_TASKS = 10_000_000;
 /** The largest value that the kernel accepts for a cgroup. */
@@ -29,6 +29,14 @@ export const limitLabels = {
     type: sizeType,
     default: '20g',
     description: 'Sets the total size of the images and project files that an operator can upload for one stack.',
+  },
+  'ruche.limits.stop-time': {
+    ...limit,
+    level: LEVEL_0_5,
+    type: positiveDurationType,
+    default: '10m',
+    description:
+      'Sets the longest stop grace period, pre_stop timeout and drain timeout that an operator can choose. A task that has been stopping for longer is a problem in the status.',
   },
   'ruche.limits.task-pids': {
     ...limit,

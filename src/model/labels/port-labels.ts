@@ -1,6 +1,6 @@
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
-import { type LabelType, wholeNumberType } from './value-types.ts';
+import { choiceType, type LabelType, wholeNumberType } from './value-types.ts';
 
 const MAX_PORT = 65_535;
 const MAX_RANGES = 100;
@@ -28,6 +28,14 @@ const portRangesType: LabelType<readonly PortRange[]> = {
 };
 
 export const portLabels = {
+  'ruche.ports.yield': {
+    scope: 'service',
+    type: choiceType(['true']),
+    level: LEVEL_0_5,
+    privilege: 'none',
+    description:
+      'Keeps a node from publishing a port that one of its programs has used in the last hour. Ruche sets it when an operator adds a port without the privilege port.',
+  },
   'ruche.limits.ports': {
     scope: 'cluster',
     type: portRangesType,

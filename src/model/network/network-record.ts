@@ -142,6 +142,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly Balance: BalancingAlgorithm;
   /** The ports that every node publishes. Only used in the ingress network. */
   readonly Ports: readonly PublishedPortRecord[];
+  /** Set in the ingress network if the service has the label `ruche.ports.yield`. */
+  readonly YieldsPorts?: true;
   /** The service's HTTP routes, if it has any. Only set in the ingress network. */
   readonly Routes?: readonly HttpRoute[];
 }

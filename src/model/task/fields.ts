@@ -1,4 +1,4 @@
-import { type Feature, type FeatureLevel, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Task, TaskInternal, TaskStatus } from './task.ts';
 
 /*
@@ -53,6 +53,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   StartBy: LEVEL_0_4,
   HasSlot: LEVEL_0_4,
   LeaveBy: LEVEL_0_4,
+  StoppingSince: LEVEL_0_5,
   MoveTo: LEVEL_0_4,
   Attachment: LEVEL_0_4,
   ByUpdate: LEVEL_0_4,

@@ -12,13 +12,16 @@ import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/serv
 import type { TaskTemplate } from '../task-template/task-template.ts';
 import { taskFeatures } from './fields.ts';
 import { probeProblem } from './probes.ts';
-import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
+import { isStopping, NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
 
 /** The store's `TaskIndex` also indexes tasks by service, slot and node, because those are hot paths. */
-export const taskKind: Kind<Task, 'startAfter'> = {
+export const taskKind: Kind<Task, 'startAfter' | 'is'> = {
   level: LEVEL_0_4,
   features: taskFeatures,
-  indexes: { startAfter: (task) => task.Internal.StartAfter },
+  indexes: {
+    startAfter: (task) => task.Internal.StartAfter,
+    is: (task) => (task.Internal.StoppingSince !== undefined && isStopping(task) ? 'slowToStop' : undefined),
+  },
   requiredFields: Type.Union(
     [
       Type.Object({ ServiceID: Type.String({ minLength: 1 }), Slot: Type.Number() }),

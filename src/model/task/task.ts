@@ -125,6 +125,8 @@ export interface TaskInternal extends InternalMeta {
    * rebalanced. On a drained node, it stops at this store time at the latest.
    */
   readonly LeaveBy?: Instant;
+  /** The store time at which the task was asked to stop. It is set only once the stop has taken `SLOW_STOP_MS`. */
+  readonly StoppingSince?: Instant;
   /** For a replacement that a rebalancing or the move of a volume created: the node that the scheduler tries first. */
   readonly MoveTo?: NodeId;
   /** Set if the task attaches a standalone container to one network. Such a task belongs to no service. */
@@ -171,6 +173,14 @@ export function observedAt({ Status, Internal }: Task, state: TaskState, now: In
 /** Returns the store time at which the task was first seen running, even if it has stopped, or `undefined` if never. */
 export function runningSince({ Status, Internal }: Task): Instant | undefined {
   return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
+}
+
+/** Most tasks stop within seconds. The status mentions one that takes this long, even within its grace period. */
+export const SLOW_STOP_MS = 60_000;
+
+/** Reports whether a task is to stop, but may still have a process. */
+export function isStopping({ DesiredState, Status: { State } }: Task): boolean {
+  return (DesiredState === 'shutdown' || DesiredState === 'remove') && (State === 'starting' || State === 'running');
 }
 
 /** Returns the store time at which a task was created. `offsetMs` is needed if the task has only a timestamp. */

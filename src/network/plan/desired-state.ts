@@ -88,6 +88,8 @@ export interface LocalAllocations {
 export interface HostPortConfig extends PortConfig {
   /** The IPv4 address of the host on which the port is published. Defaults to all addresses. */
   readonly HostIp?: string;
+  /** Set if the port must not be one that a program of the host has used recently. */
+  readonly Yields?: true;
   /** The first and last port from which a free one is chosen. */
   readonly Range?: readonly [number, number];
 }

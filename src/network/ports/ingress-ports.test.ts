@@ -14,6 +14,15 @@ const port = (published: number): PublishedPort => ({
 });
 const publishing = (...numbers: readonly number[]) => demoDesiredState(demoNetwork({ published: numbers.map(port) }));
 
+test('does not bind a withheld port, although it is free', async () => {
+  const reservations = new PortReservations(async () => []);
+  const ports = new IngressPorts(reservations, () => undefined);
+  const { networks } = await ports.reserve(publishing(8080, 15_000), ['tcp/15000']);
+  expect(networks[0]?.published).toEqual([port(8080)]);
+  expect([...reservations.owners.keys()]).toEqual(['tcp/8080']);
+  expect(ports.conflicts).toEqual(['tcp/15000']);
+});
+
 test('does not publish a port while a host process is using it', async () => {
   const hostPorts = new Set(['tcp/22']);
   const reservations = new PortReservations(async (desired) =>

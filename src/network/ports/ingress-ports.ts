@@ -25,15 +25,25 @@ export class IngressPorts {
     return this.#conflicts;
   }
 
-  /** Reserves the published ports and releases all others. Returns the desired state without the conflicting ports. */
-  async reserve(state: DesiredNetworks): Promise<DesiredNetworks> {
+  /** Reports whether the node publishes a port such as `tcp/8080`. */
+  has(port: string): boolean {
+    return this.#reserved.has(port);
+  }
+
+  /**
+   * Reserves the published ports and releases all others. Returns the desired state without the conflicting ports.
+   *
+   * @param withheld Ports that conflict even if they are free at the moment.
+   */
+  async reserve(state: DesiredNetworks, withheld: readonly string[] = []): Promise<DesiredNetworks> {
     const desired = new Set([
       ...state.networks.flatMap(({ published = [] }) => published.map(portName)),
       ...relayedPorts(state),
     ]);
     this.#reservations.release([...this.#reserved].filter((port) => !desired.has(port)));
     this.#reserved = new Set([...this.#reserved].filter((port) => desired.has(port)));
-    const conflicts = await this.#reservations.reserve(INGRESS_OWNER, [...desired]);
+    const refused = desired.intersection(new Set(withheld));
+    const conflicts = refused.union(await this.#reservations.reserve(INGRESS_OWNER, [...desired.difference(refused)]));
     const before = this.#conflicts;
     this.#conflicts = [...conflicts];
     if (this.#conflicts.join() !== before.join())

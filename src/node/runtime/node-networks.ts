@@ -19,10 +19,13 @@ import {
   NetworkNamespaces,
   NodeNetworks,
   type NodeNetworksOptions,
+  ProgramPorts,
   probeAddress,
+  programPortScanner,
   type RunWithInput,
   TunnelKeys,
 } from '../../network/index.ts';
+import { readIfExists, replaceFile } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 
 /** A command that takes longer than this is considered hung. */
@@ -44,6 +47,8 @@ export interface OpenNetworksOptions {
   readonly owner: string;
   /** The directory in which the next daemon finds the helper processes' sockets. */
   readonly runDirectory: string;
+  /** The directory for what must survive a reboot. Without it, the ports of the host's programs are not tracked. */
+  readonly stateDirectory?: string;
   /** The addresses at which ports are published, in addition to loopback. If empty, all addresses are used. */
   readonly publishAddresses?: readonly string[];
   readonly clock: Clock;
@@ -76,7 +81,17 @@ const noopFirewall: NodeNetworksOptions['firewall'] = {
 
 /** Sets up this node's networking in the host's kernel. */
 export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
-  const { run, owner, runDirectory, publishAddresses = [], clock, log, loadAllocations, tunnelKeys } = options;
+  const {
+    run,
+    owner,
+    runDirectory,
+    stateDirectory,
+    publishAddresses = [],
+    clock,
+    log,
+    loadAllocations,
+    tunnelKeys,
+  } = options;
   const namespaces = new NetworkNamespaces((file, args) => run(file, args, COMMAND_TIMEOUT_MS));
   const list = options.list ?? (() => namespaces.list());
   const runWithInput = withInput(run);
@@ -112,6 +127,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     hasTproxy,
     isNftMissing,
     probe: probeAddress,
+    ...(stateDirectory !== undefined && { programPorts: openProgramPorts(stateDirectory, options) }),
     resetter: new ConnectionResetter({ owner, run: runWithInput, hasNamespace: (name) => namespaces.has(name), log }),
   };
   const settings = { owner, publishAddresses, hostRoutes, externalLinks, dockerBridges, loadAllocations, tunnelKeys };
@@ -127,6 +143,17 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     unreachablePeers: () => networks.unreachablePeers(),
   };
   return { networks, status, kernel, nameServer: NAME_SERVER, run: runWithInput, list };
+}
+
+function openProgramPorts(stateDirectory: string, { run, clock, log }: OpenNetworksOptions): ProgramPorts {
+  const path = join(stateDirectory, 'program-ports');
+  return new ProgramPorts({
+    scan: programPortScanner((command) => withInput(run)(command, '')),
+    load: async () => (await readIfExists(path))?.match(/\S+/g) ?? [],
+    save: (ports) => replaceFile(path, ports.map((port) => `${port}\n`).join('')),
+    clock,
+    log,
+  });
 }
 
 /** Returns the ranges that this host reaches directly, in CIDR notation. */

@@ -28,6 +28,7 @@ import {
 } from '../tasks/index.ts';
 import { hasDrainError } from './blocked-drain.ts';
 import { decideRestart, isInvalidNode } from './decide.ts';
+import { SlowStops } from './slow-stops.ts';
 
 /**
  * Creates the loop that replaces tasks that have terminated or lost their node, and starts delayed tasks. Deadlines are
@@ -44,6 +45,8 @@ export function restartLoop(): Loop {
   const shortenedTimeouts = new Worklist<ServiceId>('restart');
   /** Tasks on drained nodes that are waiting for their replacement to run. */
   const migrating = new Dependents<TaskId>();
+
+  const slowStops = new SlowStops();
 
   const trackMigration = (task: Task) => migrating.set(task.ID, [slotKeyOf(task), task.ServiceID, task.NodeID ?? '']);
 
@@ -68,6 +71,7 @@ export function restartLoop(): Loop {
   };
 
   const markChanged = (changed: Changed) => {
+    slowStops.markChanged(changed);
     if (migrating.size > 0 || (changed.table === 'task' && changed.after?.Internal.LeaveBy !== undefined))
       markMigrating(changed);
     if (changed.table === 'node' && isInvalidNode(changed.after) && becameInvalid(changed.before, changed.after))
@@ -140,6 +144,7 @@ export function restartLoop(): Loop {
     // Find the tasks that have terminated, are delayed, or whose node was deleted.
     yield* eachInSteps(view.list('task'), (task) => {
       if (isLive(task)) markTask(task);
+      else slowStops.markTask(task);
       if (isMigrating(task)) {
         trackMigration(task);
         tasks.mark(task.ID);
@@ -151,7 +156,7 @@ export function restartLoop(): Loop {
   return {
     name: 'restart',
     start(view) {
-      for (const list of [tasks, stopped, stopping, nodes, shortenedTimeouts, migrating]) list.clear();
+      for (const list of [tasks, stopped, stopping, nodes, shortenedTimeouts, migrating, slowStops]) list.clear();
       return initialScan(view);
     },
     mark(commit) {
@@ -166,10 +171,11 @@ export function restartLoop(): Loop {
       const decided = new Set<SlotKey | ServiceId>();
       tasks.decide(context, out, (id) => decide(view, id, context, decided));
       stopping.decide(context, out, (id) => abandonPreStop(view, id, context));
+      slowStops.decide(view, context, out);
       return out;
     },
     nextDeadline: () =>
-      earliest(...[tasks, stopped, stopping, nodes, shortenedTimeouts].map((list) => list.nextDeadline())),
+      earliest(...[tasks, stopped, stopping, nodes, shortenedTimeouts, slowStops].map((list) => list.nextDeadline())),
   };
 }
 

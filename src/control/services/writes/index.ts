@@ -5,6 +5,8 @@
  * Each function validates its input against a view, and returns a transaction or throws an error for the user. It does
  * not authorize the write, because a loop has no caller. The proposer enforces the feature level.
  */
+
+export { markClaims } from './claims.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,

@@ -11,7 +11,6 @@ import {
   hasHttpRoutes,
   isEquivalentSpec,
   isScheduled,
-  markVolumeClaims,
   newId,
   type Permissions,
   type PullCredentials,
@@ -46,6 +45,7 @@ import { unchanged } from '../../runtime/writes.ts';
 import { keepDeclaredSites, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { requestedReplicas } from '../autoscale/index.ts';
 import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
+import { markClaims } from './claims.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
@@ -64,7 +64,7 @@ export interface ServiceRequest extends KnownImage {
   /** The registry credentials to store. To keep those of a service, pass its `Internal.Credentials`. */
   readonly credentials: PullCredentials | undefined;
   /**
-   * The permissions of the user who wrote the spec, or undefined for full access. They only determine which volume
+   * The permissions of the user who wrote the spec, or undefined for full access. They only determine which
    * claims the nodes must verify. The caller must have authorized the spec.
    */
   readonly permissions: Permissions | undefined;
@@ -100,7 +100,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ? request.spec
     : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
   if (isTaken(name)) throw controlError('service-name-taken', { name });
-  const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request);
+  const resolved = resolveSpec(view, markClaims(view, accepted, request.permissions), undefined, request);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
   const image = chooseImage(undefined, spec, request, context.random);
@@ -147,7 +147,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
   const accepted = request.isAccepted
     ? validated
-    : acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
+    : acceptContainerLabels(markClaims(view, validated, request.permissions, service.Spec), service.Spec);
   const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);
   if (withData !== accepted) checkDataLabels(withData);
   const resolved = resolveSpec(view, withData, service.ID, request);

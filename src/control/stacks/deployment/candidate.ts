@@ -6,7 +6,6 @@ import {
   imageReferenceOf,
   isMutableReference,
   isPredefinedNetwork,
-  markVolumeClaims,
   type Network,
   type NetworkSpec,
   type PayloadKind,
@@ -31,7 +30,7 @@ import { controlError } from '../../errors.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
-import { acceptSwarmNetwork, findNetworkExact, networkCreation } from '../../services/writes/index.ts';
+import { acceptSwarmNetwork, findNetworkExact, markClaims, networkCreation } from '../../services/writes/index.ts';
 import { keepDeclaredSites, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { describePartialHandover } from './handover.ts';
@@ -80,7 +79,7 @@ export function candidateOfRequest(view: View, request: AcceptedRequest, context
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
-      const accepted = acceptContainerLabels(markVolumeClaims(resolved, context.permissions, live?.Spec), live?.Spec);
+      const accepted = acceptContainerLabels(markClaims(view, resolved, context.permissions, live?.Spec), live?.Spec);
       const Spec = live ? keepDeclaredSites(view, live, keepResolvedImage(accepted, live.Spec, service.Pin)) : accepted;
       const Pin = choosePin(Spec, service.Pin, live);
       const Credentials = service.Credentials ?? (live && reusableCredentials(live, Spec));
@@ -156,7 +155,7 @@ export function candidateOfRevision(
         keepImplicitVolumes(view, service.Spec, live?.Spec, { keepsNested }),
         (id) => networkNames.get(id) ?? id,
       );
-      const Spec = markVolumeClaims(resolver.withNetworkIds(named), context.permissions, live?.Spec);
+      const Spec = markClaims(view, resolver.withNetworkIds(named), context.permissions, live?.Spec);
       // The credentials of an old revision may have expired.
       const Credentials = (live && reusableCredentials(live, Spec)) ?? service.Credentials;
       return { ...service, Spec, ...(Credentials && { Credentials }) };

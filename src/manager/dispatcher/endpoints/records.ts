@@ -51,6 +51,7 @@ import {
   taskTemplateContext,
   unicastAddress,
   upstreamNameServers,
+  yieldsPorts,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
@@ -319,7 +320,11 @@ export function serviceRecords(service: Service, ingress: NetworkId | undefined)
   return [...addresses].map(([Network, VirtualIPs]) => {
     const Names = [Spec.Name ?? '', ...(aliases.get(Network) ?? [])];
     const Ports = Network === ingress ? (Endpoint?.Ports ?? []).flatMap((port) => publishedPort(Spec, port)) : [];
-    const optionalFields = { ...(Stack && { Stack }), ...(Network === ingress && Routes.length > 0 && { Routes }) };
+    const optionalFields = {
+      ...(Stack && { Stack }),
+      ...(Ports.length > 0 && yieldsPorts(Spec.Labels) && { YieldsPorts: true as const }),
+      ...(Network === ingress && Routes.length > 0 && { Routes }),
+    };
     return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports, ...optionalFields };
   });
 }

@@ -101,6 +101,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     dns: { address: nameServer, mode: 'forwarded' },
     prepare: async (taskId, ids, ports, signal) => {
       await networks.waitForIngressRelease(ports, signal);
+      await networks.checkProgramPorts(taskId, ports);
       if (ids.length > 0) await networks.waitForJoin(taskId, ids, signal);
       else await bridgeFilter.apply().catch(warnAboutFilter);
       const records = ids.map((id) => requireNetwork(currentRecords, id));

@@ -75,8 +75,8 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
   const launcher = new Launcher(`${configuration.runDirectory}/launcher`);
   await launcher.killStale();
   const run: CommandRunner = (...program) => launcher.run(...program);
-  const { runDirectory, publishAddresses } = configuration;
-  const common = { engine, owner, runDirectory, publishAddresses, clock, log };
+  const { runDirectory, stateDirectory, publishAddresses } = configuration;
+  const common = { engine, owner, runDirectory, stateDirectory, publishAddresses, clock, log };
   const networks =
     driver.plugin === undefined
       ? relayedNetworks({ ...common, reason: driver.reason })

@@ -28,7 +28,7 @@ export async function openNetworking(
   const { stateDirectory, runDirectory, publishAddresses, defaultNetwork, localAddressPools } = configuration;
   const run: CommandRunner = (...program) => engine.runProgram(...program);
   const unsupportedReason = overlayUnsupportedReason();
-  const common = { run, owner, runDirectory, publishAddresses, clock, log, engine, unsupportedReason };
+  const common = { run, owner, runDirectory, stateDirectory, publishAddresses, clock, log, engine, unsupportedReason };
   if (unsupportedReason !== undefined)
     log.warn(
       { reason: unsupportedReason },
