@@ -49,6 +49,12 @@ export class Worklist<K extends string> {
     this.#marked.add(key);
   }
 
+  /** Removes the mark and the deadline of a key that no longer needs a decision. */
+  forget(key: K): void {
+    this.#marked.delete(key);
+    this.#deadlines.delete(key);
+  }
+
   clear(): void {
     this.#marked.clear();
     this.#deadlines.clear();

@@ -25,7 +25,7 @@ export class SlowStops {
   }
 
   markChanged(changed: Changed): void {
-    if (changed.table === 'task' && changed.after !== undefined) this.markTask(changed.after);
+    if (changed.table === 'task') this.#markChangedTask(changed.before, changed.after);
     if (changed.table !== 'node' || changed.before === undefined) return;
     if (changed.after?.Status.State === 'ready' && changed.before.Status.State !== 'ready')
       this.#nodes.mark(changed.id);
@@ -38,6 +38,15 @@ export class SlowStops {
 
   nextDeadline(): Instant | undefined {
     return this.#nodes.nextDeadline() ?? this.#tasks.nextDeadline();
+  }
+
+  #markChangedTask(before: Task | undefined, after: Task | undefined): void {
+    if (after !== undefined && isStopping(after)) {
+      this.markTask(after);
+    } else if (before !== undefined && this.#since.delete(before.ID)) {
+      // Nearly all tasks stop in time, and they must not wake the loop a minute later.
+      this.#tasks.forget(before.ID);
+    }
   }
 
   #markTasksOn(view: View, id: string): Decision {
