@@ -39,7 +39,7 @@ export async function commitWrite(
 function checkLimits(view: View, permissions: Permissions, { transaction }: Write): void {
   for (const change of transaction.changes) {
     if (change.kind !== 'put' || change.table !== 'service') continue;
-    checkServiceLimits(view, change.object.Spec);
+    checkServiceLimits(view, change.object);
     checkServiceClaims(view, permissions, change.object.Spec);
   }
 }

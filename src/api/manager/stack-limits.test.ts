@@ -67,6 +67,15 @@ test('concurrent requests and one-off tasks share the limit', async () => {
   expect((await api.send(operator, 'POST', '/ruche/v1/services/shop_web/run', {})).raw).toContain('8 tasks');
 });
 
+test.for([
+  ['grace period', service('shop_db', 1, { StopGracePeriod: 3_600e9 })],
+  ['pids limit', service('shop_db', 1, {}, { Resources: { Limits: { Pids: -1 } } })],
+] as const)('a one-off task can have the %s that an administrator has given to its service', async ([, spec]) => {
+  await api.root('POST', '/services/create', spec);
+  const { status, raw } = await api.send(operator, 'POST', '/ruche/v1/services/shop_db/run', {});
+  expect(status, raw).toBe(200);
+});
+
 test('a stack above the limit can be updated and scaled down, but not scaled up', async () => {
   await limitTasks(3);
   await api.root('POST', '/services/create', service('shop_large', 6));

@@ -24,6 +24,7 @@ import {
   parsePasswordFile,
   preStopTimeoutMs,
   type Secret,
+  type Service,
   type ServiceSpec,
   serviceModeKind,
   stopGraceMs,
@@ -44,11 +45,16 @@ const advice = (label: string) =>
   `an administrator can raise the limit with: ruche cluster update --label-add ${label}=VALUE`;
 
 /** Like `checkStackLimits`, for a write that creates or replaces one service. */
-export function checkServiceLimits(view: View, Spec: ServiceSpec): void {
+export function checkServiceLimits(view: View, { Spec, Internal }: Service): void {
   const stack = stackOf({ Spec });
   const current = stack === undefined ? view.byName('service', Spec.Name ?? '') : view.find('service', 'stack', stack);
   const before = Array.from(current, (service) => service.Spec);
-  checkStackLimits(view, before, [...before.filter(({ Name }) => Name !== Spec.Name), Spec]);
+  const after = [...before.filter(({ Name }) => Name !== Spec.Name), Spec];
+  // A one-off task has the settings of its service, which an administrator may have chosen.
+  const origin = Internal.Run && view.get('service', Internal.Run.Origin.ID);
+  const earlier = origin?.Spec ?? before.find(({ Name }) => Name === Spec.Name);
+  checkTotals(view, before, after);
+  checkSettings(view, earlier, Spec);
 }
 
 /**
@@ -57,6 +63,13 @@ export function checkServiceLimits(view: View, Spec: ServiceSpec): void {
  * @throws {RucheError} `access-denied`, which names the limit.
  */
 export function checkStackLimits(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
+  checkTotals(view, before, after);
+  const earlier = new Map(before.map((spec) => [spec.Name, spec]));
+  for (const spec of after) checkSettings(view, earlier.get(spec.Name), spec);
+}
+
+/** Checks the limits on all services of a stack together. */
+function checkTotals(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
   const settings = view.cluster()?.Spec ?? {};
   const maxTasks = labelValue(settings, 'ruche.limits.stack-tasks');
   const tasks = weightedTasks(view, after);
@@ -81,15 +94,6 @@ export function checkStackLimits(view: View, before: readonly ServiceSpec[], aft
       );
   }
 
-  const maxPids = labelValue(settings, 'ruche.limits.task-pids');
-  const pidsBefore = new Map(before.map((spec) => [spec.Name, pidsOf(spec)]));
-  const excessive = after.find((spec) => pidsOf(spec) > Math.max(maxPids, pidsBefore.get(spec.Name) ?? 0));
-  if (excessive !== undefined)
-    throw denied(
-      `the pids limit of service ${excessive.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids')}`,
-    );
-
-  checkStopDelays(view, before, after);
   checkProxyLoad(view, before, after);
 }
 
@@ -101,16 +105,21 @@ const stopDelays: Readonly<Record<string, (spec: ServiceSpec) => number>> = {
   'ruche.drain.timeout': (spec) => drainPolicy(spec).timeoutMs,
 };
 
-/** A service keeps the delays that it has. A new one can have those of an empty spec, even if the limit is lower. */
-function checkStopDelays(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
-  const limitMs = labelValue(view.cluster()?.Spec ?? {}, 'ruche.limits.stop-time');
-  const earlier = new Map(before.map((spec) => [spec.Name, spec]));
-  for (const spec of after)
-    for (const [setting, delayOf] of Object.entries(stopDelays))
-      if (delayOf(spec) > Math.max(limitMs, delayOf(earlier.get(spec.Name) ?? {})))
-        throw denied(
-          `${setting} of service ${spec.Name} must be at most ${formatMs(limitMs)}; ${advice('ruche.limits.stop-time')}`,
-        );
+/** Checks the limits on one service. It keeps the values that it has. A new one can have those of an empty spec, even if a limit is lower. */
+function checkSettings(view: View, earlier: ServiceSpec | undefined, spec: ServiceSpec): void {
+  const settings = view.cluster()?.Spec ?? {};
+  const maxPids = labelValue(settings, 'ruche.limits.task-pids');
+  if (pidsOf(spec) > Math.max(maxPids, pidsOf(earlier ?? {})))
+    throw denied(
+      `the pids limit of service ${spec.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids')}`,
+    );
+
+  const limitMs = labelValue(settings, 'ruche.limits.stop-time');
+  for (const [setting, delayOf] of Object.entries(stopDelays))
+    if (delayOf(spec) > Math.max(limitMs, delayOf(earlier ?? {})))
+      throw denied(
+        `${setting} of service ${spec.Name} must be at most ${formatMs(limitMs)}; ${advice('ruche.limits.stop-time')}`,
+      );
 }
 
 function checkProxyLoad(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
