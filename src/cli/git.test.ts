@@ -115,6 +115,14 @@ test.each<[string, () => Promise<unknown>]>([
     },
   ],
   [
+    'a repository whose HEAD is a link to a packed reference',
+    async () => {
+      await commit();
+      await git('-c', 'core.preferSymlinkRefs=true', 'checkout', '-b', 'other');
+      await git('pack-refs', '--all');
+    },
+  ],
+  [
     'a linked working tree',
     async () => {
       await commit();
@@ -133,6 +141,14 @@ test.each<[string, () => Promise<unknown>]>([
   vi.stubEnv('HOME', parent);
   for (const [command, args] of Object.entries({ ...READS, 'check-ignore': ['ignored', 'excluded', 'personal'] }))
     expect((await gitOutput(root, command as GitCommand, args)).trim()).toBe((await git(command, ...args)).trim());
+});
+
+test('a HEAD that leads to a named pipe does not block the client', async () => {
+  await commit();
+  await succeed('mkfifo', [join(root, '.git/refs/pipe')]);
+  fs.rmSync(join(root, '.git/HEAD'));
+  fs.symlinkSync('refs/pipe', join(root, '.git/HEAD'));
+  expect(await gitOutput(root, 'ls-files', [])).toBe('tracked\n');
 });
 
 test('a directory is never read as a bare repository, or as a part of the one above it', async () => {

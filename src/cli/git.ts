@@ -5,7 +5,8 @@
  * filters, hooks, and the transports that fetch a missing object. A list of settings to turn off would never be complete. Git therefore
  * works on a temporary repository that links to the data of the real one, and that has only the settings in `COPIED_SETTINGS`.
  */
-import { copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { copyFile, lstat, mkdir, mkdtemp, readdir, readlink, rm, symlink, writeFile } from 'node:fs/promises';
 import { devNull, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describeExit, ExecError, type ExecResult, exec } from '../os/index.ts';
@@ -41,6 +42,18 @@ const COPIED_SETTINGS = [
 /** The data that belongs to one working tree, and the data that all working trees share. See gitrepository-layout(5). */
 const WORKTREE_DATA = /^(index|sharedindex\.\w+|reftable)$/;
 const COMMON_DATA = /^(objects|refs|packed-refs|reftable|shallow)$/;
+
+/**
+ * Reports whether a directory is the top of a working tree. Git passes over a `.git` directory without data, such as a mount point or
+ * one that has only hooks. A damaged or unreadable repository counts, so that `runGit` reports it.
+ */
+export async function hasRepository(directory: string): Promise<boolean> {
+  const path = join(directory, '.git');
+  if (!existsSync(path)) return false;
+  // The list fails for the `.git` file of a submodule or a linked working tree too.
+  const names = await readdir(path).catch(() => undefined);
+  return names === undefined || names.includes('HEAD') || names.includes('objects');
+}
 
 /**
  * Runs a Git command that reads a repository. Neither the repository nor its files can make it run a program or use the network.
@@ -84,10 +97,15 @@ async function linkRepository(root: string, temporary: string): Promise<string> 
   await mkdir(join(common, 'info'));
   await symlink(join(realCommon, 'info/exclude'), join(common, 'info/exclude'));
   await writeFile(join(common, 'config'), renderSettings(settings));
-  // Git does not accept a link here.
-  await copyFile(join(realWorktree, 'HEAD'), join(worktree, 'HEAD'));
+  await copyHead(join(realWorktree, 'HEAD'), join(worktree, 'HEAD'));
   await writeFile(join(worktree, 'commondir'), '../common\n');
   return worktree;
+}
+
+/** Git reads a `HEAD` that is a link as the name of a reference. Its target can be missing, or be a named pipe. */
+async function copyHead(source: string, target: string): Promise<void> {
+  if ((await lstat(source)).isSymbolicLink()) await writeFile(target, `ref: ${await readlink(source)}\n`);
+  else await copyFile(source, target);
 }
 
 async function linkEntries(source: string, target: string, names: RegExp): Promise<void> {

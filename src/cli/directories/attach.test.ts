@@ -84,6 +84,22 @@ test('ignored files stay behind in untracked directories and in nested repositor
   expect(directories).toMatchObject([{ isVersioned: false }]);
 });
 
+test('a .git directory without a repository leaves its folder to the repository above', async () => {
+  write('.gitignore', '*.db');
+  write('app/code', 'a');
+  write('app/local.db', 'a');
+  await track();
+  write('app/.git/hooks/pre-commit', 'a');
+  expect((await read('./app:/app')).paths).toEqual(['', 'code']);
+});
+
+test('a damaged repository is an error, because its ignored files would be sent', async () => {
+  write('app/code', 'a');
+  await track();
+  fs.rmSync(join(root, '.git/HEAD'));
+  await expect(read('./app:/app')).rejects.toThrow('not a git repository');
+});
+
 test('without Git, the directory of a database is local data, and an error if it is read-only', async () => {
   write('db/table', 'a'.repeat(600_000), 0o600);
   expect((await read('./db:/db')).directories).toMatchObject([

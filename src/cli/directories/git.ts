@@ -1,7 +1,7 @@
-import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { realpathSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { messageOf } from '../../base/index.ts';
-import { gitOutput } from '../git.ts';
+import { gitOutput, hasRepository } from '../git.ts';
 import { directoryError } from './errors.ts';
 
 export type GitStatus = 'tracked' | 'untracked' | 'ignored';
@@ -36,7 +36,7 @@ export class GitFiles {
   }
 
   async #examine(directory: string): Promise<GitStatus> {
-    if (!existsSync(join(directory, '.git'))) {
+    if (!(await hasRepository(directory))) {
       const status = await this.statusOf(directory);
       // A repository that ignores the whole project, such as one for a home directory, does not apply to it.
       return directory === this.#project && status === 'ignored' ? 'untracked' : status;

@@ -1,7 +1,7 @@
 /** Saves an export on the user's machine. Containers have written its files, so they are not trusted. */
 import { createWriteStream, existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, posix, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { normalizeTar, type TarHeader } from '../../images/tar/index.ts';
@@ -14,6 +14,9 @@ const SETUID_AND_SETGID = 0o6000;
 
 /** Matches a path up to its first `.git`. The file systems of macOS ignore case. */
 const GIT_DIRECTORY = /^(.*?\/)??\.git(?=\/|$)/is;
+
+/** Matches the files that make a directory of any name a repository with settings. */
+const GIT_FILE = /^(?<directory>.*\/)?(?:(?<head>HEAD)|config|commondir)$/is;
 
 /** Returns what the name of a destination stands for. It throws if the destination exists. */
 export function checkDestination(path: string): 'tar' | 'gzip' | 'directory' {
@@ -34,10 +37,11 @@ export async function saveExport(path: string, archive: AsyncIterable<Buffer>, s
   const partial = join(temporary, 'data');
   const openFile = () => createWriteStream(partial, { mode: 0o600, flush: true });
   const checkLinks = linkGuard();
+  const findRepository = repositoryFinder();
   let repository: string | undefined;
   const checked = normalizeTar(archive, (header) => {
     checkLinks(header);
-    repository ??= GIT_DIRECTORY.exec(header.name)?.[0];
+    repository ??= findRepository(header.name);
     return format === 'directory' ? withoutPrivileges(header) : header;
   });
   try {
@@ -51,8 +55,22 @@ export async function saveExport(path: string, archive: AsyncIterable<Buffer>, s
   }
   if (repository !== undefined)
     printNote(
-      `Warning: the export contains ${repository}. Its settings can make Git run any program, also from a shell prompt or an editor. Remove it unless you trust the volume's containers.`,
+      `Warning: the export contains the Git repository ${repository}. Its settings can make Git run any program, also from a shell prompt or an editor. Remove it unless you trust the volume's containers.`,
     );
+}
+
+/** Returns a function for the names in one archive. It returns the path of a Git repository once the names have revealed one. */
+function repositoryFinder(): (name: string) => string | undefined {
+  const withHead = new Set<string>();
+  const withSettings = new Set<string>();
+  return (name) => {
+    const gitDirectory = GIT_DIRECTORY.exec(name)?.[0];
+    const file = GIT_FILE.exec(name)?.groups;
+    if (gitDirectory !== undefined || file === undefined) return gitDirectory;
+    const directory = posix.normalize(file.directory ?? './');
+    (file.head === undefined ? withSettings : withHead).add(directory);
+    return withHead.has(directory) && withSettings.has(directory) ? directory : undefined;
+  };
 }
 
 /** Unpacks a result of `normalizeTar`. tar keeps the owners if it runs as root. */

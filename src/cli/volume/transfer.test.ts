@@ -64,7 +64,10 @@ test('an export warns about a Git directory', async () => {
   await save('plain', ['.gitignore', 'site.git/config'].map(member));
   expect(stderr).not.toHaveBeenCalled();
   await save('planted', [member('site/.git/config')]);
-  expect(String(stderr.mock.calls[0]?.[0])).toContain('contains site/.git.');
+  expect(String(stderr.mock.calls[0]?.[0])).toContain('contains the Git repository site/.git.');
+  // Git obeys the settings of a bare repository too, and they can give it a working tree.
+  await save('bare', ['logs/HEAD', 'site/config', 'site/HEAD'].map(member));
+  expect(String(stderr.mock.calls[1]?.[0])).toContain('contains the Git repository site/.');
 });
 
 test('an import fails if a file changes while its directory is read', async () => {
