@@ -21,6 +21,15 @@ function plan(records: IngressRecords, previous?: ProxyPlan): ProxyPlan {
   return result;
 }
 
+test("does not use HAProxy's HTTP client, which verifies no certificates", () => {
+  const records = new IngressRecords({});
+  records.putService('web', { host: 'a.test', port: 80 });
+  const lines = [...renderConfiguration(plan(records), host).values()].join('\n').split('\n');
+  // OCSP updates and HAProxy's own ACME support use that client too.
+  const uses = lines.filter((line) => /httpclient|ocsp-update|^\s*acme /.test(line));
+  expect(uses.map((line) => line.trim())).toEqual(['httpclient.ssl.verify none']);
+});
+
 test('HAProxy accepts every option at its limit', skipUnless(existsSync(HAPROXY), 'requires HAProxy'), async () => {
   const ranges = Array.from({ length: 100 }, (_, index) =>
     index % 2 ? `10.${index}.0.0/16` : `2001:db8:${index}::/48`,

@@ -205,6 +205,9 @@ const tlsLines = [
   'ssl-default-bind-options ssl-min-ver TLSv1.2',
   'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
   'ssl-load-extra-files none',
+  // This applies only to HAProxy's built-in HTTP client, which Ruche never uses. By default, HAProxy parses all of the
+  // system's certificates for it at each check and reload. Remove this line before you use that client over TLS.
+  'httpclient.ssl.verify none',
 ];
 
 /** Returns a configuration for `haproxy -c` that only loads these certificate files, as the proxy would. */
