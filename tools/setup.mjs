@@ -14,6 +14,7 @@ const imageTools = [['docker-registry', 'receives pushed images', ['/usr/bin/doc
  */
 const packages = {
   build: [],
+  client: [],
   docs: [],
   start: [
     ['runc', 'runs containers', ['/usr/sbin/runc', '/usr/bin/runc']],
@@ -116,13 +117,17 @@ const services = {
 const installScriptAllowlist = [];
 
 /** The purposes that do not require Linux. */
-const portablePurposes = ['build', 'docs', 'test'];
+const portablePurposes = ['build', 'client', 'docs', 'test'];
+
+/** The purposes that only build and run Ruche. Everything that they need must be in `dependencies` of package.json. */
+const purposesWithoutDevTools = ['client', 'start'];
 
 /** The major version of Node.js that runs the sources. */
 const NODE_MAJOR = 24;
 
 const purpose = process.argv[2] === '--for' ? process.argv[3] : undefined;
 if (!Object.hasOwn(packages, purpose ?? '')) fail(`usage: setup.mjs --for ${Object.keys(packages).join('|')}`);
+const needsDevTools = !purposesWithoutDevTools.includes(purpose);
 const isLinux = process.platform === 'linux';
 const commandInContainer = `.devcontainer/run npm run ${process.env.npm_lifecycle_event ?? 'start'}`;
 if (!isLinux && !portablePurposes.includes(purpose))
@@ -138,7 +143,8 @@ if (isLinux)
 function installNpmPackages() {
   if (isInstalled('.') && existsSync('node_modules/.bin/node')) return;
   log('installing npm packages');
-  run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+  const selection = needsDevTools ? '--include=dev' : '--omit=dev';
+  run('npm', ['ci', selection, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
   // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
   if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', '--ignore-scripts', '--loglevel=error']);
   if (installScriptAllowlist.length > 0) run('npm', ['rebuild', '--ignore-scripts=false', ...installScriptAllowlist]);
@@ -164,10 +170,12 @@ function isInstalled(directory) {
   if (!existsSync(installedLockFile)) return false;
   const readPackages = (file) => JSON.parse(readFileSync(file, 'utf8')).packages;
   const installed = readPackages(installedLockFile);
-  return Object.entries(readPackages(`${directory}/package-lock.json`)).every(
-    ([path, { version, optional }]) =>
-      path === '' || (installed[path] === undefined ? optional : installed[path].version === version),
-  );
+  return Object.entries(readPackages(`${directory}/package-lock.json`)).every(([path, locked]) => {
+    if (path === '') return true;
+    if (installed[path] !== undefined) return installed[path].version === locked.version;
+    const isDevTool = locked.dev || locked.devOptional;
+    return locked.optional || (isDevTool && !needsDevTools);
+  });
 }
 
 async function installSystemPackages(required) {
