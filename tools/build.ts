@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { bundle } from './bundle.ts';
+import { ARCHIVE_NAME } from './embedded-files.ts';
 
 const outfile = 'dist/ruche.mjs';
 /** Records the fingerprint of the sources that the bundle was built from. */
@@ -12,9 +12,13 @@ const stampFile = 'dist/sources';
 
 const { values } = parseArgs({ options: { 'if-changed': { type: 'boolean', default: false } } });
 const stamp = sourceFingerprint();
-const isCurrent = existsSync(outfile) && existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp;
+const isComplete = [outfile, join('dist', ARCHIVE_NAME), stampFile].every((file) => existsSync(file));
+const isCurrent = isComplete && readFileSync(stampFile, 'utf8') === stamp;
 if (!(values['if-changed'] && isCurrent)) {
   rmSync(stampFile, { force: true });
+  process.stderr.write('ruche: building\n');
+  // Loading the bundler takes longer than finding that nothing has changed.
+  const { bundle } = await import('./bundle.ts');
   await bundle(outfile);
   writeFileSync(stampFile, stamp);
 }

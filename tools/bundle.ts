@@ -1,18 +1,36 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { chmod, mkdir, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { chmod, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, zstdCompress } from 'node:zlib';
-import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { type BuildOptions, build, type OutputFile, type Plugin } from 'esbuild';
 import { RECIPES, readRecipe } from '../src/cli/recipe/recipes.ts';
 import { type BundledHelpers, HELPER_ENTRIES, readScript, SCRIPT_NAMES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
 import { RUNTIME } from './compiled-code.ts';
-import { DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
+import { ARCHIVE_NAME, DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
 
 /** The minimum supported major version of Node.js. */
 export const NODE_MAJOR = 24;
+
+const PROGRAM_ENTRIES = {
+  'ruche-daemon': 'src/cli/daemon-main.ts',
+  'ruche-quick': 'src/cli/quick-main.ts',
+  'ruche-client': 'src/cli/client-main.ts',
+  ruche: 'src/cli/main.ts',
+};
+
+/**
+ * The programs that the build compiles, with the arguments of a run whose functions are compiled too. The largest
+ * program is left out, because it rarely runs and every daemon would keep its code in memory.
+ */
+const PRECOMPILED_PROGRAMS: Readonly<Record<string, readonly string[]>> = {
+  'ruche-daemon': [],
+  'ruche-quick': ['--version'],
+  'ruche-client': ['version'],
+};
 
 /** These commands run from src/cli/quick-main.ts, because scripts and SSH connections start them often. */
 export const QUICK_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
@@ -62,7 +80,7 @@ var require = process.getBuiltinModule('node:module').createRequire(process.argv
 var bundleUrl = process.getBuiltinModule('node:url').pathToFileURL(process.argv[1] || '/').href;`;
 
 /**
- * Use msgpackr without its native addon. The bundle is a single file, and every thread would otherwise search for the
+ * Use msgpackr without its native addon. The bundle has no addons, and every thread would otherwise search for the
  * addon at startup.
  */
 const alias = { msgpackr: 'msgpackr/pack' };
@@ -80,6 +98,8 @@ const undiciSubset: Plugin = {
 const common = {
   bundle: true,
   write: false,
+  // Nothing is written there. Source maps name their sources relative to it.
+  outdir: 'dist',
   alias,
   platform: 'node',
   // This only sets the syntax level. The prelude enforces the minimum runtime version.
@@ -105,55 +125,63 @@ const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { 
 
 /** Compiles each helper into a separate script, so that it loads only the code that it uses and starts quickly. */
 export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelpers> {
-  const helpers = Object.entries(HELPER_ENTRIES).map(async ([name, entry]) => {
-    const { outputFiles } = await build({
-      ...common,
-      ...asFunction,
-      entryPoints: [join(import.meta.dirname, '..', entry)],
-      plugins: [undiciSubset, ...plugins],
-      // A helper runs from text, so it has no URL.
-      define: { 'import.meta.url': 'undefined', BUNDLED_SCRIPTS },
-    });
-    const text = outputFiles[0]?.text ?? '';
+  const { outputFiles } = await build({
+    ...common,
+    ...asFunction,
+    absWorkingDir: join(import.meta.dirname, '..'),
+    entryPoints: HELPER_ENTRIES,
+    plugins: [undiciSubset, ...plugins],
+    // A helper runs from text, so it has no URL.
+    define: { 'import.meta.url': 'undefined', BUNDLED_SCRIPTS },
+  });
+  const helpers = Object.keys(HELPER_ENTRIES).map(async (name) => {
+    const text = textOf(outputFiles, `${name}.js`);
     return [name, { id: contentHash(text), text: await withCompiledCode(`ruche-${name}`, text, 'require') }];
   });
   return Object.fromEntries(await Promise.all(helpers));
 }
 
 /**
- * Bundles the daemon and the CLI into one file, which starts in half the time of the sources. It also writes the
- * licenses of the bundled dependencies and a source map for each program. Tests use `plugins` to build other versions.
- *
- * The file consists of a small loader and compressed files. See docs/decisions/74-bundle-layout.md.
+ * Bundles the daemon and the CLI into a small loader, `outfile`, and an archive beside it. See
+ * docs/decisions/74-bundle-layout.md. It also writes the licenses of the bundled dependencies and a source map for each
+ * program. Tests use `plugins` to build other versions.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
-  const [helpers, dashboard, daemon, quick, client, cli, libraries] = await Promise.all([
+  const [helpers, dashboard, programs, libraries] = await Promise.all([
     bundleHelpers(plugins),
     bundleDashboard(plugins),
-    bundleProgram('ruche-daemon', 'src/cli/daemon-main.ts', outfile, plugins),
-    bundleProgram('ruche-quick', 'src/cli/quick-main.ts', outfile, plugins),
-    bundleProgram('ruche-client', 'src/cli/client-main.ts', outfile, plugins),
-    bundleProgram('ruche', 'src/cli/main.ts', outfile, plugins),
-    Promise.all(OPTIONAL_LIBRARIES.map((name) => bundleLibrary(name, outfile, plugins))),
+    bundlePrograms(plugins),
+    bundleLibraries(plugins),
   ]);
-  const programs = [daemon, quick, client, cli];
   const files = new EmbeddedFiles();
+  const precompiled: Record<string, FileEntry> = {};
+  for (const program of programs) {
+    const args = PRECOMPILED_PROGRAMS[program.name];
+    if (args !== undefined) precompiled[program.name] = await files.addBytes(await precompile(program, args));
+  }
+  const runWith = (program: keyof typeof PROGRAM_ENTRIES, words: readonly string[]) =>
+    words.map((word) => [word, program] as const);
   const index: FileIndex = {
+    programsByArgument: [
+      ...runWith('ruche-quick', [...QUICK_COMMANDS, '-v', '--version']),
+      ...runWith('ruche-daemon', DAEMON_COMMANDS),
+      ...runWith('ruche', [...NODE_COMMANDS, ...HELP_ARGUMENTS, '__complete']),
+    ],
+    defaultProgram: 'ruche-client',
     programs: await files.addAll(programs),
     libraries: await files.addAll(libraries),
     helpers: await files.addAll(Object.entries(helpers).map(([name, helper]) => ({ name, ...helper }))),
     dashboard: await files.add({ name: 'dashboard', text: JSON.stringify(dashboard) }),
-    precompiled: { runtime: RUNTIME, programs: { [daemon.name]: await files.addBytes(precompile(daemon)) } },
+    precompiled: { runtime: RUNTIME, programs: precompiled },
   };
-  const programsByArgument = [
-    ...[...QUICK_COMMANDS, '-v', '--version'].map((word) => [word, quick.name]),
-    ...DAEMON_COMMANDS.map((word) => [word, daemon.name]),
-    ...[...NODE_COMMANDS, ...HELP_ARGUMENTS, '__complete'].map((word) => [word, cli.name]),
-  ];
-  const program = `new Map(${JSON.stringify(programsByArgument)}).get(process.argv[2]||'')||'${client.name}'`;
-  const start = `loader.run(${program},function(){/*${files.base64}*/},${JSON.stringify(index)},require,bundleUrl);`;
+
   await mkdir(dirname(outfile), { recursive: true });
-  await writeFile(outfile, `${prelude}\n${await bundleLoader('embedded-files.ts')}${start}\n`);
+  // A command that starts during the build must not read half an archive.
+  const archive = join(dirname(outfile), ARCHIVE_NAME);
+  const partialArchive = `${archive}.${process.pid}`;
+  await writeFile(partialArchive, [`${JSON.stringify(index)}\n`, ...files.contents]);
+  await rename(partialArchive, archive);
+  await writeFile(outfile, `${prelude}\n${await bundleLoader('embedded-files.ts')}loader.run(require,bundleUrl);\n`);
   await chmod(outfile, 0o755);
   for (const { name, sourceMap } of programs) await writeFile(join(dirname(outfile), `${name}.map`), sourceMap);
   const licenses = new Set([...programs, ...libraries].map(({ licenses }) => licenses));
@@ -173,10 +201,8 @@ interface Script extends EmbeddedFile {
   readonly licenses: string;
 }
 
-function bundleProgram(name: string, entry: string, outfile: string, plugins: Plugin[]): Promise<Script> {
-  return bundleScript(name, 'embedded', {
-    entryPoints: [entry],
-    outfile,
+function bundlePrograms(plugins: Plugin[]): Promise<Script[]> {
+  return bundleScripts(PROGRAM_ENTRIES, 'embedded', {
     plugins: [externalLibraries({ defersImports: true }), ...plugins],
     define: {
       'import.meta.url': 'bundleUrl',
@@ -186,13 +212,13 @@ function bundleProgram(name: string, entry: string, outfile: string, plugins: Pl
       BUNDLED_RECIPES,
     },
     sourcemap: 'external',
+    sourcesContent: false,
   });
 }
 
-function bundleLibrary(name: string, outfile: string, plugins: Plugin[]): Promise<Script> {
-  return bundleScript(name, 'module,exports', {
-    entryPoints: [name],
-    outfile,
+function bundleLibraries(plugins: Plugin[]): Promise<Script[]> {
+  const entryPoints = Object.fromEntries(OPTIONAL_LIBRARIES.map((name) => [name, name]));
+  return bundleScripts(entryPoints, 'module,exports', {
     plugins: [externalLibraries({ defersImports: false }), undiciSubset, ...plugins],
     define: {
       'import.meta.url': 'bundleUrl',
@@ -202,11 +228,19 @@ function bundleLibrary(name: string, outfile: string, plugins: Plugin[]): Promis
   });
 }
 
-/** Compiles a function expression whose parameters are `require`, `bundleUrl` and `parameters`. */
-async function bundleScript(name: string, parameters: string, options: BuildOptions): Promise<Script> {
+/**
+ * Compiles each entry point into a function expression whose parameters are `require`, `bundleUrl` and `parameters`.
+ * They share one build, so that esbuild parses each source file only once.
+ */
+async function bundleScripts(
+  entryPoints: Record<string, string>,
+  parameters: string,
+  options: BuildOptions,
+): Promise<Script[]> {
   const { outputFiles } = await build({
     ...common,
     ...options,
+    entryPoints,
     write: false,
     banner: { js: `(function(require,bundleUrl,${parameters}){` },
     footer: { js: '})' },
@@ -214,25 +248,34 @@ async function bundleScript(name: string, parameters: string, options: BuildOpti
     supported: { 'dynamic-import': false },
     legalComments: 'external',
   });
-  const output = (isWanted: (path: string) => boolean) => outputFiles.find(({ path }) => isWanted(path))?.text ?? '';
-  return {
+  return Object.keys(entryPoints).map((name) => ({
     name,
-    text: output((path) => !/\.(map|LEGAL\.txt)$/.test(path)),
-    sourceMap: output((path) => path.endsWith('.map')),
-    licenses: output((path) => path.endsWith('.LEGAL.txt')),
-  };
+    text: textOf(outputFiles, `${name}.js`),
+    sourceMap: textOf(outputFiles, `${name}.js.map`),
+    licenses: textOf(outputFiles, `${name}.js.LEGAL.txt`),
+  }));
+}
+
+/** Returns the text of one output of a build, or an empty string if the build has no such output. */
+function textOf(outputs: readonly OutputFile[], name: string): string {
+  return outputs.find(({ path }) => basename(path) === basename(name))?.text ?? '';
 }
 
 /**
- * Returns V8's code for the top level of a program. Parsing the daemon takes 19 MB, which malloc never returns to the system.
+ * Returns V8's code for a program. Parsing the daemon takes 19 MB, which malloc never returns to the system.
  *
  * A new process compiles it, because V8 rejects code that was compiled with other flags. The seed makes it reproducible.
  */
-function precompile({ name, text }: EmbeddedFile): Buffer {
-  const script = `new vm.Script(fs.readFileSync(0, 'latin1'), { filename: ${JSON.stringify(name)} })`;
-  const args = ['--random-seed=1', '--eval', `process.stdout.write(${script}.createCachedData())`];
-  const env = { ...process.env, NODE_OPTIONS: '' };
-  return execFileSync(process.execPath, args, { input: text, env, maxBuffer: Number.POSITIVE_INFINITY });
+async function precompile({ name, text }: EmbeddedFile, args: readonly string[]): Promise<Buffer> {
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-code-'));
+  try {
+    const output = join(directory, name);
+    const command = ['--random-seed=1', join(import.meta.dirname, 'precompile.mjs'), name, output, ...args];
+    execFileSync(process.execPath, command, { input: text, env: {} });
+    return await readFile(output);
+  } finally {
+    await rm(directory, { recursive: true });
+  }
 }
 
 /** Leaves the optional libraries out of a script. With `defersImports`, an import statement does not load them yet. */
@@ -250,7 +293,8 @@ function externalLibraries({ defersImports }: { readonly defersImports: boolean 
 
 /** Collects compressed files in the form that embedded-files.ts reads. */
 class EmbeddedFiles {
-  base64 = '';
+  readonly contents: Buffer[] = [];
+  #sizeBytes = 0;
 
   /** @throws {Error} If the text is not ASCII. Any other character would double its size in memory. */
   add({ name, text, id }: EmbeddedFile): Promise<FileEntry> {
@@ -264,9 +308,10 @@ class EmbeddedFiles {
     const params = { [constants.ZSTD_c_compressionLevel]: COMPRESSION_LEVEL, [constants.ZSTD_c_checksumFlag]: 1 };
     // With a known size, the decompressor writes straight into its output and allocates no window.
     const compressed = await promisify(zstdCompress)(bytes, { params, pledgedSrcSize: bytes.length });
-    const start = this.base64.length;
-    this.base64 += compressed.toString('base64');
-    return { start, end: this.base64.length, bytes: bytes.length, id };
+    const start = this.#sizeBytes;
+    this.contents.push(compressed);
+    this.#sizeBytes += compressed.length;
+    return { start, end: this.#sizeBytes, bytes: bytes.length, id };
   }
 
   async addAll(files: readonly EmbeddedFile[]): Promise<Record<string, FileEntry>> {

@@ -7,7 +7,7 @@ export interface Program {
   /** Must be unique per source text, because V8 accepts cached code for any source of the same length. */
   readonly id: string;
   readonly text: string;
-  /** Returns the top-level code that the build compiled for this runtime. It is used until the cache has better code. */
+  /** Returns the startup code that the build compiled for this runtime. It is used until the cache has better code. */
   readonly precompiled?: (() => Buffer) | undefined;
 }
 

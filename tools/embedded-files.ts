@@ -1,7 +1,10 @@
-// Runs a program from the compressed files that the bundle contains. See docs/decisions/74-bundle-layout.md.
+// Runs a program from the compressed files in the bundle's archive. See docs/decisions/74-bundle-layout.md.
 import { load, RUNTIME } from './compiled-code.ts';
 
-/** The position of a compressed file among the bundle's files, in base64 characters. */
+/** The name of the archive, which lies beside the loader. Its first line is a `FileIndex` in JSON, and the files follow. */
+export const ARCHIVE_NAME = 'ruche.pack';
+
+/** The position of a compressed file, in bytes after the archive's first line. */
 export interface FileEntry {
   readonly start: number;
   readonly end: number;
@@ -13,31 +16,32 @@ export interface FileEntry {
 
 /** Lists the bundle's files by kind and name. */
 export interface FileIndex {
+  /** Pairs of a command line's first argument and the name of its program. */
+  readonly programsByArgument: ReadonlyArray<readonly [string, string]>;
+  /** The program for all other arguments. */
+  readonly defaultProgram: string;
   readonly programs: Readonly<Record<string, FileEntry>>;
   readonly libraries: Readonly<Record<string, FileEntry>>;
   readonly helpers: Readonly<Record<string, FileEntry>>;
   readonly dashboard: FileEntry;
-  /** V8's code for the top level of some programs, and the `RUNTIME` that compiled it. */
+  /** V8's code for the startup of some programs, and the `RUNTIME` that compiled it. */
   readonly precompiled: { readonly runtime: string; readonly programs: Readonly<Record<string, FileEntry>> };
 }
 
 /** Marks a library that an import statement names. Such a library is loaded when one of its exports is first used. */
 export const DEFERRED_PREFIX = 'deferred:';
 
-/**
- * Runs one of the bundle's programs. Every other file stays compressed until the program uses it.
- *
- * @param holder A function whose body is one comment with the files in base64. Node.js keeps the text of the bundle in
- *   memory anyway, and V8 returns a function's source without copying it. A string literal would be a second copy.
- */
-export function run(name: string, holder: () => void, index: FileIndex, require: NodeJS.Require, url: string): void {
-  const source = holder.toString();
-  const files = source.slice(source.indexOf('/*') + 2);
+/** Runs the program for this process's arguments. Every other file stays compressed until the program uses it. */
+export function run(require: NodeJS.Require, url: string): void {
+  const archive = readArchive();
+  const endOfIndex = archive.indexOf('\n');
+  const index: FileIndex = JSON.parse(archive.toString('latin1', 0, endOfIndex));
+  const files = archive.subarray(endOfIndex + 1);
   const decompress = ({ start, end, bytes }: FileEntry): Buffer => {
     const { zstdDecompressSync, constants } = process.getBuiltinModule('node:zlib');
     // One chunk that is larger than the file saves a copy.
     const chunkSize = bytes + constants.Z_MIN_CHUNK;
-    return zstdDecompressSync(Buffer.from(files.slice(start, end), 'base64'), { chunkSize });
+    return zstdDecompressSync(files.subarray(start, end), { chunkSize });
   };
   const read = (entry: FileEntry): string => decompress(entry).toString('latin1');
 
@@ -73,9 +77,21 @@ export function run(name: string, holder: () => void, index: FileIndex, require:
     },
   };
 
+  const name = new Map(index.programsByArgument).get(process.argv[2] ?? '') ?? index.defaultProgram;
   const program = index.programs[name];
   if (program === undefined) throw new Error(`the bundle has no program named ${name}`);
   const code = index.precompiled.runtime === RUNTIME ? index.precompiled.programs[name] : undefined;
   const precompiled = code && (() => decompress(code));
   load({ name, id: program.id, text: read(program), precompiled })(requireModule, url, embedded);
+}
+
+/** Reads the whole archive at once, so that a process never loads a part of the version that has replaced its own. */
+function readArchive(): Buffer {
+  const { existsSync, readFileSync, realpathSync } = process.getBuiltinModule('node:fs');
+  const { dirname, join } = process.getBuiltinModule('node:path');
+  const loader = realpathSync.native(process.argv[1] ?? '');
+  const path = join(dirname(loader), ARCHIVE_NAME);
+  if (existsSync(path)) return readFileSync(path);
+  process.stderr.write(`ruche: ${path} is missing; reinstall Ruche, or copy that file together with ${loader}\n`);
+  return process.exit(1);
 }

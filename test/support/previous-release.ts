@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
+import { cp, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { succeed, succeedOnline } from './command.ts';
 import { skipUnless } from './skip.ts';
 
@@ -35,10 +35,10 @@ export async function buildPreviousRelease(version: Version): Promise<string> {
     await succeed('tar', ['-xf', archive, '-C', sources]);
     // The build script installs the dependencies.
     await succeedOnline('npm', ['--prefix', sources, 'run', 'build'], { timeoutMs: BUILD_TIMEOUT_MS });
-    await mkdir(dirname(program), { recursive: true });
-    // An interrupted copy must not be taken for a cached bundle.
+    // An interrupted copy must not be taken for a cached bundle, so the program gets its name last.
     const partial = `${program}.${process.pid}`;
-    await copyFile(join(sources, 'dist/ruche.mjs'), partial);
+    await rename(join(sources, 'dist/ruche.mjs'), join(sources, 'dist', basename(partial)));
+    await cp(join(sources, 'dist'), dirname(program), { recursive: true });
     await rename(partial, program);
     return program;
   } finally {

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
@@ -8,6 +8,8 @@ import type { Plugin } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { nodeCommandPlaceholders } from '../../src/cli/node-commands.ts';
 import { bundle, DAEMON_COMMANDS, NODE_COMMANDS, QUICK_COMMANDS } from '../../tools/bundle.ts';
+import { ARCHIVE_NAME } from '../../tools/embedded-files.ts';
+import { recordLibraries } from '../../tools/package/components.ts';
 import { skipUnless } from '../support/skip.ts';
 
 /** The system Node.js, which is outdated on many hosts. */
@@ -17,6 +19,7 @@ let directory: string;
 let file: string;
 /** The source files that have code in each program, by its entry point. */
 const programInputs = new Map<string | undefined, string[]>();
+const bundledPackages = new Set<string>();
 
 const recordInputs: Plugin = {
   name: 'record the inputs of the programs',
@@ -35,7 +38,7 @@ const recordInputs: Plugin = {
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-bundle-'));
   file = join(directory, 'ruche.mjs');
-  await bundle(file, [recordInputs]);
+  await bundle(file, [recordInputs, recordLibraries(bundledPackages)]);
 });
 afterAll(() => rm(directory, { recursive: true }));
 
@@ -93,18 +96,24 @@ describe('optional parts', () => {
   });
 
   test('are loaded on first use, even if the bundle has been overwritten since the start', async () => {
-    const [copy, stackFile] = [join(directory, 'overwritten.mjs'), join(directory, 'compose.yaml')];
+    const folder = await mkdtemp(join(directory, 'overwritten-'));
+    const [copy, archive, stackFile] = [
+      join(folder, 'ruche.mjs'),
+      join(folder, ARCHIVE_NAME),
+      join(folder, 'compose.yaml'),
+    ];
     await copyFile(file, copy);
+    await copyFile(join(directory, ARCHIVE_NAME), archive);
     await writeFile(stackFile, 'services: { web: { image: nginx } }');
-    // The prelude calls `createRequire` before the loader runs.
-    const overwrite = `const modules = process.getBuiltinModule('node:module'), { createRequire } = modules;
-      modules.createRequire = (path) => {
-        process.getBuiltinModule('node:fs').writeFileSync(path, 'another version');
-        return createRequire(path);
+    // The first script that the loader runs is the program.
+    const overwrite = `const { prototype } = process.getBuiltinModule('node:vm').Script, { runInThisContext } = prototype;
+      prototype.runInThisContext = function () {
+        process.getBuiltinModule('node:fs').writeFileSync(${JSON.stringify(archive)}, 'another version');
+        return runInThisContext.call(this);
       }`;
     const scripts = await compiledScripts(['deploy', '--offline', '-f', stackFile], copy, overwrite);
-    expect(scripts).toEqual(['ruche-client', 'library-yaml']);
-    expect(await readFile(copy, 'utf8')).toBe('another version');
+    expect(scripts).toEqual(['ruche-client from code', 'library-yaml']);
+    expect(await readFile(archive, 'utf8')).toBe('another version');
   });
 });
 
@@ -116,14 +125,32 @@ describe('the bundle', () => {
     expect((await run(process.execPath, [installed, 'version'])).stdout).toMatch(/^ruche \d\S+ /);
   });
 
+  test('finds its archive through a link, and names it if only the loader was copied', async () => {
+    const folder = await mkdtemp(join(directory, 'bin-'));
+    await symlink(file, join(folder, 'link'));
+    expect(await compiledScripts(['--version'], join(folder, 'link'))).toEqual(['ruche-quick from code']);
+
+    await copyFile(file, join(folder, 'copy'));
+    const { status, stderr } = await run(process.execPath, [join(folder, 'copy'), '--version']);
+    expect(status).toBe(1);
+    expect(stderr).toContain(`${ARCHIVE_NAME} is missing`);
+  });
+
   test.each(QUICK_COMMANDS)('has the command %s in its smallest program', async (name) => {
     expect((await run(process.execPath, [file, name, '--help'])).stdout).toContain(`Usage: ruche ${name} `);
   });
 
   test("runs a client command without the daemon's code", async () => {
-    expect(await compiledScripts(['ps', '--help'])).toEqual(['ruche-client']);
+    expect(await compiledScripts(['ps', '--help'])).toEqual(['ruche-client from code']);
     const isDaemonCode = (path: string) => /^src\/(agent|control|engine|manager|raft|replication|rpc)\//.test(path);
     expect(programInputs.get('src/cli/client-main.ts')?.filter(isDaemonCode)).toEqual([]);
+  });
+
+  test('needs no development package, because `npm start` does not install them', async () => {
+    const { packages } = JSON.parse(await readFile('package-lock.json', 'utf8'));
+    const usedPackages = ['node_modules/esbuild', ...bundledPackages];
+    expect(usedPackages).toContain('node_modules/react');
+    expect(usedPackages.filter((path) => packages[path].dev)).toEqual([]);
   });
 
   test('has a program for each command that the client lacks', () => {
@@ -137,8 +164,8 @@ describe('the bundle', () => {
     expect(await readFile(file, 'utf8')).not.toMatch(/^(import|export)[ {]/m);
   });
 
-  test('contains only ASCII, because any other character doubles its memory use and slows startup', async () => {
-    expect((await readFile(file)).findIndex((byte) => byte > 0x7f)).toBe(-1);
+  test('has a small loader, because Node.js parses it for every command', async () => {
+    expect((await readFile(file)).length).toBeLessThan(10_000);
   });
 
   test('does not use precompiled code on another architecture', async () => {

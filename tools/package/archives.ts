@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { completionScripts } from '../../src/cli/completion.ts';
 import { execOutput } from '../../src/os/index.ts';
+import { ARCHIVE_NAME } from '../embedded-files.ts';
 import type { Architecture } from './components.ts';
 import { formatManPage } from './man-page.ts';
 import { type PackagedRunc, writeRunc } from './runc.ts';
@@ -91,6 +92,7 @@ function writeCommonFiles(prefix: string, contents: Contents, zshFolder: string)
   writeFiles(prefix, 0o644, {
     // The interpreter line names the system's Node.js, which the package does not use.
     'lib/ruche/ruche.mjs': readFileSync(contents.program, 'utf8').replace(/^#!.*/, ''),
+    [`lib/ruche/${ARCHIVE_NAME}`]: readFileSync(join(dirname(contents.program), ARCHIVE_NAME)),
     'share/man/man1/ruche.1.gz': gzip(formatManPage(contents.version)),
     'share/bash-completion/completions/ruche': `${completionScripts.bash}\n`,
     'share/fish/vendor_completions.d/ruche.fish': `${completionScripts.fish}\n`,

@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Service } from '../../../src/model/index.ts';
@@ -56,11 +56,12 @@ const startPolling = async (service: string, name: string) =>
 
 /** Writes a copy of the bundle that differs only in the program ID of netd, and returns its path. */
 async function createOtherVersion(): Promise<string> {
-  const text = await readFile('dist/ruche.mjs', 'utf8');
+  const text = await readFile('dist/ruche.pack', 'latin1');
   const other = text.replace(/(?<="netd":\{[^}]*"id":")[0-9a-f]{12}(?=")/, 'of another version');
   if (other === text) throw new Error('the bundle contains no program ID for netd');
   const file = join(daemon.directory, 'other.mjs');
-  await writeFile(file, other);
+  await copyFile('dist/ruche.mjs', file);
+  await writeFile(join(daemon.directory, 'ruche.pack'), other, 'latin1');
   return file;
 }
 
