@@ -60,7 +60,8 @@ async function loadImages(): Promise<void> {
 function deploy(): void {
   process.stderr.write(`demo: ruche deploy -f ${COMPOSE_FILE}\n\n`);
   const args = ['dist/ruche.mjs', 'deploy', '--yes', '--timeout', `${TIMEOUT_MS}ms`, '-f', COMPOSE_FILE];
-  const { status, error } = spawnSync(process.execPath, args, { stdio: ['ignore', 'inherit', 'inherit'] });
+  // `ruche lab up` holds back the standard output until this script ends, so progress goes to the standard error.
+  const { status, error } = spawnSync(process.execPath, args, { stdio: ['ignore', process.stderr, 'inherit'] });
   if (error !== undefined) throw error;
   process.stderr.write('\n');
   if (status === 0) return;

@@ -110,7 +110,10 @@ test('the deploy step of npm start runs the example as a stack', async () => {
   await expect.poll(networks).not.toContain('disco');
   const { scripts } = JSON.parse(await readFile('package.json', 'utf8')) as { readonly scripts: { start: string } };
   const [, deploy = ''] = /--run '(.*)'/.exec(scripts.start) ?? [];
-  expect(await labOk(['up', ...size, '--run', deploy])).toContain('docker service scale demo_slip=6');
+  const instructions = await labOk(['up', ...size, '--run', deploy]);
+  expect(instructions).toContain('docker service scale demo_slip=6');
+  // The instructions come last, and the progress must not wait for them.
+  expect(instructions).not.toContain('Deploying revision');
   await waitForRespondingReplicas(3);
 });
 
