@@ -60,16 +60,25 @@ const clusterRestoreSchema = named('ClusterRestore', {
 });
 export type ClusterRestoreInfo = Type.Static<typeof clusterRestoreSchema>;
 
+const unstableServices = list(
+  named('UnstableService', {
+    ID: text(),
+    Name: text(),
+    Unstable: integer('The number of replicas that are neither stable nor completed.'),
+    Down: integer('How many of those are not ready either.'),
+    Reason: text(),
+    IsFetchingImage: flag('The reason then shows the progress.'),
+  }),
+  'The services that are not stable, and do not wait for data.',
+);
+
 const progressSchema = named('RecoveryProgress', {
   IsWorking: flag('It is false when all data is back, or when the rest needs a decision.'),
   Volumes: list(
     Type.Object({ ID: text(), Name: text(), Stack: Type.Optional(text()), IsBlocked: flag(), Message: text() }),
     'The volumes that are still missing.',
   ),
-  Services: list(
-    Type.Object({ Name: text(), Reason: text(), IsFetchingImage: flag('The reason then shows the progress.') }),
-    'The services that are not stable, and do not wait for data.',
-  ),
+  Services: unstableServices,
 });
 export type RecoveryProgress = Type.Static<typeof progressSchema>;
 
@@ -114,5 +123,11 @@ export const recoveryOperations = {
     summary: 'List the volumes and services that are not back yet',
     permission: ['recovery', 'read'],
     response: progressSchema,
+  },
+  'GET /unstable-services': {
+    id: 'listUnstableServices',
+    summary: 'List the services with replicas that are not stable, as after a reboot',
+    permission: ['recovery', 'read'],
+    response: unstableServices,
   },
 } as const satisfies Operations;

@@ -22,6 +22,7 @@ class FakeCluster {
   readonly #socket = join(tmpdir(), `ruche-reboot-${randomUUID()}`);
   #database: 'ready' | 'stopped' | 'starting' | 'started' = 'ready';
   #skippedMs = 0;
+  #polls = 0;
 
   async start(): Promise<this> {
     const server = createServer(async (request, response) => {
@@ -64,7 +65,7 @@ class FakeCluster {
     const [, collection, id, action] = new URL(path, 'http://cluster').pathname.split('/');
     if (path.includes('/what-if')) return { Services: [], Risks: [] };
     if (path.endsWith('/drain-preview')) return [];
-    if (path.endsWith('/status')) return this.#status();
+    if (path.endsWith('/unstable-services')) return this.#unstable();
     if (collection === 'swarm') return { UnlockKey: '' };
     if (collection === 'tasks')
       return [
@@ -81,13 +82,14 @@ class FakeCluster {
   }
 
   /** Each request brings a starting database one step further. */
-  #status() {
-    const names = this.#database === 'ready' ? ['broken'] : ['broken', 'db'];
+  #unstable() {
+    // The broken service crashes in a loop, so it is ready at every other request.
+    const services = [{ ID: 'broken', Down: ++this.#polls % 2 }];
+    if (this.#database !== 'ready') services.push({ ID: 'db', Down: this.#database === 'started' ? 0 : 1 });
     if (this.#database === 'starting') this.#database = 'started';
     else if (this.#database === 'started') this.#database = 'ready';
     else if (this.#database === 'ready' && this.events.at(-1) === 'active b') this.events.push('db ready');
-    const counts = { Mode: 'replicated', DesiredTasks: 1, RunningTasks: 0 };
-    return { Services: { Unconverged: names.map((ID) => ({ Service: { ID, Name: ID, ...counts } })) } };
+    return services.map((service) => ({ ...service, Name: service.ID, Unstable: 1 }));
   }
 }
 

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { formatList, messageOf, plural, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { type ServiceSummary, v1, type WhatIf } from '../contract/index.ts';
+import { type ResponseOf, v1, type WhatIf } from '../contract/index.ts';
 import type { Node } from '../model/index.ts';
 import { undefinedIfNotFound } from '../os/index.ts';
 import { machineError } from './errors.ts';
@@ -53,6 +53,8 @@ export async function planReboot(
   cluster: DaemonAddress,
   names: readonly string[],
 ): Promise<RebootPlan> {
+  // An older cluster fails here, instead of in a wait that would retry it.
+  await listUnstable(cluster);
   const all = await listNodes(cluster);
   const named = await mapAll(names, (name) => getNode(cluster, name));
   const selected = all.filter((node) => names.length === 0 || named.some(({ ID }) => ID === node.ID));
@@ -121,7 +123,7 @@ async function rebootNode(step: Step): Promise<void> {
   const { cluster, node, machine } = step;
   const name = nameOf(node);
   const { UnlockKey } = await fetchApi<{ UnlockKey: string }>(cluster, '/swarm/unlockkey');
-  const readyBefore = await readyBeforeDrain(step);
+  const brokenBefore = await countBrokenReplicas(step);
   if (isManager(node)) await waitForOtherManagers(cluster, node);
   await wait(step, `${name} cannot be drained`, async () => {
     const { Risks } = await predictDrain(step);
@@ -143,23 +145,29 @@ async function rebootNode(step: Step): Promise<void> {
 
   await restartMachine(step, UnlockKey);
   await reactivate(step);
-  // A service that was broken before must not hold up the other nodes.
-  const isWorse = (service: ServiceSummary) =>
-    readyTasks(service) < Math.min(service.DesiredTasks, readyBefore.get(service.ID) ?? service.DesiredTasks);
-  await wait(step, `the services did not recover after the reboot of ${name}`, async () => {
-    const names = (await unconverged(cluster)).filter(isWorse).map(({ Name }) => Name);
-    return names.length === 0 ? undefined : `not all tasks of ${formatList(names)} are ready`;
-  });
+  await wait(step, `the services did not recover after the reboot of ${name}`, async () =>
+    describeUnstable(await listUnstable(cluster), brokenBefore),
+  );
   machine.report(`${name} was rebooted`);
 }
 
-/** Returns the number of ready tasks of each service that is missing some, unless the drain of an interrupted run may be the cause. */
-async function readyBeforeDrain({ cluster, node }: Step): Promise<Map<string, number>> {
-  const ready = new Map((await unconverged(cluster)).map((service) => [service.ID, readyTasks(service)]));
+/**
+ * Counts the replicas that already do not work, by the ID of their service, because they must not hold up the other nodes.
+ * A replica that has just become ready may be in a crash loop, so this waits until it is either stable or down again.
+ */
+async function countBrokenReplicas(step: Step): Promise<Map<string, number>> {
+  const { cluster, node } = step;
+  const broken = new Map<string, number>();
+  await wait(step, `${nameOf(node)} cannot be drained`, async () => {
+    const services = await listUnstable(cluster);
+    for (const { ID, Down } of services) broken.set(ID, Math.max(Down, broken.get(ID) ?? 0));
+    return describeUnstable(services, broken);
+  });
+  // The replicas that an interrupted run has stopped are not broken.
   const tasks = isUnfinished(node) ? await listTasks(cluster, node) : [];
   for (const { ServiceID, Status } of tasks)
-    if (Status.State !== 'failed' && Status.State !== 'rejected') ready.delete(ServiceID);
-  return ready;
+    if (Status.State !== 'failed' && Status.State !== 'rejected') broken.delete(ServiceID);
+  return broken;
 }
 
 async function restartMachine(step: Step, unlockKey: string): Promise<void> {
@@ -205,9 +213,15 @@ function wait({ machine }: Step, failure: string, obstacle: () => Promise<string
   return waitUntilClear({ failure, advice, timeoutMs: STEP_TIMEOUT_MS, report: machine.report }, obstacle);
 }
 
-async function unconverged(cluster: DaemonAddress): Promise<ServiceSummary[]> {
-  const { Services } = await fetchApi(cluster, v1('GET /status'));
-  return Services.Unconverged.map(({ Service }) => Service).filter(({ Mode }) => !Mode.endsWith('job'));
+function listUnstable(cluster: DaemonAddress) {
+  return fetchApi(cluster, v1('GET /unstable-services'), { since: '0.5' });
 }
 
-const readyTasks = ({ RunningTasks, UnreadyTasks = 0 }: ServiceSummary) => RunningTasks - UnreadyTasks;
+/** Names the services that have more unstable replicas than `broken` allows, if there are any. */
+function describeUnstable(
+  services: ResponseOf<'GET /unstable-services'>,
+  broken: ReadonlyMap<string, number>,
+): string | undefined {
+  const names = services.filter(({ ID, Unstable }) => Unstable > (broken.get(ID) ?? 0)).map(({ Name }) => Name);
+  return names.length === 0 ? undefined : `not all tasks of ${formatList(names)} are stable`;
+}

@@ -54,6 +54,8 @@ export function recoveryHandlers(ports: ApiPorts) {
       const view = await consistentView(swarm, signal);
       return json({ ...describeRecoveries(view), Services: unreadyServices(view, requireManager(swarm).storeNow()) });
     },
+    'GET /unstable-services': async ({ signal }) =>
+      json(unreadyServices(await consistentView(swarm, signal), requireManager(swarm).storeNow())),
   } satisfies Handlers;
 }
 

@@ -174,7 +174,11 @@ function rankNodes(view: View, { Volumes }: Recovery, record: VolumeRecord, fail
 }
 
 interface UnreadyService {
+  readonly ID: string;
   readonly Name: string;
+  /** The number of replicas that are not stable, and of those among them that are not ready or keep crashing. */
+  readonly Unstable: number;
+  readonly Down: number;
   readonly Reason: string;
   readonly IsFetchingImage: boolean;
 }
@@ -186,7 +190,9 @@ export function unreadyServices(view: View, now: Instant): UnreadyService[] {
     const { replicas, desired } = replicasOf(view, service, { since: 0, now, version: 'any' });
     const isHeld = ({ task }: ReplicaState) => task !== undefined && findHold(view, slotKeyOf(task)) !== undefined;
     const unready = replicas.filter((replica) => !isSettled(replica) && !isHeld(replica));
-    if (replicas.length - unready.length >= desired) return [];
+    const Unstable = desired - (replicas.length - unready.length);
+    if (Unstable <= 0) return [];
+    const counts = { Unstable, Down: Math.max(0, Unstable - unready.filter(isUp).length) };
     const tasks = unready.flatMap(({ task }) => task ?? []);
     const fetching = tasks.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
     // The history also has the errors of releases that were rolled back.
@@ -195,6 +201,8 @@ export function unreadyServices(view: View, now: Instant): UnreadyService[] {
     const isMonitored = unready.length > 0 && unready.every(isUp);
     const error = (fetching ?? newestOf(failed))?.Status.Err;
     const Reason = error ?? (isMonitored ? 'checking that its tasks keep running' : 'its tasks are not ready');
-    return [{ Name: nameOf('service', service), Reason, IsFetchingImage: fetching !== undefined }];
+    return [
+      { ID: service.ID, Name: nameOf('service', service), ...counts, Reason, IsFetchingImage: fetching !== undefined },
+    ];
   });
 }
