@@ -1,5 +1,8 @@
+import { globSync, readFileSync } from 'node:fs';
 import { expect, expectTypeOf, test } from 'vitest';
 import type { V1Rule } from '../../src/api/access/rule-context.ts';
+import type { Exchange } from '../../src/api/http/exchange.ts';
+import { flag } from '../../src/api/http/query.ts';
 import { json, list } from '../../src/api/http/response.ts';
 import type { Handlers } from '../../src/api/v1/handlers.ts';
 import { fetchApi } from '../../src/client/index.ts';
@@ -66,4 +69,24 @@ test('a misspelled request field does not compile', () => {
 test('a query repeats lists, keeps false and zero, and omits undefined', () => {
   const query = { service: ['a', 'b&c'], follow: false, tail: 0, grep: undefined };
   expect(v1('GET /logs', { query }).path).toBe('/ruche/v1/logs?service=a&service=b%26c&follow=false&tail=0');
+});
+
+test('a handler that reads a query parameter outside its contract does not compile', () => {
+  const readsPlan = ({ queryParams }: Exchange<'plan'>) => json({ Sso: flag(queryParams, 'plan') });
+  const handlers: Handlers[] = [
+    // @ts-expect-error: The endpoint has no parameters.
+    { 'GET /login': ({ queryParams }) => json({ Sso: queryParams.get('sso') !== null }) },
+    // @ts-expect-error: The name is misspelled.
+    { 'GET /logs': ({ queryParams }) => Promise.reject(flag(queryParams, 'folow')) },
+    { 'GET /logs': ({ queryParams }) => Promise.reject(flag(queryParams, 'follow')) },
+    // @ts-expect-error: A helper reads the parameter of another endpoint.
+    { 'GET /login': (exchange) => readsPlan(exchange) },
+  ];
+  expectTypeOf(handlers).not.toExtend<Required<Handlers>[]>();
+});
+
+test('handlers read their query through queryParams, which the compiler checks', () => {
+  const wholeQuery = /\b(exchange|target)\.query\b|[{,] query\b[\w, ]*\}(: Exchange| = exchange|(, \w+)?\) =>)/;
+  const files = globSync('src/api/v1/**/*.ts').filter((file) => !file.endsWith('.test.ts'));
+  expect(files.filter((file) => wholeQuery.test(readFileSync(file, 'utf8')))).toEqual([]);
 });

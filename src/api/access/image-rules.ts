@@ -47,7 +47,7 @@ export const uploadImage: Guard = async (context) => {
 
 export const changeUpload: Guard = (context) => {
   requireOperator(context);
-  return checkImageScope(context, requestedStack(context.exchange));
+  return checkImageScope(context, requestedStack(context.exchange.query));
 };
 
 export const loginToRegistry: Guard = async (context) => {
@@ -60,7 +60,7 @@ export const loginToRegistry: Guard = async (context) => {
 
 export const logoutFromRegistry: Guard = (context) => {
   requireOperator(context);
-  return checkLoginScope(context, requestedStack(context.exchange));
+  return checkLoginScope(context, requestedStack(context.exchange.query));
 };
 
 /**

@@ -13,6 +13,7 @@ import { apiError } from '../errors.ts';
 import { MAX_DATA_BODY_BYTES, MAX_SPEC_BYTES, MAX_STACK_BYTES, readDocument, readObject } from '../http/body.ts';
 import { invalid } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
+import type { QueryParams } from '../http/query.ts';
 
 export const MAX_REQUEST_BYTES = 128 * 1024;
 
@@ -69,7 +70,7 @@ export function registryCredentials(exchange: Exchange): PullCredentials | undef
 }
 
 /** Returns the `stack` parameter of a request. Rules and handlers must agree on it. */
-export function requestedStack({ query }: Exchange): string | undefined {
+export function requestedStack(query: QueryParams<'stack'>): string | undefined {
   const stack = query.get('stack') ?? undefined;
   if (stack !== undefined && !STACK_NAME.test(stack)) throw invalid('stack must be a stack name');
   return stack;

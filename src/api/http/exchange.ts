@@ -4,6 +4,7 @@ import { Readable, type Writable } from 'node:stream';
 import type { Credential, NodeId, Permissions, ServiceSpec, User } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import type { Target } from './path.ts';
+import type { QueryParams } from './query.ts';
 import { readRequestBody } from './raw-body.ts';
 import type { RouteInfo } from './route-info.ts';
 
@@ -77,7 +78,7 @@ export interface Incoming {
 }
 
 /** One request, as middleware and handlers see it. They return an `ApiResponse` and never write to the client. */
-export class Exchange {
+export class Exchange<in Parameter extends string = never> {
   readonly request: IncomingMessage;
   /** Use this instead of `request.socket`, which Node.js and undici set to null when they have finished with a streamed body. */
   readonly socket: Socket;
@@ -134,6 +135,12 @@ export class Exchange {
     return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
   }
 
+  /** The query for a handler of Ruche's own API. Its type allows only the parameters in the endpoint's contract. */
+  get queryParams(): QueryParams<Parameter> {
+    return this.query;
+  }
+
+  /** The whole query, for the Docker API and for middleware. */
   get query(): URLSearchParams {
     this.#query ??= new URLSearchParams(this.target.query);
     return this.#query;

@@ -1,7 +1,13 @@
 import { apiError } from '../errors.ts';
 
+/** A query of which only the parameters `Name` can be read. These are properties, because methods would accept any name. */
+export interface QueryParams<Name extends string> {
+  readonly get: (name: Name) => string | null;
+  readonly getAll: (name: Name) => string[];
+}
+
 /** Parses a boolean as Docker usually does: any value other than empty, `0`, `no`, `false` or `none` is true. */
-export function flag(query: URLSearchParams, name: string): boolean {
+export function flag<Name extends string>(query: QueryParams<NoInfer<Name>>, name: Name): boolean {
   const value = (query.get(name) ?? '').trim().toLowerCase();
   return !['', '0', 'no', 'false', 'none'].includes(value);
 }
@@ -16,7 +22,7 @@ function parseBool(value: string | null): boolean | undefined {
 }
 
 /** Parses a strict boolean such as `status` or `insertDefaults`. The error includes Go's parse error. */
-export function strictFlag(query: URLSearchParams, name: string): boolean {
+export function strictFlag<Name extends string>(query: QueryParams<NoInfer<Name>>, name: Name): boolean {
   const value = query.get(name) ?? '';
   const parsed = parseBool(value);
   if (parsed === undefined) throw apiError('invalid-bool', { name, value });
@@ -34,7 +40,7 @@ export function plainStrictFlag(query: URLSearchParams, name: string): boolean {
 const MAX_UINT64 = 2n ** 64n - 1n;
 
 /** Parses the `version` parameter of an update. No object version reaches 2^53, so precision loss is harmless. */
-export function parseVersionParam(query: URLSearchParams, object: string): number {
+export function parseVersionParam(query: QueryParams<'version'>, object: string): number {
   const value = query.get('version') ?? '';
   if (!/^[0-9]+$/.test(value)) throw apiError('invalid-version', { object, value, reason: 'invalid syntax' });
   if (BigInt(value) > MAX_UINT64) throw apiError('invalid-version', { object, value, reason: 'value out of range' });

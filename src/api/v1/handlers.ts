@@ -10,7 +10,13 @@ export type Reply<E extends V1Endpoint> =
     ? StreamResponse & { readonly contentType: Type }
     : Document<Encodable<ResponseOf<E>>>;
 
+type KeysOf<Operation, Part extends string> = Operation extends Record<Part, infer Schemas> ? keyof Schemas : never;
+
+/** The names of the query parameters in the contract of an endpoint. */
+export type ParameterOf<E extends V1Endpoint> = string &
+  (KeysOf<OperationOf<E>, 'query'> | KeysOf<OperationOf<E>, 'requiredQuery'>);
+
 /** The handlers of some endpoints. Each gets the request's body after it has been checked against its schema. */
 export type Handlers = {
-  readonly [E in V1Endpoint]?: (exchange: Exchange, body: RequestOf<E>) => Reply<E> | Promise<Reply<E>>;
+  readonly [E in V1Endpoint]?: (exchange: Exchange<ParameterOf<E>>, body: RequestOf<E>) => Reply<E> | Promise<Reply<E>>;
 };

@@ -38,7 +38,7 @@ export function loginHandlers(ports: ApiPorts) {
     },
     'GET /login/sso': async (exchange) =>
       json({
-        URL: await limiter.run(addressOf(exchange), undefined, () => authorizationUrl(view(), exchange.query)),
+        URL: await limiter.run(addressOf(exchange), undefined, () => authorizationUrl(view(), exchange.queryParams)),
       }),
     'POST /login': (exchange, body) => login(ports, limiter, exchange, body),
     'GET /session': (exchange) => json(describeSession(requireManager(ports.swarm), callerOf(exchange))),

@@ -11,6 +11,7 @@ import type { View } from '../../../store/index.ts';
 import { endpointOf, grantsOf } from '../../access/identity.ts';
 import { unsavedMeta } from '../../access/requests.ts';
 import { accessError, invalid } from '../../http/errors.ts';
+import type { QueryParams } from '../../http/query.ts';
 import { commit, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { saveUser } from './users.ts';
@@ -41,10 +42,12 @@ export async function discover(provider: SsoProvider): Promise<Configuration> {
   }
 }
 
-/** Returns the address at which a browser logs in. `query` has `redirect_uri`, `state` and `code_challenge`. */
-export async function authorizationUrl(view: View, query: URLSearchParams): Promise<string> {
+type LoginParameter = 'redirect_uri' | 'state' | 'code_challenge';
+
+/** Returns the address at which a browser logs in. */
+export async function authorizationUrl(view: View, query: QueryParams<LoginParameter>): Promise<string> {
   const provider = requireProvider(view);
-  const required = (name: string) => {
+  const required = (name: LoginParameter) => {
     const value = query.get(name);
     if (!value) throw invalid(`the parameter ${name} is missing`);
     return value;

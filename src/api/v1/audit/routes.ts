@@ -12,11 +12,12 @@ import { forward } from '../../docker/remote/forward.ts';
 import { apiError } from '../../errors.ts';
 import { readObject } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import type { QueryParams } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Handlers } from '../handlers.ts';
+import type { Handlers, ParameterOf } from '../handlers.ts';
 
 const NODE_TIMEOUT_MS = 10_000;
 
@@ -27,11 +28,11 @@ export function auditHandlers(ports: ApiPorts) {
 }
 
 /** Merges the records of the selected nodes. It needs no leader, because the log matters most during an incident. */
-async function collect(ports: ApiPorts, exchange: Exchange): Promise<AuditReport> {
+async function collect(ports: ApiPorts, exchange: Exchange<ParameterOf<'GET /audit'>>): Promise<AuditReport> {
   const { swarm, audit } = ports;
-  const { matches, limit } = parseQuery(exchange.query);
+  const { matches, limit } = parseQuery(exchange.queryParams);
   const readLocal = async () => (await audit?.query(matches, limit)) ?? [];
-  const selected = exchange.query.get('node');
+  const selected = exchange.queryParams.get('node');
   if (exchange.caller.kind === 'node' || (!selected && swarm.manager() === undefined))
     return { Records: await readLocal(), Missing: [] };
   const view = requireManager(swarm).view();
@@ -66,17 +67,22 @@ async function readRemote(ports: ApiPorts, node: Node, exchange: Exchange): Prom
   throw apiError('task-node-unreachable', { node: node.ID, reason: String(body.message ?? 'its response is invalid') });
 }
 
-function parseQuery(query: URLSearchParams): { matches: (record: AuditRecord) => boolean; limit: number } {
-  const invalid = (name: string, expected: string) =>
+function parseQuery(query: QueryParams<ParameterOf<'GET /audit'>>): {
+  matches: (record: AuditRecord) => boolean;
+  limit: number;
+} {
+  const invalid = (name: ParameterOf<'GET /audit'>, expected: string) =>
     apiError('query-invalid', { name, value: query.get(name) ?? '', expected });
-  const [since, until] = ['since', 'until'].map((name) => {
+  const [since, until] = (['since', 'until'] as const).map((name) => {
     const text = query.get(name);
     if (!text) return undefined;
     const instant = parseInstant(text);
     if (instant === undefined) throw invalid(name, 'an RFC 3339 time');
     return new Date(instant).toISOString();
   });
-  const [user, action, object, result] = ['user', 'action', 'object', 'result'].map((name) => query.get(name));
+  const [user, action, object, result] = (['user', 'action', 'object', 'result'] as const).map((name) =>
+    query.get(name),
+  );
   if (result && !auditResults.some((known) => known === result))
     throw invalid('result', `one of ${auditResults.join(', ')}`);
   const limit = Number(query.get('limit') ?? auditLimit.default);

@@ -28,7 +28,7 @@ export interface FeedOptions {
 export function feedHandlers(ports: ApiPorts, history: ChangeHistory) {
   const feed = new Feed(ports, history);
   return {
-    'GET /feed': async ({ query, signal, identity }) => {
+    'GET /feed': async ({ queryParams: query, signal, identity }) => {
       const kinds = parseKinds(query.get('kinds'));
       const stacks = new Set(query.getAll('stack'));
       const text = query.get('cursor');

@@ -29,11 +29,12 @@ import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { nodeStreamRoute } from '../../http/node-route.ts';
+import type { QueryParams } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import type { Route } from '../../http/route.ts';
 import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
-import type { Handlers } from '../handlers.ts';
+import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 
 /** A query can hold a whole history in memory. */
@@ -93,10 +94,14 @@ function requireHistory(swarm: SwarmControl): History {
 }
 
 /** Responds from this manager's files. It needs no leader, because the history matters most during an incident. */
-async function report(swarm: SwarmControl, exchange: Exchange, queries: Semaphore): Promise<HistoryReport> {
+async function report(
+  swarm: SwarmControl,
+  exchange: Exchange<ParameterOf<'GET /history'>>,
+  queries: Semaphore,
+): Promise<HistoryReport> {
   const { signal, identity } = exchange;
   const manager = requireManager(swarm);
-  const query = parseQuery(exchange.query, manager.view(), manager.storeNow() + clockOffsetMs(manager.view()));
+  const query = parseQuery(exchange.queryParams, manager.view(), manager.storeNow() + clockOffsetMs(manager.view()));
   const hasLeader = await tryCatchUp(swarm, signal);
   const history = requireHistory(swarm);
   const selected = [...new Set(query.kinds.map((kind) => groupOfKind[kind]))];
@@ -233,10 +238,10 @@ function requireKnownNames(view: View, { service, stack, node }: Query, permissi
 
 const isoTime = (instantMs: number) => new Date(Math.min(instantMs, Date.parse(LATEST_TIME))).toISOString();
 
-function parseQuery(query: URLSearchParams, view: View, nowMs: number): Query {
-  const invalid = (name: string, expected: string) =>
+function parseQuery(query: QueryParams<ParameterOf<'GET /history'>>, view: View, nowMs: number): Query {
+  const invalid = (name: ParameterOf<'GET /history'>, expected: string) =>
     apiError('query-invalid', { name, value: query.get(name) ?? '', expected });
-  const [sinceMs = 0, untilMs = Number.POSITIVE_INFINITY] = ['since', 'until'].map((name) => {
+  const [sinceMs = 0, untilMs = Number.POSITIVE_INFINITY] = (['since', 'until'] as const).map((name) => {
     const text = query.get(name);
     const instant = text ? parseInstant(text) : undefined;
     if (text && instant === undefined) throw invalid(name, 'an RFC 3339 time');
@@ -252,7 +257,7 @@ function parseQuery(query: URLSearchParams, view: View, nowMs: number): Query {
   const limit = Number(query.get('limit') ?? historyLimit.default);
   if (!Number.isInteger(limit) || limit < 1 || limit > historyLimit.maximum)
     throw invalid('limit', `a number from 1 to ${historyLimit.maximum}`);
-  const [service, stack, node] = ['service', 'stack', 'node'].map((name) => query.get(name) || undefined);
+  const [service, stack, node] = (['service', 'stack', 'node'] as const).map((name) => query.get(name) || undefined);
   const nodeById = view.get('node', node ?? '');
   return {
     service,

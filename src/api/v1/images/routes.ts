@@ -24,12 +24,12 @@ export function imageHandlers(ports: ApiPorts) {
       const view = requireManager(ports.swarm).view();
       const maxBytes = uploadLimitBytes(view, exchange.identity?.permissions);
       const limit = maxBytes === undefined ? undefined : { view, maxBytes };
-      await images.addLayer(requestedStack(exchange), exchange.param('id'), chunks, exchange.signal, limit);
+      await images.addLayer(requestedStack(exchange.queryParams), exchange.param('id'), chunks, exchange.signal, limit);
       return json({});
     },
     'DELETE /images': async (exchange) => {
-      const name = parseName(exchange.query.get('name') ?? '');
-      const id = imageUploadId(requestedStack(exchange), name);
+      const name = parseName(exchange.queryParams.get('name') ?? '');
+      const id = imageUploadId(requestedStack(exchange.queryParams), name);
       exchange.subject = { id, name };
       await commit(ports.swarm, exchange.signal, 'the image', (view) => {
         if (view.get('imageUpload', id) === undefined)

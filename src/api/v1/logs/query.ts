@@ -2,7 +2,8 @@ import { messageOf } from '../../../base/index.ts';
 import { MAX_PATTERN_CHARACTERS, MAX_TAIL_LINES } from '../../../contract/index.ts';
 import { fixedTimestamp, parseTimestamp } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
-import { strictFlag } from '../../http/query.ts';
+import { type QueryParams, strictFlag } from '../../http/query.ts';
+import type { ParameterOf } from '../handlers.ts';
 
 const MAX_SERVICES = 100;
 
@@ -21,13 +22,13 @@ export interface LogQuery {
 }
 
 /** @throws {RucheError} `query-invalid` or `log-search-invalid` */
-export function parseLogQuery(query: URLSearchParams): LogQuery {
-  const invalid = (name: string, expected: string) =>
+export function parseLogQuery(query: QueryParams<ParameterOf<'GET /logs'>>): LogQuery {
+  const invalid = (name: ParameterOf<'GET /logs'>, expected: string) =>
     apiError('query-invalid', { name, value: query.get(name) ?? '', expected });
   const services = [...new Set(query.getAll('service'))];
   if (services.length === 0 || services.length > MAX_SERVICES || services.includes(''))
     throw invalid('service', `the names of 1 to ${MAX_SERVICES} services`);
-  const [since, until] = ['since', 'until'].map((name) => {
+  const [since, until] = (['since', 'until'] as const).map((name) => {
     const text = query.get(name);
     if (!text) return undefined;
     const time = fixedTimestamp(text);

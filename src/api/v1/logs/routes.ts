@@ -31,7 +31,7 @@ export function logSearchHandlers(ports: ApiPorts) {
   };
   return {
     'GET /logs': async (exchange) => {
-      const query = parseLogQuery(exchange.query);
+      const query = parseLogQuery(exchange.queryParams);
       countSearch(exchange);
       // A search also works without a leader, because logs matter most during an incident.
       await tryCatchUp(ports.swarm, exchange.signal);

@@ -37,7 +37,7 @@ export function rebalanceHandlers({ swarm }: ApiPorts) {
   };
 
   return {
-    'GET /rebalance/plan': ({ signal, identity, query }) =>
+    'GET /rebalance/plan': ({ signal, identity, queryParams: query }) =>
       plans.run(async () => {
         const view = await consistentView(swarm, signal);
         const services = selectServices(view, identity?.permissions, query.getAll('service'));

@@ -24,7 +24,7 @@ export function registryHandlers(ports: ApiPorts) {
     'POST /registries': (exchange, body) => login(ports, exchange, body),
     'DELETE /registries/{id}': async (exchange) => {
       const name = parseRegistry(exchange.param('id'));
-      const id = registryLoginId(requestedStack(exchange), name);
+      const id = registryLoginId(requestedStack(exchange.queryParams), name);
       exchange.subject = { id, name };
       await commit(ports.swarm, exchange.signal, 'the registry login', (view) => {
         if (view.get('registryLogin', id) === undefined)

@@ -35,7 +35,7 @@ export function runHandlers(ports: ApiPorts) {
     },
     'GET /runs/{id}': async (exchange) => respond(await consistentView(swarm, exchange.signal), exchange.param('id')),
     'POST /runs/{id}/start': (exchange) =>
-      change(exchange, (view, run) => runStart(view, run, exchange.query.get('task') ?? '')),
+      change(exchange, (view, run) => runStart(view, run, exchange.queryParams.get('task') ?? '')),
     'POST /runs/{id}/renew': (exchange) => change(exchange, (_view, run, now) => runRenewal(run, now)),
   } satisfies Handlers;
 }

@@ -41,8 +41,11 @@ export function rolloutHandlers(ports: ApiPorts) {
     const view = await consistentView(swarm, exchange.signal);
     return json(rolloutStatus(view, findObject(view, 'service', exchange.param('id'))));
   };
-  const decide = async (exchange: Exchange, write: (view: View, service: Service, now: Instant) => Transaction) => {
-    const version = parseVersionParam(exchange.query, 'service');
+  const decide = async (
+    exchange: Exchange<'version'>,
+    write: (view: View, service: Service, now: Instant) => Transaction,
+  ) => {
+    const version = parseVersionParam(exchange.queryParams, 'service');
     await commit(swarm, exchange.signal, 'service', (view, now) => {
       const service = findObject(view, 'service', exchange.param('id'));
       if (service.Version.Index !== version) throw apiError('update-out-of-sequence');
@@ -69,7 +72,7 @@ export function rolloutHandlers(ports: ApiPorts) {
     'POST /services/{id}/rollout/abort': (exchange) =>
       decide(exchange, (view, service, now) => serviceRollback(view, service, now).transaction),
     'POST /services/{id}/rollout/force': async (exchange) => {
-      const version = parseVersionParam(exchange.query, 'service');
+      const version = parseVersionParam(exchange.queryParams, 'service');
       await commit(swarm, exchange.signal, 'service', (view, now) => {
         const service = findSubject(view, 'service', exchange);
         if (service.Version.Index !== version) throw apiError('update-out-of-sequence');
@@ -78,7 +81,7 @@ export function rolloutHandlers(ports: ApiPorts) {
       return respond(exchange);
     },
     'POST /services/{id}/restart': async (exchange) => {
-      const version = parseVersionParam(exchange.query, 'service');
+      const version = parseVersionParam(exchange.queryParams, 'service');
       await commitWrite(ports, exchange, 'the service', (view, context) => {
         const service = findSubject(view, 'service', exchange);
         if (service.Version.Index !== version) throw apiError('update-out-of-sequence');
@@ -89,7 +92,7 @@ export function rolloutHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-function parseChange({ query }: Exchange): AwaitedChange {
+function parseChange({ queryParams: query }: Exchange<'kind' | 'version'>): AwaitedChange {
   const kind = query.get('kind');
   if (kind !== 'update' && kind !== 'rollback' && kind !== 'scale')
     throw invalid('kind must be update, rollback or scale');

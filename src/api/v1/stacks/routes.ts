@@ -31,7 +31,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Handlers } from '../handlers.ts';
+import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { prepareData } from './data.ts';
 import {
@@ -76,7 +76,7 @@ export function stackHandlers(ports: ApiPorts) {
 async function deploy(
   ports: ApiPorts,
   submit: Submit,
-  exchange: Exchange,
+  exchange: Exchange<ParameterOf<'POST /stacks/{name}/deploy'>>,
   body: RequestOf<'POST /stacks/{name}/deploy'>,
 ) {
   requireManager(ports.swarm);
@@ -110,7 +110,11 @@ async function deploy(
   });
 }
 
-async function rollBack(submit: Submit, exchange: Exchange, body: RequestOf<'POST /stacks/{name}/rollback'>) {
+async function rollBack(
+  submit: Submit,
+  exchange: Exchange<ParameterOf<'POST /stacks/{name}/rollback'>>,
+  body: RequestOf<'POST /stacks/{name}/rollback'>,
+) {
   const { Revision, TimeoutSeconds } = body;
   return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
@@ -138,7 +142,7 @@ async function cancel(ports: ApiPorts, exchange: Exchange) {
   return describeDeployment(view, stack, latestRecord(stack));
 }
 
-async function remove(submit: Submit, exchange: Exchange) {
+async function remove(submit: Submit, exchange: Exchange<ParameterOf<'DELETE /stacks/{name}'>>) {
   const name = exchange.param('name');
   return submit(exchange, {
     forgetsVolumes: booleanParameter(exchange, 'forget-volumes'),
@@ -156,14 +160,14 @@ async function remove(submit: Submit, exchange: Exchange) {
 /** A proxy reloads at most once per second. A node that takes longer than this, in milliseconds, delays no client. */
 const PROXY_WAIT_MS = 5_000;
 
-async function watchDeployment(ports: ApiPorts, exchange: Exchange) {
+async function watchDeployment(ports: ApiPorts, exchange: Exchange<'revision' | 'after'>) {
   const describe = (view: View) => {
     const stack = findStack(view, exchange);
-    const revision = exchange.query.get('revision');
+    const revision = exchange.queryParams.get('revision');
     return describeDeployment(view, stack, revision === null ? latestRecord(stack) : findRecord(stack, revision));
   };
   let status = describe(await consistentView(ports.swarm, exchange.signal));
-  if (exchange.query.get('after') === String(status.Index) && isInProgress(status.Revision.State)) {
+  if (exchange.queryParams.get('after') === String(status.Index) && isInProgress(status.Revision.State)) {
     await nextChange(ports, stackId(exchange.param('name')), exchange.signal);
     status = describe(requireManager(ports.swarm).view());
   }

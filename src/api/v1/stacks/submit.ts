@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import type { Plan } from '../../../contract/index.ts';
+import type { Plan, PlanQuery } from '../../../contract/index.ts';
 import { type Candidate, type CandidateContext, decideSubmission, visibleView } from '../../../control/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import { authorizeCandidate } from '../../access/stack-rules.ts';
@@ -32,7 +32,10 @@ export function userOf({ identity, caller }: Exchange): string | undefined {
 }
 
 /** Reads a query parameter that decides whether something is written, so a misspelled value must not count as false. */
-export function booleanParameter({ query }: Exchange, name: string): boolean {
+export function booleanParameter<Name extends string>(
+  { queryParams: query }: Exchange<NoInfer<Name>>,
+  name: Name,
+): boolean {
   const value = query.get(name) ?? 'false';
   if (value !== 'true' && value !== 'false')
     throw apiError('query-invalid', { name, value, expected: 'true or false' });
@@ -43,7 +46,7 @@ export function booleanParameter({ query }: Exchange, name: string): boolean {
  * Authorizes a new revision, and stores it unless the request is a dry run. Nothing is written before the whole revision
  * has been validated and authorized. The response does not wait for the deployment.
  */
-export type Submit = (exchange: Exchange, request: SubmitRequest) => Promise<Plan>;
+export type Submit = (exchange: Exchange<keyof PlanQuery>, request: SubmitRequest) => Promise<Plan>;
 
 export function submitter(ports: ApiPorts): Submit {
   const checkFit = fitChecker(ports);
@@ -53,7 +56,7 @@ export function submitter(ports: ApiPorts): Submit {
 async function submit(
   ports: ApiPorts,
   checkFit: FitChecker,
-  exchange: Exchange,
+  exchange: Exchange<keyof PlanQuery>,
   request: SubmitRequest,
 ): Promise<Plan> {
   const { swarm, random } = ports;
@@ -82,7 +85,7 @@ async function submit(
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
-  if ((exchange.query.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
+  if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
   const files =
     request.filePolicy && (await checkProjectFiles(ports, planned, { ...request.filePolicy, isDryRun }, signal));
   const plan = {

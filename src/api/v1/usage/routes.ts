@@ -55,15 +55,19 @@ export function usageHandlers(ports: ApiPorts) {
     cache.set(key, response);
     return json(await response);
   };
-  const history = async <Usage>(exchange: Exchange, kind: 'node' | 'service' | 'task', collect: Collector<Usage>) => {
-    const window = parseWindow(exchange.query.get('window'), maxUsageWindowSeconds[kind]);
+  const history = async <Usage>(
+    exchange: Exchange<'window'>,
+    kind: 'node' | 'service' | 'task',
+    collect: Collector<Usage>,
+  ) => {
+    const window = parseWindow(exchange.queryParams.get('window'), maxUsageWindowSeconds[kind]);
     const view = await latestView(ports.swarm, exchange.signal);
     const reference = exchange.param('id');
     const { ID } = kind === 'task' ? findNewestTask(view, reference) : findObject(view, kind, reference);
     return respond(collect, view, { kind, id: ID, ...window });
   };
-  const traffic = async (exchange: Exchange, kind: 'service' | 'stack') => {
-    const window = parseWindow(exchange.query.get('window'), maxUsageWindowSeconds.service);
+  const traffic = async (exchange: Exchange<'window'>, kind: 'service' | 'stack') => {
+    const window = parseWindow(exchange.queryParams.get('window'), maxUsageWindowSeconds.service);
     const view = await latestView(ports.swarm, exchange.signal);
     const id = kind === 'stack' ? exchange.param('name') : findObject(view, kind, exchange.param('id')).ID;
     return respond(collectTraffic, view, { kind: 'service', id: trafficSeries(kind, id), ...window });

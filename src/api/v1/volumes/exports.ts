@@ -29,7 +29,7 @@ export function exportHandlers(ports: ApiPorts) {
     'GET /volume-export/plan': async (exchange) => json((await planExport(ports, exchange)).plan),
     'POST /volume-export': async (exchange) => {
       const { plan, nodeId, volume } = await planExport(ports, exchange);
-      if (plan.NeedsConfirmation && !flag(exchange.query, 'confirmed'))
+      if (plan.NeedsConfirmation && !flag(exchange.queryParams, 'confirmed'))
         throw invalid('the export pauses tasks or reads an outdated copy, so it must be confirmed');
       admitExport(running, exchange, 'volumes');
       const chunks = await prefetchFirst(requireVolumes(ports).exportVolume(nodeId, volume, exchange.signal));
@@ -53,9 +53,9 @@ export function admitExport(running: Set<Exchange>, exchange: Exchange, kind: 's
   exchange.once('close', () => running.delete(exchange));
 }
 
-async function planExport(ports: ApiPorts, exchange: Exchange) {
+async function planExport(ports: ApiPorts, exchange: Exchange<'name' | 'node'>) {
   const permissions = exchange.identity?.permissions;
-  const [Name, Node] = [exchange.query.get('name') ?? '', exchange.query.get('node')];
+  const [Name, Node] = [exchange.queryParams.get('name') ?? '', exchange.queryParams.get('node')];
   if (!VOLUME_NAME.test(Name))
     throw invalid('that is not the name of a volume; to save a host path, copy it from its node');
   const view = await consistentView(ports.swarm, exchange.signal);

@@ -41,7 +41,7 @@ export function importHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-function decide(view: View, { query, identity }: Exchange): RestorePlan {
+function decide(view: View, { queryParams: query, identity }: Exchange<'name' | 'node' | 'stack'>): RestorePlan {
   const name = query.get('name') ?? '';
   const stack = query.get('stack') || undefined;
   if (stack !== undefined && !STACK_NAME.test(stack))
@@ -52,11 +52,11 @@ function decide(view: View, { query, identity }: Exchange): RestorePlan {
   return authorizeRestore(view, identity?.permissions, planImport(view, { name, node, stack }));
 }
 
-async function describeImport(ports: ApiPorts, exchange: Exchange): Promise<TransferPlan> {
+async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node' | 'stack'>): Promise<TransferPlan> {
   const view = await consistentView(ports.swarm, exchange.signal);
   const { spec, services, restarted, moved, warnings } = decide(view, exchange);
   const { NodeID, Hostname } = spec;
-  const name = exchange.query.get('name');
+  const name = exchange.queryParams.get('name');
   const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${Hostname}`, signal: exchange.signal };
   const volumes = await withTimeout(ports.clock, deadline, (inner) =>
     requireVolumes(ports).listVolumes(NodeID, false, inner),
@@ -74,9 +74,12 @@ async function describeImport(ports: ApiPorts, exchange: Exchange): Promise<Tran
   return { NodeID, Hostname, Steps, NeedsConfirmation: exists || record !== undefined || services.length > 0 };
 }
 
-async function importVolume(ports: ApiPorts, exchange: Exchange): Promise<RestoreInfo> {
+async function importVolume(
+  ports: ApiPorts,
+  exchange: Exchange<'name' | 'node' | 'stack' | 'size' | 'confirmed'>,
+): Promise<RestoreInfo> {
   const { swarm, clock } = ports;
-  const { signal, query } = exchange;
+  const { signal, queryParams: query } = exchange;
   const size = query.get('size') ?? '0';
   if (!/^\d{1,15}$/.test(size))
     throw apiError('query-invalid', { name: 'size', value: size, expected: 'a number of bytes' });

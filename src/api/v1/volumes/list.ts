@@ -29,8 +29,8 @@ export function volumeListHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchange): Promise<ClusterVolumes> {
-  const { signal, query } = exchange;
+async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchange<'sizes'>): Promise<ClusterVolumes> {
+  const { signal, queryParams: query } = exchange;
   const permissions = exchange.identity?.permissions;
   const withSizes = flag(query, 'sizes');
   const view = await consistentView(ports.swarm, signal);

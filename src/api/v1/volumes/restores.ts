@@ -42,7 +42,7 @@ export function restoreHandlers(ports: ApiPorts) {
     'POST /restores/{id}/cancel': async (exchange) => {
       await commit(swarm, exchange.signal, 'the restore', (view, now) => {
         const restore = findRestore(view, exchange);
-        const cancellation = restoreCancellation(view, restore, flag(exchange.query, 'force'), {
+        const cancellation = restoreCancellation(view, restore, flag(exchange.queryParams, 'force'), {
           now,
           random: ports.random,
         });

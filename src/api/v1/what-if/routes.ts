@@ -22,11 +22,12 @@ import { serviceStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import type { QueryParams } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Handlers } from '../handlers.ts';
+import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { DomainAnalysis, worstPerHost } from './domains.ts';
 import { describePrediction, findRisks } from './report.ts';
@@ -62,7 +63,7 @@ export function whatIfHandlers(ports: ApiPorts) {
     'GET /what-if': (exchange) =>
       analyze(scenarios, exchange, (view) => {
         const permissions = exchange.identity?.permissions;
-        const scenario = parseScenario(visibleView(view, permissions), exchange.query);
+        const scenario = parseScenario(visibleView(view, permissions), exchange.queryParams);
         const Unconverged = unconvergedNames(view, permissions);
         const domains = new DomainAnalysis(view, visibleView(view, permissions));
         return function* (forecast) {
@@ -150,8 +151,8 @@ function drainEffects({ services }: Prediction): readonly DrainEffect[] {
   });
 }
 
-function parseScenario(view: View, query: URLSearchParams): Scenario {
-  const nodesNamed = (parameter: string) =>
+function parseScenario(view: View, query: QueryParams<ParameterOf<'GET /what-if'>>): Scenario {
+  const nodesNamed = (parameter: 'drain' | 'lose') =>
     query.getAll(parameter).map((reference) => findObject(view, 'node', reference).ID);
   const labeled = [...new Set(query.getAll('lose-label'))].flatMap((label) => nodesWithLabel(view, label));
   const lose = [...new Set([...nodesNamed('lose'), ...labeled])];
