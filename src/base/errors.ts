@@ -241,3 +241,8 @@ export function unreachable(value: never): never {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Like `messageOf`, but without the gRPC prefix, for a message that becomes part of another. */
+export function plainMessageOf(error: unknown): string {
+  return messageOf(error).replace(/^rpc error: code = \w+ desc = /, '');
+}

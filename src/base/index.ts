@@ -26,6 +26,7 @@ export {
   invalidArgument,
   isRetryable,
   messageOf,
+  plainMessageOf,
   RucheError,
   type SerializedError,
   serializeError,

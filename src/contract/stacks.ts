@@ -78,7 +78,7 @@ const serviceProgress = named('ServiceProgress', {
   Action: oneOf(...serviceActions),
   Job: flag(),
   State: oneOf(...progressStates),
-  WaitsFor: list(text(), 'The services whose conditions are not met yet.'),
+  WaitsFor: list(text(), 'The services that it currently waits for.'),
   Message: optional(text('What the service waits for, or why it failed.')),
   TaskID: optional(text('The task that the message is about.')),
   Routine: optional(flag('The message is about a task that is starting without an error.')),
@@ -138,7 +138,7 @@ const serviceChange = named('ServiceChange', {
   Mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
   StartsTasks: flag('Whether all tasks of the service are new afterward.'),
   Reason: optional(text('Why the service is written although it matches the revision.')),
-  WaitsFor: list(text(), 'The services that it depends on.'),
+  WaitsFor: list(text(), 'The services that must first be ready, take over its routes, or give up a volume or a port.'),
   Tasks: named('TaskEffects', { Started: integer(), Replaced: integer(), Stopped: integer() }),
   Rollout: optional(
     named('PlannedRollout', {

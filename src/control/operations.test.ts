@@ -5,7 +5,7 @@ import { OperationWorld } from '../../test/support/control/operation-world.ts';
 import { routed } from '../../test/support/control/route-world.ts';
 import { toImage, toReplicas } from '../../test/support/control/specs.ts';
 import { type RequestedService, service } from '../../test/support/control/stack-world.ts';
-import { isInProgress, type Task } from '../model/index.ts';
+import { isInProgress, type ServiceSpec, type Task } from '../model/index.ts';
 import { assessCluster } from '../status/index.ts';
 import { AvailabilityBudget, type AwaitedChange, changeProgress, serviceRestart, unreadyServices } from './index.ts';
 import { rebalanceStart } from './placement/rebalance/index.ts';
@@ -354,6 +354,52 @@ describe('a one-shot service that has completed', () => {
     }));
     world.run(30);
     expect(world.taskIds('seed')).toHaveLength(runs.length + 1);
+  });
+
+  describe.each<[string, ServiceSpec]>([
+    ['the default policies', {}],
+    ['no restarts', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }],
+    ['one restart', { TaskTemplate: { RestartPolicy: { Condition: 'on-failure', MaxAttempts: 1 } } }],
+    ['start-first updates', { UpdateConfig: { Order: 'start-first' } }],
+    ['two replicas', { Mode: { Replicated: { Replicas: 2 } } }],
+    ['the global mode', { Mode: { Global: {} } }],
+  ])('with %s', (_name, settings) => {
+    const setup = (image: string) => {
+      const { Spec, ...rest } = service('setup', image);
+      const TaskTemplate = { ...Spec?.TaskTemplate, ...settings.TaskTemplate };
+      return { ...rest, Spec: { ...Spec, ...settings, TaskTemplate } };
+    };
+
+    test('is not run by the rollback of releases that fail, but by the next one that works', () => {
+      const world = new OperationWorld();
+      for (const image of ['setup:1', 'setup:2']) world.agents.setBehavior(image, behaviors['one-shot']);
+      const tasks = () => [...world.view.tasksOfService(world.named('setup').ID)];
+      const runs = () => tasks().flatMap(({ ID, Status }) => (Status.State === 'complete' ? ID : []));
+      world.deploy([setup('setup:1')]);
+      const before = runs();
+      for (const image of ['crash:1', 'missing:1', 'crash:1']) {
+        const result = world.deploy([setup(image)]);
+        expect(result).toMatchObject({ State: 'rolled-back', Notes: [expect.stringContaining('shop_setup')] });
+        world.changeLeader();
+        world.run(30);
+        expect(runs().sort()).toEqual(before.sort());
+        expect(tasks().filter(({ DesiredState }) => DesiredState !== 'shutdown')).toEqual([]);
+      }
+      expect(world.deploy([setup('setup:2')]).State).toBe('succeeded');
+      expect(runs().filter((id) => !before.includes(id))).toHaveLength(before.length);
+    });
+  });
+
+  test('runs again after a rollback if that version has kept running since its completion', () => {
+    const world = new OperationWorld();
+    world.agents.setBehavior('setup:1', behaviors['one-shot']);
+    world.deploy([service('setup', 'setup:1')]);
+    world.agents.setBehavior('setup:1', {});
+    const { ID } = world.named('setup');
+    world.updateService(ID, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }));
+    world.run(30);
+    expect(world.deploy([service('setup', 'crash:1')]).State).toBe('rolled-back');
+    expect(world.running(ID)).toHaveLength(1);
   });
 
   test('runs again after a rollback to a version that keeps running', () => {

@@ -268,8 +268,8 @@ export const modelError = defineErrors({
   'config-data-size': invalidArgument(() => 'config data must be larger than 0 and less than 1024000 bytes'),
   'only-labels': invalidArgument(() => 'only updates to Labels are allowed'),
   'object-in-use': invalidArgument(
-    ({ object, name, services, isPlural }: { object: string; name: string; services: string; isPlural: boolean }) =>
-      `${object} '${name}' is in use by the following service${isPlural ? 's' : ''}: ${services}`,
+    ({ object, name, services }: { object: string; name: string; services: readonly string[] }) =>
+      `${object} '${name}' is in use by the following service${services.length > 1 ? 's' : ''}: ${services.join(', ')}`,
   ),
 
   // Networks.

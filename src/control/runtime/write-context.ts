@@ -17,8 +17,42 @@ export interface Write {
   readonly id: string;
   readonly name: string;
   readonly transaction: Transaction;
-  /** Messages for the user about settings that were accepted, but that may not do what the user expects. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
+}
+
+/** A setting that was accepted, but that may not do what the user expects. Only people read `message`. */
+export interface Warning {
+  readonly code:
+    | 'addresses-scarce'
+    | 'affinity-unmatched'
+    | 'autoscaled'
+    | 'certificate'
+    | 'data-at-risk'
+    | 'driver'
+    | 'image'
+    | 'job-unscheduled'
+    | 'label-ignored'
+    | 'rotation-kept'
+    | 'route'
+    | 'spec'
+    | 'volume-kept'
+    | 'volume-nodes-kept';
+  /** The name of the service or network. */
+  readonly subject: string;
+  readonly message: string;
+}
+
+export type WarningMessages = Partial<Record<Warning['code'], readonly string[]>>;
+
+/** Returns a warning for each message, in the order of the keys. */
+export function warningsAbout(subject: string, messages: WarningMessages): Warning[] {
+  const codes = Object.keys(messages) as Array<Warning['code']>;
+  return codes.flatMap((code) => (messages[code] ?? []).map((message) => ({ code, subject, message })));
+}
+
+/** Formats a warning for a list that covers several objects. */
+export function formatWarning({ subject, message }: Warning): string {
+  return `${subject}: ${message}`;
 }
 
 /** Converts a store time to the time of day. */

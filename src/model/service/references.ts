@@ -48,8 +48,7 @@ export function checkUnused(
     if (references.some(({ id }) => id === target.id)) users.push(service.Spec.Name ?? '');
   }
   if (users.length === 0) return;
-  const params = { object, name: target.name, services: users.sort().join(', '), isPlural: users.length > 1 };
-  throw modelError('object-in-use', params);
+  throw modelError('object-in-use', { object, name: target.name, services: users.sort() });
 }
 
 /**

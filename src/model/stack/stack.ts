@@ -72,7 +72,7 @@ export interface ServiceProgress {
   readonly Name: string;
   readonly Action: ServiceAction;
   readonly State: (typeof progressStates)[number];
-  /** The dependencies whose conditions a waiting service still needs. */
+  /** The services that must act before a waiting service is written. */
   readonly WaitsFor?: readonly string[];
   /** What the service waits for, or why it failed. */
   readonly Message?: string;

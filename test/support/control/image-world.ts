@@ -43,7 +43,7 @@ export class ImageWorld extends World {
     const request = { spec: change(this.stored().Spec), credentials: undefined, permissions: undefined, ...known };
     const { transaction, warnings } = serviceUpdate(this.view, this.stored(), request, this.writeContext);
     this.rollOut(transaction);
-    return warnings;
+    return warnings.map(({ message }) => message);
   }
 
   rollBack(): void {

@@ -113,7 +113,7 @@ function describeChange(
     Mode: serviceModeKind(spec),
     StartsTasks: startsTasks,
     ...(reason && { Reason: reason }),
-    WaitsFor: desired?.DependsOn.map(({ Service }) => Service) ?? [],
+    WaitsFor: submission.waits?.get(name) ?? [],
     Tasks: { Started: started, Replaced: replaced, Stopped: stopped },
     ...(replaced > 0 &&
       !isJob(spec) && { Rollout: { Order: order, Parallelism: parallelism, ...(Canary && { Canary }) } }),

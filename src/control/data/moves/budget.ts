@@ -1,6 +1,6 @@
-import type { Instant } from '../../../base/index.ts';
+import { assert, type Instant } from '../../../base/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { AvailabilityBudget } from '../../replicas/budget/index.ts';
+import { AvailabilityBudget, stopByChoice } from '../../replicas/budget/index.ts';
 import { replaceTask } from '../../replicas/tasks/index.ts';
 import { allOf } from '../../runtime/writes.ts';
 import type { Replica } from '../../volumes/records/index.ts';
@@ -27,9 +27,12 @@ export function budgetRejection(view: View, replicas: readonly Replica[], now?: 
  * decision that still counts them as available fails.
  */
 export function budgetGuard(view: View, replicas: readonly Replica[]): Transaction {
-  const guards = budgetsOf(view, replicas).map(({ budget, slots }) => {
+  const guards = budgetsOf(view, replicas).map(({ service, budget, slots }) => {
     const tasks = slots.flatMap((slot) => budget.member(slot)?.task ?? []);
-    return budget.guard(allOf(tasks.map((task) => replaceTask(task, task))));
+    const transaction = allOf(tasks.map((task) => replaceTask(task, task)));
+    const stop = stopByChoice(view, { service, slots, transaction }, Number.POSITIVE_INFINITY);
+    assert(!('obstacle' in stop), 'the caller has checked budgetRejection', { id: service.ID });
+    return stop;
   });
   return allOf(guards);
 }

@@ -98,7 +98,7 @@ export function markAllocated(
 
 /** Records in a task's status why it is waiting, unless the status already has that reason. */
 export function markWaiting(task: Task, reason: string, context: LoopContext): readonly Transaction[] {
-  if (task.Status.Message === WAITING_MESSAGE && task.Status.Err === reason) return [];
+  if (task.Status.Reason === 'allocation-pending' && task.Status.Err === reason) return [];
   const status = { State: 'new', Message: WAITING_MESSAGE, Reason: 'allocation-pending', Err: reason } as const;
   return [replaceTask(task, withObservedStatus(task, status, context))];
 }

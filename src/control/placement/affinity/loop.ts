@@ -8,7 +8,7 @@ import {
   type TaskId,
 } from '../../../model/index.ts';
 import type { Changed, Transaction, View } from '../../../store/index.ts';
-import { AvailabilityBudget } from '../../replicas/budget/index.ts';
+import { stopByChoice } from '../../replicas/budget/index.ts';
 import {
   createTask,
   isLive,
@@ -112,17 +112,16 @@ export function affinityLoop(): Loop {
     const newest = due.find(({ task }) => !isPrimary(view, task)) ?? due[0];
     if (newest === undefined) return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
     if (!isSteady(view, relations)) return { transactions: [], scanned };
-    const budget = AvailabilityBudget.of(view, newest.service, now);
-    if (budget?.obstacle([newest.task.Slot]) !== undefined)
-      return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
+    const transaction = replace(view, newest, context);
+    const stop = stopByChoice(view, { service: newest.service, slots: [newest.task.Slot], transaction }, now);
+    if ('obstacle' in stop) return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
     // The checks of the related services in this pass do not see this decision. Their grace period starts again, so
     // that two tasks that must be apart do not both move.
     for (const other of related) {
       const otherWatch = other === id ? undefined : watches.get(other);
       if (otherWatch !== undefined) otherWatch.violatedSince = new Map();
     }
-    const replacement = replace(view, newest, context);
-    return { transactions: [budget?.guard(replacement) ?? replacement], scanned };
+    return { transactions: [stop], scanned };
   };
 
   const loop = keyedLoop({

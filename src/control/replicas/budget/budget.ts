@@ -12,12 +12,11 @@ const MAX_NAMED_MEMBERS = 3;
 
 /**
  * The availability budget of a service in one state of the store. Nothing is reserved: a stopped replica counts because it is
- * unavailable. So a loop may stop only one replica for each view, and must pass the transaction through `guard`.
+ * unavailable. So a loop may stop only one replica for each view, and must do so with `stopByChoice`.
  */
 export class AvailabilityBudget {
   readonly limit: number;
   readonly members: readonly Member[];
-  readonly #view: View;
   /** The number of replicas without a live task. */
   readonly #missing: number;
 
@@ -34,7 +33,6 @@ export class AvailabilityBudget {
   private constructor(view: View, service: Service, limit: number, now: Instant) {
     this.limit = limit;
     this.members = membersOf(view, service, now);
-    this.#view = view;
     this.#missing = Math.max(0, desiredSlots(service) - this.members.length);
   }
 
@@ -65,12 +63,35 @@ export class AvailabilityBudget {
         : others.slice(0, MAX_NAMED_MEMBERS).join('; ');
     return `ruche.max-unavailable is ${this.limit}, and ${cause}`;
   }
+}
 
-  /** Makes a transaction fail if a member or its node changes before it commits. */
-  guard({ preconditions, changes }: Transaction): Transaction {
-    const tasks = this.members.map(({ task }) => task);
-    const nodes = new Set(tasks.flatMap(({ NodeID }) => this.#view.get('node', NodeID ?? '') ?? []));
-    const sameNodes = Array.from(nodes, (node) => unchanged('node', node));
-    return { preconditions: [...preconditions, ...tasks.map(taskUnchanged), ...sameNodes], changes };
-  }
+export interface StopRequest {
+  readonly service: Service;
+  readonly slots: readonly number[];
+  /** The write that stops their tasks, or that makes another loop stop them. */
+  readonly transaction: Transaction;
+  /** Set if a user has overridden the budget for this operation. */
+  readonly isForced?: boolean;
+}
+
+/**
+ * Admits a stop that could also wait, as in an update, a drain or a move. Every such stop must pass through here.
+ *
+ * @returns Why the service's budget forbids the stop, or else the transaction to commit. That fails if a member or its node
+ *   changes first, so two operations cannot both use the last unit of the budget.
+ */
+export function stopByChoice(
+  view: View,
+  request: StopRequest,
+  now: Instant,
+): Transaction | { readonly obstacle: string } {
+  const { service, slots, transaction, isForced } = request;
+  const budget = AvailabilityBudget.of(view, service, now);
+  if (budget === undefined) return transaction;
+  const obstacle = isForced ? undefined : budget.obstacle(slots);
+  if (obstacle !== undefined) return { obstacle };
+  const tasks = budget.members.map(({ task }) => task);
+  const nodes = new Set(tasks.flatMap(({ NodeID }) => view.get('node', NodeID ?? '') ?? []));
+  const sameNodes = Array.from(nodes, (node) => unchanged('node', node));
+  return { ...transaction, preconditions: [...transaction.preconditions, ...tasks.map(taskUnchanged), ...sameNodes] };
 }

@@ -13,8 +13,8 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, settled } from '../../runtime/worklist.ts';
-import { unchanged } from '../../runtime/writes.ts';
-import { AvailabilityBudget, BUDGET_POLL_MS } from '../budget/index.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
+import { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from '../budget/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
 import { ranWithoutDependency } from '../state/index.ts';
 import {
@@ -28,6 +28,7 @@ import {
   isInCurrentIteration,
   isLive,
   isMigrating,
+  keptCompletion,
   mayRunGlobal,
   needsStopReport,
   newestOf,
@@ -96,13 +97,15 @@ function drainWithinBudget(
   context: LoopContext,
 ): Decision {
   // During a rebalancing, another task can stand for the slot.
-  const obstacle = budget.member(task.Slot)?.task.ID === task.ID ? drainObstacle(view, budget, task) : undefined;
+  const isMember = budget.member(task.Slot)?.task.ID === task.ID;
+  const obstacle = isMember ? drainObstacle(view, budget, task) : undefined;
   const explained = withDrainError(task, obstacle);
   const recheckAt = context.now + BUDGET_POLL_MS;
   if (obstacle !== undefined)
     return { transactions: explained === task ? [] : [replaceTask(task, explained)], recheckAt };
-  const { transactions } = decideReplacement(view, service, explained, context);
-  return { transactions: transactions.map((transaction) => budget.guard(transaction)), recheckAt };
+  const transaction = allOf(decideReplacement(view, service, explained, context).transactions);
+  const stop = stopByChoice(view, { service, slots: isMember ? [task.Slot] : [], transaction }, context.now);
+  return { transactions: 'obstacle' in stop ? [] : [stop], recheckAt };
 }
 
 /** Decides whether to replace a task that has terminated or must leave its node. */
@@ -116,7 +119,8 @@ export function decideReplacement(view: View, service: Service, task: Task, cont
   if (isTerminated && delayedUntil !== undefined && context.now < delayedUntil)
     return { transactions: [], recheckAt: delayedUntil };
   const isExcused = isExcusedExit(view, service, task);
-  if (hasSuccessor(view, task) || !(isExcused || shouldRestart(view, service, task)))
+  const hasResult = keptCompletion(view, service, tasksInSlot(view, service.ID, slotRefOf(task))) !== undefined;
+  if (hasResult || hasSuccessor(view, task) || !(isExcused || shouldRestart(view, service, task)))
     return { transactions: stopTask(task, 'shutdown') };
   return { transactions: [replace(view, service, task, { node, isExcused }, context)] };
 }

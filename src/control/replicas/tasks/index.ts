@@ -23,6 +23,7 @@ export {
   finalTask,
   findCompletion,
   isFinalTask,
+  keptCompletion,
   lastTask,
   retryLimit,
   shouldRestart,

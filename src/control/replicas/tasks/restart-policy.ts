@@ -3,6 +3,7 @@ import {
   creationTime,
   endedOnItsOwn,
   hasCompleted,
+  hasComposeStartup,
   isJob,
   restartPolicy,
   runningSince,
@@ -12,6 +13,7 @@ import {
   type TaskSpec,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isDirty } from './dirty.ts';
 import { isMigrating } from './migration.ts';
 import { isInCurrentIteration } from './service.ts';
 import { isNewer, newestOf, slotRefOf, tasksInSlot } from './slot.ts';
@@ -94,7 +96,11 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
   if (last === undefined) return undefined;
   const isOutdated = last.Internal.SpecVersion !== service.Internal.SpecVersion;
   if (service.UpdateStatus?.State === 'rollback_started' && isOutdated) return undefined;
-  return isFinalTask(view, service, last) ? last : undefined;
+  if (isFinalTask(view, service, last)) return last;
+  // A completion that a rollback has kept occupies its slot until the next update replaces it. A free slot would lose its history.
+  const mayHaveBeenKept = isOutdated && hasComposeStartup(service.Spec) && slotRefOf(last).kind === 'slot';
+  const completion = mayHaveBeenKept ? lastCompletion(view, service, tasks) : undefined;
+  return completion !== undefined && isDirty(view, service, completion) ? completion : undefined;
 }
 
 /**
@@ -103,7 +109,7 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
  */
 export function lastTask(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
   const retained = tasks.filter((task) => task.DesiredState !== 'remove');
-  const newest = newestOf(retained);
+  const newest = keptCompletion(view, service, retained) ?? newestOf(retained);
   if (newest === undefined || endedWithoutShutdown(newest)) return newest;
   const hasCurrentSpec = ({ Internal, Slot }: Task) => Internal.SpecVersion === specVersionOfSlot(service, Slot);
   const neverRan = slotRefOf(newest).kind === 'slot' && runningSince(newest) === undefined;
@@ -122,6 +128,21 @@ export function lastTask(view: View, service: Service, tasks: readonly Task[]): 
 export function isFinalTask(view: View, service: Service, last: Task): boolean {
   if (slotRefOf(last).kind === 'node' && !endedWithoutShutdown(last)) return false;
   return !shouldRestart(view, service, last);
+}
+
+/**
+ * Returns the task with which a slot stays completed after a rollback or a rotation of a one-shot service. The later tasks
+ * of that slot belong to a release that was undone, so they stop without a replacement.
+ */
+export function keptCompletion(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
+  return service.Internal.KeepsCompletion ? lastCompletion(view, service, tasks) : undefined;
+}
+
+function lastCompletion(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
+  const completed = tasks.filter(
+    ({ Status, DesiredState }) => Status.State === 'complete' && DesiredState !== 'remove',
+  );
+  return newestOf(completed.filter((task) => !shouldRestart(view, service, task)));
 }
 
 /** Returns the task that completed a slot in the job's current run. */

@@ -81,7 +81,7 @@ class ScalingWorld extends StackWorld {
     const request = { spec, credentials: undefined, permissions: undefined };
     const write = serviceUpdate(this.view, this.web, request, { now: this.clock.now(), random: this.random });
     this.apply([write.transaction]);
-    return write.warnings;
+    return write.warnings.map(({ message }) => message);
   }
 }
 

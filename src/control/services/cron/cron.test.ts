@@ -73,7 +73,7 @@ test('a rollback to a spec without a schedule warns that the job runs now', () =
   const world = new CronWorld({});
   world.updateService(world.id, () => specOf({ schedule: '@daily' }));
   const { warnings } = serviceRollback(world.view, world.service(world.id), world.clock.now());
-  expect(warnings).toContainEqual(expect.stringContaining('it runs now'));
+  expect(warnings).toContainEqual(expect.objectContaining({ code: 'job-unscheduled' }));
 });
 
 test.each([

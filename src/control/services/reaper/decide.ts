@@ -1,4 +1,14 @@
-import { isJob, isTerminal, restartPolicy, type Service, type Task, taskHistoryLimit } from '../../../model/index.ts';
+import {
+  equalCanonical,
+  hasComposeStartup,
+  isJob,
+  isTerminal,
+  pinOf,
+  restartPolicy,
+  type Service,
+  type Task,
+  taskHistoryLimit,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import {
   countedAttempts,
@@ -8,6 +18,7 @@ import {
   isLive,
   isNewer,
   isRolling,
+  keptCompletion,
   lastTask,
   newestOf,
   retryLimit,
@@ -40,10 +51,10 @@ export function surplusHistory(view: View, service: Service, slot: SlotRef): rea
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
   const marker = finalStateMarker(view, service, tasks);
-  const monitored = tasksMonitoredByUpdate(view, service, tasks);
+  const needed = [...tasksMonitoredByUpdate(view, service, tasks), previousCompletion(view, service, tasks)];
   const counted = maxAttempts > 0 ? countedAttempts(service, tasks, maxAttempts) : undefined;
   return tasks
-    .filter((task) => task !== marker && !monitored.includes(task) && isHistory(task) && counted?.has(task) !== true)
+    .filter((task) => task !== marker && !needed.includes(task) && isHistory(task) && counted?.has(task) !== true)
     .sort((a, b) => (maxAttempts > 0 ? 0 : a.Internal.AppliedAt - b.Internal.AppliedAt) || (isNewer(a, b) ? 1 : -1))
     .slice(0, surplus);
 }
@@ -54,12 +65,26 @@ export function surplusHistory(view: View, service: Service, slot: SlotRef): rea
  * running.
  */
 function finalStateMarker(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
-  const completion = isJob(service.Spec) ? findCompletion(service, tasks) : undefined;
+  const completion = isJob(service.Spec) ? findCompletion(service, tasks) : keptCompletion(view, service, tasks);
   if (completion !== undefined) return completion;
   const live = tasks.filter(isLive);
   if (live.length === 0) return lastTask(view, service, tasks);
   const attempt = latestUpdateAttempt(service, tasks);
   return attempt !== undefined && live.some((task) => isNewer(attempt, task)) ? attempt : undefined;
+}
+
+/** Returns the task that tells the rollback of a stack that an earlier version of a one-shot service has done its work. */
+function previousCompletion(view: View, { ID, Spec }: Service, tasks: readonly Task[]): Task | undefined {
+  if (!hasComposeStartup(Spec) || isJob(Spec)) return undefined;
+  const completion = newestOf(tasks.filter(({ Status }) => Status.State === 'complete'));
+  if (completion === undefined) return undefined;
+  const versionOf = ({ Internal }: Task) => {
+    const template = view.template(ID, Internal.SpecVersion);
+    return { container: template?.Spec.ContainerSpec, pin: pinOf(template?.Image) };
+  };
+  // A later task of that version may have kept running, and the completion must not outlast it.
+  const later = tasks.filter((task) => isNewer(task, completion));
+  return later.some((task) => equalCanonical(versionOf(task), versionOf(completion))) ? undefined : completion;
 }
 
 /** Returns the tasks that an active rolling update uses to evaluate the slot. They are kept until the update ends. */

@@ -33,13 +33,17 @@ export function chooseNextSlot(view: View, service: Service, rollout: Rollout, b
   // A member that does not work goes first, even the primary, because it would block the others forever.
   const mayGoFirst = present.filter(({ state }) => state === 'broken' || state === 'recovering');
   const candidates = [...mayGoFirst, ...(standbys.length > 0 || isBusy ? standbys : present)];
-  const isForced = isSpecProcessed(service) && service.Internal.Rollout?.IsForced === true;
-  const next = candidates.find(({ task }) => isForced || budget.obstacle([task.Slot]) === undefined);
+  const next = candidates.find(({ task }) => isForced(service) || budget.obstacle([task.Slot]) === undefined);
   if (next !== undefined) return { key: slotKeyOf(next.task) };
 
   const [first] = candidates;
   const obstacle = first === undefined ? waiting[0]?.description : budget.obstacle([first.task.Slot]);
   return isBusy || obstacle === undefined ? {} : { obstacle };
+}
+
+/** Reports whether a user has exempted the service's current update from the budget. */
+export function isForced(service: Service): boolean {
+  return isSpecProcessed(service) && service.Internal.Rollout?.IsForced === true;
 }
 
 /** Returns why the budget holds the service's update back, as the update loop has last recorded it. */

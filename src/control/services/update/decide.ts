@@ -1,11 +1,11 @@
 import type { Instant } from '../../../base/index.ts';
 import type { Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { AvailabilityBudget, BUDGET_POLL_MS } from '../../replicas/budget/index.ts';
+import { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from '../../replicas/budget/index.ts';
 import { isDirty, isLive, isRolling, parseSlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
-import { chooseNextSlot, recordObstacle } from './budget.ts';
+import { chooseNextSlot, isForced, recordObstacle } from './budget.ts';
 import { awaitsStableReplica, decideCanary } from './canary.ts';
 import {
   collectFailures,
@@ -128,7 +128,10 @@ function replaceSlots(
     // An old task without a node serves no traffic, and it would compete with its replacement for a place.
     const slotOrder = rollout.unassigned.has(key) ? 'stop-first' : order;
     const transaction = replaceSlot(view, { service, slotRef, tasks, order: slotOrder }, context);
-    transactions.push(budget?.guard(transaction) ?? transaction);
+    const request = { service, slots: slotRef.kind === 'slot' ? [slotRef.slot] : [], transaction };
+    const stop = stopByChoice(view, { ...request, isForced: isForced(service) }, context.now);
+    if ('obstacle' in stop) break;
+    transactions.push(stop);
     changes += transaction.changes.length;
     // The slot counts against the parallelism until the next pass sees the new task and reads the slot again.
     rollout.progress.activate(key);

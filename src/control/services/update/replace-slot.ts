@@ -3,6 +3,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import {
   createTask,
   isLive,
+  keptCompletion,
   newestOf,
   put,
   type SlotRef,
@@ -11,8 +12,10 @@ import {
   stopTask,
   taskUnchanged,
   withDesiredState,
+  withPrecondition,
 } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
+import { allOf } from '../../runtime/writes.ts';
 
 /**
  * Returns the policy of the service's current update. Once a rollback has started, the rollback policy applies,
@@ -33,7 +36,7 @@ export interface Replacement {
 }
 
 /**
- * Creates a task with the current spec in a slot.
+ * Creates a task with the current spec in a slot, unless the slot keeps an earlier completion.
  *
  * With stop-first, the same transaction shuts down the old tasks, and the new task waits in the `ready` state until
  * they stop. With start-first, the new task starts immediately and one old task keeps running until `finishSlot` stops
@@ -45,6 +48,8 @@ export function replaceSlot(
   context: LoopContext,
 ): Transaction {
   const live = tasks.filter(isLive);
+  if (keptCompletion(view, service, tasks) !== undefined)
+    return withPrecondition(allOf(live.flatMap((task) => stopTask(task, 'shutdown'))), specUnchanged(service));
   if (order === 'start-first') {
     // The slot may already have two tasks, for example during a migration. Keep one, so that it never has three.
     const viable = live.filter((task) => !isTerminal(task.Status.State));

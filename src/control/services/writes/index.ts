@@ -24,7 +24,6 @@ export {
   serviceRemoval,
   serviceRollback,
   serviceUpdate,
-  UNSCHEDULED_WARNING,
 } from './service.ts';
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';

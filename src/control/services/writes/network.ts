@@ -19,7 +19,7 @@ import {
 import type { Precondition, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { findBlockingTask, findOverlappingBlock, networkRemoval, nodeBlocks } from '../../network/allocator/index.ts';
-import { initialMeta, type Write, type WriteContext } from '../../runtime/write-context.ts';
+import { initialMeta, type Write, type WriteContext, warningsAbout } from '../../runtime/write-context.ts';
 
 /** Network names that are reserved on every host. */
 const hostNetworkNames = new Set(['bridge', 'host', 'docker_gwbridge']);
@@ -50,7 +50,7 @@ export function networkCreation(view: View, requested: NetworkSpec, context: Wri
     ],
     changes: [{ kind: 'put', table: 'network', object, newVersion: true }],
   };
-  return { id, name, transaction, warnings: networkWarnings(view, Spec) };
+  return { id, name, transaction, warnings: warningsAbout(name, { driver: networkWarnings(view, Spec) }) };
 }
 
 /** Validates the spec of a new swarm network without regard to other networks, and returns it in its stored form. */

@@ -40,7 +40,14 @@ import {
   startTransfer,
 } from '../../network/ingress/index.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
-import { initialMeta, timeOfDay, type Write, type WriteContext } from '../../runtime/write-context.ts';
+import {
+  initialMeta,
+  timeOfDay,
+  type WarningMessages,
+  type Write,
+  type WriteContext,
+  warningsAbout,
+} from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { keepDeclaredSites, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { requestedReplicas } from '../autoscale/index.ts';
@@ -81,7 +88,7 @@ export interface ServiceRequest extends KnownImage {
   readonly routeOwners?: RouteOwners | undefined;
 }
 
-export const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
+const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
 const SITES_KEPT_WARNING =
   'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
 const ROTATION_KEPT_WARNING =
@@ -124,14 +131,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ],
     changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
   };
-  const warnings = [
-    ...serviceWarnings(accepted),
-    ...driverWarnings(view, accepted),
-    ...serviceAddressWarnings(view, spec),
-    ...routeWarnings(view, spec),
-    ...affinityWarnings(view, spec),
-    ...certificateWarnings(view, spec, id),
-  ];
+  const warnings = warningsAbout(name, { spec: serviceWarnings(accepted), ...clusterWarnings(view, id, spec) });
   return { id, name, transaction, warnings };
 }
 
@@ -158,17 +158,20 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const { credentials, skipsCanary } = request;
   const update = { spec, credentials, image, skipsCanary, replicas: scaling?.replicas };
   const change = updateSpec(view, service, update, now);
-  const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
-  warnings.push(...(scaling?.warnings ?? []));
-  if (!request.isAccepted)
-    warnings.push(...keptVolumeWarnings(accepted, spec), ...manualUpdateWarnings(service.Spec, spec));
-  if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
+  const name = service.Spec.Name ?? '';
+  const warnings = warningsAbout(name, {
+    ...changeWarnings(view, service, spec, 'update'),
+    image: imageWarnings(spec, image, request),
+    autoscaled: scaling?.warnings ?? [],
+    'volume-kept': keptVolumeWarnings(accepted, spec),
+    'data-at-risk': request.isAccepted ? [] : manualUpdateWarnings(service.Spec, spec),
+    'volume-nodes-kept': spec === resolved ? [] : [SITES_KEPT_WARNING],
+  });
   const transaction = specTransaction(view, service, spec, change, request.routeOwners);
   const { PreviousSpec: stable, Internal } = change.object;
-  if (Internal.Canary === undefined || stable === undefined)
-    return { id: service.ID, name: service.Spec.Name ?? '', transaction, warnings };
+  if (Internal.Canary === undefined || stable === undefined) return { id: service.ID, name, transaction, warnings };
   const preconditions = [...transaction.preconditions, ...checkStableSpec(view, stable, spec)];
-  return { id: service.ID, name: service.Spec.Name ?? '', transaction: { ...transaction, preconditions }, warnings };
+  return { id: service.ID, name, transaction: { ...transaction, preconditions }, warnings };
 }
 
 /** Throws unless tasks of `stable` can still be created beside a canary. Returns the preconditions that keep it so. */
@@ -204,17 +207,15 @@ export function serviceRollback(view: View, service: Service, now: Instant, find
   if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
   const spec = resolveSpec(view, previous, service.ID, findNetwork ? { findNetwork } : {});
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
-  const warnings = changeWarnings(view, service, spec, 'rollback');
   const { PreviousSpec = previous } = service;
-  warnings.push(...keptVolumeWarnings(PreviousSpec, previous));
   const keepsRotation = !equalCanonical(previous, keepImplicitVolumes(view, PreviousSpec, service.Spec));
-  if (keepsRotation) warnings.push(ROTATION_KEPT_WARNING);
-  return {
-    id: service.ID,
-    name: service.Spec.Name ?? '',
-    transaction: specTransaction(view, service, spec, change),
-    warnings,
-  };
+  const name = service.Spec.Name ?? '';
+  const warnings = warningsAbout(name, {
+    ...changeWarnings(view, service, spec, 'rollback'),
+    'volume-kept': keptVolumeWarnings(PreviousSpec, previous),
+    'rotation-kept': keepsRotation ? [ROTATION_KEPT_WARNING] : [],
+  });
+  return { id: service.ID, name, transaction: specTransaction(view, service, spec, change), warnings };
 }
 
 /** Returns the transaction that removes a service. The control loops then stop its tasks. */
@@ -252,18 +253,30 @@ function specTransaction(
   };
 }
 
-function changeWarnings(view: View, service: Service, after: ServiceSpec, kind: 'update' | 'rollback'): string[] {
+function changeWarnings(
+  view: View,
+  service: Service,
+  after: ServiceSpec,
+  kind: 'update' | 'rollback',
+): WarningMessages {
   const before = service.Spec;
-  return [
-    ...updateWarnings(before, after, kind),
-    ...ignoredLabelWarnings(after),
-    ...driverWarnings(view, after, before),
-    ...serviceAddressWarnings(view, after, before),
-    ...routeWarnings(view, after),
-    ...affinityWarnings(view, after),
-    ...certificateWarnings(view, after, service.ID),
-    ...(isScheduled(before) && !isScheduled(after) ? [UNSCHEDULED_WARNING] : []),
-  ];
+  return {
+    spec: updateWarnings(before, after, kind),
+    'label-ignored': ignoredLabelWarnings(after),
+    ...clusterWarnings(view, service.ID, after, before),
+    'job-unscheduled': isScheduled(before) && !isScheduled(after) ? [UNSCHEDULED_WARNING] : [],
+  };
+}
+
+/** Returns the warnings that depend on the rest of the cluster. */
+function clusterWarnings(view: View, id: ServiceId, spec: ServiceSpec, before?: ServiceSpec): WarningMessages {
+  return {
+    driver: driverWarnings(view, spec, before),
+    'addresses-scarce': serviceAddressWarnings(view, spec, before),
+    route: routeWarnings(view, spec),
+    'affinity-unmatched': affinityWarnings(view, spec),
+    certificate: certificateWarnings(view, spec, id),
+  };
 }
 
 /**

@@ -57,7 +57,7 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
   // A deployment starts no run of a scheduled job.
   const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
   const oneShots = changes.filter(
-    ({ name, live, desired }) => wasWritten(name) && live && desired && staysCompleted(view, live, desired.Spec),
+    ({ name, live, desired }) => wasWritten(name) && live && desired && staysCompleted(view, live, desired),
   );
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));

@@ -136,7 +136,10 @@ test('keeps the volume in an update from the docker CLI, unless its path is igno
     world.apply([write.transaction]);
     return { warnings: write.warnings, mounts: implicitMounts(world.named('db').Spec) };
   };
-  expect(update({})).toMatchObject({ warnings: [expect.stringContaining(NAME)], mounts: [{ Source: NAME }] });
+  expect(update({})).toMatchObject({
+    warnings: [{ code: 'volume-kept', subject: 'shop_db', message: expect.stringContaining(NAME) }],
+    mounts: [{ Source: NAME }],
+  });
   expect(update({ 'ruche.volume.ignore': '/var/lib/db' })).toEqual({ warnings: [], mounts: [] });
 });
 
@@ -146,7 +149,7 @@ test('keeps the volume when the service is rolled back to a spec from before it 
   plan(world, [service('db', 'db:2')]).deploy();
   const { transaction, warnings } = serviceRollback(world.view, world.named('db'), world.clock.now());
   world.apply([transaction]);
-  expect(warnings).toEqual([expect.stringContaining(NAME)]);
+  expect(warnings).toMatchObject([{ code: 'volume-kept', message: expect.stringContaining(NAME) }]);
   expect([world.images, implicitMounts(world.named('db').Spec)]).toMatchObject([{ db: 'db:1' }, [{ Source: NAME }]]);
 });
 

@@ -6,6 +6,7 @@
  * - `effects.ts` and `fit.ts` tell a plan what the changes mean for tasks and data, and whether the tasks find nodes.
  * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
  * - `loop.ts` advances the deployment through `rollout.ts` and `finish.ts`. `failure.ts` decides whether it rolls back.
+ * - `gates.ts` says why a service must wait, and `observe.ts` whether it has succeeded. Both read a `RolloutState`.
  * - `route-order.ts` and `route-transfer.ts` move host names and paths between services without a gap.
  * - `rotation.ts` rotates a secret or config, and `../rotated` applies past rotations to the revisions.
  */

@@ -1,4 +1,4 @@
-import { RucheError } from '../../../base/index.ts';
+import { plainMessageOf, RucheError } from '../../../base/index.ts';
 import {
   acceptConfigSpec,
   acceptSecretSpec,
@@ -119,13 +119,8 @@ export function about<Result>(subject: string, check: () => Result): Result {
     // The code and the parameters stay, because they decide which names a user may see.
     const { code, params, retryable } = error;
     const kind = error.kind === 'internal' ? 'invalid' : error.kind;
-    throw new RucheError({ code, kind, retryable, message: `${subject}: ${reasonOf(error)}` }, params);
+    throw new RucheError({ code, kind, retryable, message: `${subject}: ${plainMessageOf(error)}` }, params);
   }
-}
-
-/** Returns the message of an error without the gRPC prefix that Swarm's messages have. */
-export function reasonOf(error: RucheError): string {
-  return error.message.replace(/^rpc error: code = \w+ desc = /, '');
 }
 
 function checkMembers(

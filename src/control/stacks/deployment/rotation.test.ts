@@ -133,7 +133,7 @@ test('the rollback of a service keeps a rotation, with a warning', () => {
   world.apply([transaction]);
   world.run(15);
   expect([mounted(world), world.named('web').UpdateStatus?.State]).toEqual(['rotated', 'rollback_completed']);
-  expect(warnings).toEqual([expect.stringContaining('keeps its rotated secrets')]);
+  expect(warnings).toMatchObject([{ code: 'rotation-kept' }]);
 });
 
 /** Deploys a service whose updates have a failure action, and starts a rotation. */

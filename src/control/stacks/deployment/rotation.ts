@@ -14,7 +14,7 @@ import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { mayKeepCompletion } from '../../replicas/state/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
-import type { WriteContext } from '../../runtime/write-context.ts';
+import { formatWarning, type WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { contentDigest, isReplaced, type Payload, referenceTo, replacePayload } from '../../services/rotated/index.ts';
 import { mayKeepPreviousSpec } from '../../services/update/index.ts';
@@ -104,7 +104,7 @@ export function decideRotation(
       continue;
     }
     batch.add(write.transaction);
-    warnings.push(...write.warnings.map((text) => `${name}: ${text}`));
+    warnings.push(...write.warnings.map(formatWarning));
   }
   if (creation !== undefined) removeUnusedVersions(view, kind, replaced, batch);
 

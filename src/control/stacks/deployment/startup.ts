@@ -6,18 +6,16 @@ import {
   hasHttpRoutes,
   hasRequiredData,
   isJob,
-  type RevisionService,
-  type Service,
   type ServiceProgress,
   type ServiceSpec,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
 import { hasCheck, RETRY_PERIOD_MS } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { matches } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
-import { meetsCondition, type Readiness } from './readiness.ts';
+import { meetsCondition } from './readiness.ts';
+import type { RolloutState } from './rollout-state.ts';
 
 /** Adds the labels that select Compose's behavior. A service of `docker stack deploy` gets them with its next change. */
 export function withComposeStartup(candidate: Candidate): Candidate {
@@ -41,59 +39,52 @@ function mayComplete(spec: ServiceSpec): boolean {
   return !isServer && !isJob(spec) && spec.TaskTemplate?.RestartPolicy === undefined;
 }
 
-/** What a step of a deployment knows about its services, by name. */
-export interface DeployedServices {
-  readonly desired: ReadonlyMap<string, RevisionService>;
-  readonly live: ReadonlyMap<string, Service>;
-  readonly entries: ReadonlyMap<string, ServiceProgress>;
-  readonly readiness: ReadonlyMap<string, Readiness>;
-}
-
-/** Returns the next value of `ServiceProgress.RetriesUntil` for a service that has been started. */
+/** Returns the next value of `ServiceProgress.RetriesUntil`. */
 export function retryDeadline(
-  view: View,
-  services: DeployedServices,
-  { Name, RetriesUntil }: ServiceProgress,
-  now: Instant,
+  state: RolloutState,
+  { Name, StartedAt, RetriesUntil }: ServiceProgress,
 ): Instant | undefined {
-  if (!hasComposeStartup(services.desired.get(Name)?.Spec ?? {})) return undefined;
+  const { now } = state;
+  // Only the step that starts a service can begin its period.
+  if (StartedAt !== now && RetriesUntil === undefined) return undefined;
+  if (!hasComposeStartup(state.desired.get(Name)?.Spec ?? {})) return undefined;
   if (RetriesUntil !== undefined && now >= RetriesUntil) return RetriesUntil;
-  const declared = dependenciesOf(services, Name);
+  const declared = dependenciesOf(state, Name);
   // Many files omit `depends_on`, and rely on restarts until the database is up.
-  const dependencies = declared.length > 0 ? declared : servicesWithData(services).filter((other) => other !== Name);
-  if (dependencies.every((other) => isKnownToBeUp(view, services, other)))
-    return RetriesUntil === undefined ? undefined : now;
+  const dependencies = declared.length > 0 ? declared : servicesWithData(state).filter((other) => other !== Name);
+  if (dependencies.every((other) => isKnownToBeUp(state, other))) return RetriesUntil === undefined ? undefined : now;
   if (RetriesUntil === undefined) return now + RETRY_PERIOD_MS;
   // Each renewal is a write. Declared dependencies have no cycles, so two services cannot renew each other's period.
   const isRenewalDue = now > RetriesUntil - RETRY_PERIOD_MS / 2;
-  const awaitsCheck = declared.some((other) => services.readiness.get(other)?.state === 'started');
+  const awaitsCheck = declared.some((other) => state.readiness.get(other)?.state === 'started');
   return isRenewalDue && awaitsCheck ? now + RETRY_PERIOD_MS : RetriesUntil;
 }
 
 /** Includes the indirect dependencies. */
-function dependenciesOf({ desired }: DeployedServices, name: string): string[] {
+function dependenciesOf({ desired }: RolloutState, name: string): string[] {
   const reached = new Set([name]);
   for (const each of reached) for (const { Service } of desired.get(each)?.DependsOn ?? []) reached.add(Service);
   return [...reached].slice(1);
 }
 
-function servicesWithData({ desired }: DeployedServices): string[] {
+function servicesWithData({ desired }: RolloutState): string[] {
   return [...desired].filter(([, { Spec }]) => hasRequiredData(Spec)).map(([name]) => name);
 }
 
-function isKnownToBeUp(view: View, services: DeployedServices, name: string): boolean {
-  const { Action = 'none', StartedAt = 0 } = services.entries.get(name) ?? {};
-  if (Action === 'none' || isJob(services.desired.get(name)?.Spec ?? {})) return true;
-  const live = services.live.get(name);
-  const readiness = services.readiness.get(name);
+function isKnownToBeUp(state: RolloutState, name: string): boolean {
+  const { Action = 'none', StartedAt = 0 } = state.entries.get(name) ?? {};
+  if (Action === 'none' || isJob(state.desired.get(name)?.Spec ?? {})) return true;
+  const live = state.live.get(name);
+  const readiness = state.readiness.get(name);
   if (live === undefined || readiness === undefined || !meetsCondition(readiness, 'healthy')) return false;
-  if (hasCheck(live.Spec) || isAwaitedAsHealthy(services, name)) return true;
+  if (hasCheck(live.Spec) || isAwaitedAsHealthy(state, name)) return true;
+  const { view } = state;
   const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
   return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
 }
 
 /** This reveals a health check in the image, which the managers do not know. */
-function isAwaitedAsHealthy({ desired }: DeployedServices, name: string): boolean {
+function isAwaitedAsHealthy({ desired }: RolloutState, name: string): boolean {
   const dependencies = [...desired.values()].flatMap(({ DependsOn }) => DependsOn);
   return dependencies.some(({ Service, Condition }) => Service === name && Condition === 'healthy');
 }

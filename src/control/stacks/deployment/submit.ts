@@ -14,9 +14,15 @@ import type { Change, Precondition, Transaction, View } from '../../../store/ind
 import { controlError } from '../../errors.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
-import { initialMeta, timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
+import {
+  formatWarning,
+  initialMeta,
+  timeOfDay,
+  type Warning,
+  type WriteContext,
+  warningsAbout,
+} from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { UNSCHEDULED_WARNING } from '../../services/writes/index.ts';
 import { keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
@@ -25,6 +31,7 @@ import { compareStack, matchesRevision, type ServiceChange } from './compare.ts'
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { describeJobs } from './failure.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
+import { plannedWaits } from './gates.ts';
 import { removedFirst } from './handover.ts';
 import { outageWarnings } from './outages.ts';
 import { portReleases } from './port-handover.ts';
@@ -32,6 +39,7 @@ import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
+import { readRolloutState } from './rollout-state.ts';
 import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData } from './volumes.ts';
@@ -59,6 +67,8 @@ export interface Submission {
   readonly warnings: readonly string[];
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
+  /** The services that each service will wait for. */
+  readonly waits?: ReadonlyMap<string, string[]>;
   /** The number of the new revision, or that of the current one if there is nothing to do. */
   readonly revision: number;
   /** The number under which the live services are recorded first, if they match no revision. */
@@ -103,10 +113,9 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   const rehearsal = rehearse(candidate, changes, options);
   const { canaries } = rehearsal;
   // A rollback runs no job, not even one that loses its schedule.
-  const warnings =
-    origin === 'rollback'
-      ? [...rehearsal.warnings.filter((text) => !text.endsWith(UNSCHEDULED_WARNING)), ...dataWarnings(view, changes)]
-      : rehearsal.warnings;
+  const relevant = rehearsal.warnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
+  const warnings = [...outageWarnings(view, changes), ...relevant.map(formatWarning)];
+  if (origin === 'rollback') warnings.push(...dataWarnings(view, changes));
   const baseline = takeBaseline(candidate, changes, fallback?.content, now);
   warnings.push(...earlier.warnings, ...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
@@ -145,7 +154,9 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
       ),
     ],
   };
-  return { changes, warnings, canaries, revision, adopted, transaction };
+  const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
+  const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
+  return { changes, warnings, canaries, waits, revision, adopted, transaction };
 }
 
 /** What a failed deployment returns to. It has no number if the live services match no stored revision. */
@@ -322,7 +333,7 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
   for (const { live } of removedFirst(changes))
     if (live !== undefined) stage({ kind: 'remove', table: 'service', id: live.ID });
-  const warnings = outageWarnings(view, changes);
+  const warnings: Warning[] = [];
   const routeOwners = plannedRouteOwners(changes.flatMap(({ desired }) => desired ?? []));
   const canaries = new Map<string, number>();
   const releases = portReleases(changes);
@@ -332,13 +343,12 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
     const isReplaced = action === 'replace' && live !== undefined;
     if (isReplaced) stage({ kind: 'remove', table: 'service', id: live.ID });
     const isRollback = origin === 'rollback' || releases.includes(change);
-    const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback, volumes: [] };
+    const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback };
     const written = about(`service ${name}`, () => writeService(staged, { ...request, routeOwners }, context));
     const { Canary } = written.service.Internal;
     if (Canary !== undefined && !isRollback) canaries.set(name, Canary.Slots.length);
     // A rule can name a service that is written later.
-    const premature = affinityWarnings(staged, desired.Spec);
-    warnings.push(...written.warnings.filter((text) => !premature.includes(text)).map((text) => `${name}: ${text}`));
+    warnings.push(...written.warnings.filter(({ code }) => code !== 'affinity-unmatched'));
     // The allocator will release the ports that the new spec no longer publishes.
     const { Endpoint: _allocated, ...object } = written.service;
     stage({ kind: 'put', table: 'service', object });
@@ -361,7 +371,7 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
     remaining = blocked;
   }
   for (const { name, desired } of written)
-    warnings.push(...affinityWarnings(staged, desired?.Spec ?? {}).map((text) => `${name}: ${text}`));
+    warnings.push(...warningsAbout(name, { 'affinity-unmatched': affinityWarnings(staged, desired?.Spec ?? {}) }));
   return { warnings, canaries };
 }
 
@@ -382,5 +392,5 @@ function dataWarnings(view: View, changes: readonly ServiceChange[]): string[] {
 function isSkippedByRollback(view: View, { live, desired }: ServiceChange): boolean {
   if (desired === undefined) return false;
   if (isJob(desired.Spec)) return !isScheduled(desired.Spec);
-  return live !== undefined && staysCompleted(view, live, desired.Spec);
+  return live !== undefined && staysCompleted(view, live, desired);
 }

@@ -1,18 +1,23 @@
 import { assert } from '../../../base/index.ts';
 import {
   hasCompleted,
+  hasFeatureLevel,
   haveSameContainers,
+  isJob,
   isUploadPin,
+  LEVEL_0_5,
+  pinDigest,
   pinOf,
   type RevisionService,
+  restartPolicy,
   type Service,
   type ServiceId,
-  type ServiceSpec,
+  type Task,
 } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
 import type { RouteOwners } from '../../network/ingress/index.ts';
-import { mayKeepCompletion } from '../../replicas/state/index.ts';
-import { isFinished } from '../../replicas/tasks/index.ts';
+import { isCompletion, slotsOf } from '../../replicas/state/index.ts';
+import { isFinished, newestOf } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../services/update/index.ts';
 import { serviceCreation, serviceUpdate } from '../../services/writes/index.ts';
@@ -55,7 +60,7 @@ export function writeService(
       : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, restarts ? 1 : 0) }, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
-  const service = isRollback ? asRollback(view, put.object, live) : put.object;
+  const service = isRollback ? asRollback(view, put.object, live, desired) : put.object;
   const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1)];
   return { ...write, service, transaction: { ...write.transaction, changes } };
 }
@@ -70,27 +75,31 @@ export function hasStopped(view: View, id: ServiceId): boolean {
 }
 
 /** A rollback runs no job, and it keeps `ruche.image.watch` from deploying the image again that it has left. */
-function asRollback(view: View, service: Service, before: Service | undefined): Service {
+function asRollback(view: View, service: Service, before: Service | undefined, desired: RevisionService): Service {
   if (before === undefined) return withoutRun(service, undefined);
   const restored = withRolledBackImage(withPreviousImage(service, before), before);
-  if (!staysCompleted(view, before, service.Spec)) return withoutRun(restored, before);
+  if (!staysCompleted(view, before, desired)) return withoutRun(restored, before);
   return { ...restored, Internal: { ...restored.Internal, KeepsCompletion: true } };
 }
 
 /**
- * Reports whether a rollback treats a service as a job, and so does not run it. The older spec must have completed too. Otherwise, the
- * service may be a server whose bad release has exited with code 0.
+ * Reports whether a rollback treats a service as a job, and so does not run it. Only the last tasks of the older version tell that.
+ * The present version may be a one-shot service that has failed, or a server whose bad release has exited with code 0.
  */
-export function staysCompleted(view: View, live: Service, older: ServiceSpec): boolean {
-  if (!mayKeepCompletion(view, live)) return false;
-  return [...view.tasksOfService(live.ID)].some((task) => {
-    const { ContainerSpec = {} } = view.template(live.ID, task.Internal.SpecVersion)?.Spec ?? {};
-    const hasSameContainer = haveSameContainers(
-      { ...older, TaskTemplate: { ...older.TaskTemplate, ContainerSpec } },
-      older,
-    );
-    return hasSameContainer && hasCompleted(older, task);
-  });
+export function staysCompleted(view: View, live: Service, { Spec, Pin }: RevisionService): boolean {
+  if (isJob(live.Spec) || !hasFeatureLevel(view, LEVEL_0_5)) return false;
+  const hasOlderVersion = (task: Task) => {
+    const template = view.template(live.ID, task.Internal.SpecVersion);
+    const pin = pinOf(template?.Image);
+    if (Pin !== undefined && pin !== undefined && pinDigest(pin) !== pinDigest(Pin)) return false;
+    const { ContainerSpec = {} } = template?.Spec ?? {};
+    return haveSameContainers({ ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec } }, Spec);
+  };
+  const lastRuns = slotsOf(view, live).slots.flatMap((tasks) => newestOf(tasks.filter(hasOlderVersion)) ?? []);
+  const restartsAlways = restartPolicy(Spec.TaskTemplate ?? {}).condition === 'any';
+  const isDone = (task: Task) =>
+    restartsAlways ? hasCompleted(Spec, task) : isCompletion(view, { ...live, Spec }, task);
+  return lastRuns.length > 0 && lastRuns.every(isDone);
 }
 
 /**

@@ -97,7 +97,7 @@ function anonymousMessage({ code, params, message }: RucheError, view: View, vis
     return message.split(/[^\w-]+/).some(isHidden) ? 'a service that you do not operate uses the volume' : undefined;
   }
   if (code !== 'object-in-use') return undefined;
-  const services = String(params.services).split(', ');
+  const services = [params.services].flat();
   const own = services.filter((name) => hasName('service', name));
   if (own.length === services.length) return undefined;
   return `${params.object} '${params.name}' is in use outside your stacks${own.length > 0 ? `, and by ${own.join(', ')}` : ''}`;

@@ -43,7 +43,10 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
     networkCreation(view, requested, context),
   );
   const waiting = (await waitForAllocation(ports, exchange, write.id))?.Internal.PendingReason;
-  const warnings = waiting === undefined ? write.warnings : [`the network has no subnet yet: ${waiting}`];
+  const warnings =
+    waiting === undefined
+      ? write.warnings.map(({ message }) => message)
+      : [`the network has no subnet yet: ${waiting}`];
   return json({ Id: write.id, Warning: [...warnings, badScope].filter(Boolean).join('; ') }, 201);
 }
 

@@ -24,6 +24,6 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
     serviceCreation(view, request, context),
   );
   exchange.subject = { id, name };
-  if (warnings.length > 0) return json({ ID: id, Warnings: warnings.map(sanitizeText) }, 201);
+  if (warnings.length > 0) return json({ ID: id, Warnings: warnings.map(({ message }) => sanitizeText(message)) }, 201);
   return json(exchange.apiMinor >= WARNINGS_SINCE_MINOR ? { ID: id, Warnings: null } : { ID: id }, 201);
 }

@@ -46,7 +46,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
         checkKeptUpload(view, service, change.object.Spec, { resolvesTag: needsResolution(service, spec) });
     return write;
   });
-  return json({ Warnings: warnings.length === 0 ? null : warnings.map(sanitizeText) });
+  return json({ Warnings: warnings.length === 0 ? null : warnings.map(({ message }) => sanitizeText(message)) });
 }
 
 /** Returns the client's registry credentials if it sent any, and otherwise those that `registryAuthFrom` selects. */
