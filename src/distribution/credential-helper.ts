@@ -28,8 +28,8 @@ export async function runCredentialHelper(
   const limits = { timeoutMs: TIMEOUT_MS, maxOutputBytes: MAX_OUTPUT_BYTES, processGroup: true };
   const result = await exec(program, ['get'], { input, cwd: '/', signal, ...limits }).catch((error: unknown) => {
     signal.throwIfAborted();
-    const reason = messageOf(error);
-    throw failure(reason.includes('ENOENT') ? "it is not on the daemon's PATH; install it on every manager" : reason);
+    const isMissing = error instanceof Error && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
+    throw failure(isMissing ? "it is not on the daemon's PATH; install it on every manager" : messageOf(error));
   });
   if (result.code !== 0) {
     // Helpers print their errors to standard output. JSON there could be credentials.

@@ -1,5 +1,5 @@
 import type { Static, TSchema } from 'typebox';
-import { RucheError } from '../base/index.ts';
+import { plainMessageOf, RucheError } from '../base/index.ts';
 import {
   acceptContainerLabels,
   acceptNetworkSpec,
@@ -154,7 +154,7 @@ function* validate<T extends TSchema>(
       yield ['note', `Ruche does not know the field ${path.slice(1)} and ignores it.`];
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    yield ['error', `Ruche rejects it: ${error.message.replace(/^rpc error: .*? desc = /, '')}`];
+    yield ['error', `Ruche rejects it: ${plainMessageOf(error)}`];
   }
 }
 

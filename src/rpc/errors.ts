@@ -26,7 +26,8 @@ export const rpcError = defineErrors({
   'connection-lost': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ reason }: { reason: string }) => `the connection to the other node was lost: ${reason}`,
+    message: ({ reason }: { reason: string; isHostAlive?: boolean }) =>
+      `the connection to the other node was lost: ${reason}`,
   },
   'peer-unreachable': {
     kind: 'unavailable',

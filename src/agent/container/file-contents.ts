@@ -1,4 +1,4 @@
-import { messageOf } from '../../base/index.ts';
+import { plainMessageOf } from '../../base/index.ts';
 import {
   expandTemplate,
   type Payload,
@@ -74,7 +74,7 @@ function expandFile(
   } catch (error) {
     // Template errors can quote secret data, and this error ends up in statuses and logs, so the original is not kept
     // as the cause.
-    const message = messageOf(error).replace(/^rpc error: .*? desc = /, '');
+    const message = plainMessageOf(error);
     throw agentError('payload-template-failed', {
       kind: file.kind,
       name: file.name,

@@ -230,16 +230,19 @@ function observeReadiness(machine: TaskMachine, now: Instant): TaskMachine | und
   if (machine.healthDeadline !== undefined) return { ...machine, healthDeadline: undefined };
   const isWaiting = machine.probes !== undefined && failsReadiness({ Probes: machine.probes });
   if (!isWaiting) return syncPortCheck(machine) ?? observePorts(machine, now);
-  if (machine.status.Message === READINESS_PENDING) return undefined;
-  return transition(machine, 'starting', { message: READINESS_PENDING, at: now });
+  return reportWait(machine, READINESS_PENDING, now);
 }
 
 function observePorts(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { needsAll, decidesReadiness } = machine.policy.portCheck ?? {};
   const isWaiting = (needsAll || decidesReadiness) && machine.probes?.Ports?.State !== 'passing';
   if (!isWaiting) return transition(machine, 'running', { message: 'started', at: now });
-  if (machine.status.Message === PORTS_PENDING) return undefined;
-  return transition(machine, 'starting', { message: PORTS_PENDING, at: now });
+  return reportWait(machine, PORTS_PENDING, now);
+}
+
+/** Returns `undefined` if the status already has that message. */
+function reportWait(machine: TaskMachine, message: string, now: Instant): TaskMachine | undefined {
+  return machine.status.Message === message ? undefined : transition(machine, 'starting', { message, at: now });
 }
 
 /** Adds the status of the port check, which starts the check, or removes it if the task no longer has routes. */

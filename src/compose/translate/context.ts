@@ -1,4 +1,4 @@
-import { RucheError } from '../../base/index.ts';
+import { plainMessageOf, RucheError } from '../../base/index.ts';
 import { STACK_LABEL, TemplateBudget } from '../../model/index.ts';
 import { Budget } from '../budget.ts';
 import { type Location, located, type Note, type Problem, type ProblemCause, problemError } from '../diagnostics.ts';
@@ -101,6 +101,6 @@ export function failureOf(validate: () => void): string | undefined {
     return undefined;
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    return error.message.replace(/^rpc error: code = \w+ desc = /, '');
+    return plainMessageOf(error);
   }
 }

@@ -1,10 +1,4 @@
-/** The reason for a close that the other side's kernel announced. It does so when a process exits, but not when its host dies. */
 export const PEER_CLOSED = 'the other side closed the connection';
-
-/** Reports whether the reason for the end of a connection shows that the other side's host was still running. */
-export function wasClosedByPeer(reason: string): boolean {
-  return reason.includes(PEER_CLOSED);
-}
 
 /** An ordered, reliable byte stream, over TLS or in memory. */
 export interface Link {
@@ -26,5 +20,8 @@ export interface LinkListener {
   /** The listener may retain the chunk. */
   readonly data: (chunk: Buffer) => void;
   /** Called once, whichever side closed the link. */
-  readonly closed: (reason: string) => void;
+  readonly closed: CloseListener;
 }
+
+/** @param isHostAlive Set if the other side's kernel announced the close. It does so when a process exits, but not when its host dies. */
+export type CloseListener = (reason: string, isHostAlive?: boolean) => void;

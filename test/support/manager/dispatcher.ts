@@ -16,6 +16,8 @@ import { DirectProposer } from './fixtures.ts';
 
 export const description: NodeDescription = { Hostname: 'alpha', Platform: { OS: 'linux', Architecture: 'x86_64' } };
 
+const EXITED = 'the daemon has exited';
+
 /** The agent's end of a connection. It records every message that it receives. */
 export class FakeAgent {
   readonly received: ManagerMessage[] = [];
@@ -28,6 +30,11 @@ export class FakeAgent {
     connection.onClose((reason) => {
       this.closed = reason;
     });
+  }
+
+  /** Ends the connection as the kernel does when the daemon exits. */
+  exit(): void {
+    this.#connection.close(EXITED);
   }
 
   disconnect(reason: string): void {
@@ -118,6 +125,8 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
   leader.start();
   const connect = (peer?: Peer, to = dispatcher) => {
     const pair = memoryPair();
+    const onClose = pair.manager.onClose.bind(pair.manager);
+    pair.manager.onClose = (listener) => onClose((reason) => listener(reason, reason === EXITED));
     to.accept(pair.manager, peer);
     return new FakeAgent(pair.agent);
   };

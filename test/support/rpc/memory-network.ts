@@ -110,7 +110,7 @@ class MemoryLink implements Link {
     this.#schedule(() => {
       this.#isPumping = false;
       const item = this.#inbox.shift();
-      if (item === 'end') this.#close('the other side closed the connection');
+      if (item === 'end') this.#close('the other side closed the connection', true);
       else if (item !== undefined) this.#deliver(item);
       this.#pump();
     });
@@ -122,9 +122,9 @@ class MemoryLink implements Link {
     if (!this.#isClosed) this.#listener?.data(Buffer.from(bytes));
   }
 
-  #close(reason: string): void {
+  #close(reason: string, isHostAlive = false): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#schedule(() => this.#listener?.closed(reason));
+    this.#schedule(() => this.#listener?.closed(reason, isHostAlive));
   }
 }

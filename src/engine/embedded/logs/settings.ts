@@ -1,4 +1,4 @@
-import { assert, messageOf } from '../../../base/index.ts';
+import { assert, plainMessageOf } from '../../../base/index.ts';
 import { PatternMatcher, type PatternTest } from '../../../model/filters/index.ts';
 import {
   expandFields,
@@ -170,6 +170,6 @@ function expandTag(tag: string, { id, name, imageId, imageName, labels }: Logged
       ContainerLabels: new Map(Object.entries(labels)),
     });
   } catch (cause) {
-    return rejectOptions(`invalid log option tag: ${messageOf(cause).replace(/^rpc error: .*? desc = /, '')}`);
+    return rejectOptions(`invalid log option tag: ${plainMessageOf(cause)}`);
   }
 }

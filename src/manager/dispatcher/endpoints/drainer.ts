@@ -3,7 +3,7 @@ import { awaitsPreStop } from '../../../control/index.ts';
 import { compareStates, isTerminal, type NetworkId, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
-import { HOST_UNREACHABLE } from '../liveness/node-states.ts';
+import { lossOf } from '../liveness/node-states.ts';
 import { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
 import { AckTracker, type AckTrackerOptions, type NetworkSubscriber } from './acknowledgments.ts';
 import { BusyTasks, type BusyTasksOptions, type StoppingTask } from './busy-tasks.ts';
@@ -283,8 +283,8 @@ async function rejectQuery(): Promise<never> {
   throw rpcError('peer-unreachable', { reason: 'this manager has no transport to other managers' });
 }
 
-function mayBeRunning({ Status }: Node): boolean {
-  return Status.State !== 'down' && Status.Message !== HOST_UNREACHABLE;
+function mayBeRunning(node: Node): boolean {
+  return node.Status.State !== 'down' && lossOf(node) !== 'host';
 }
 
 function shouldStop(view: View, task: Task): boolean {

@@ -14,6 +14,15 @@ export const DAEMON_EXITED =
 /** A manager that Raft has lost, and whose host did not respond to the leader's probe either. */
 export const HOST_UNREACHABLE = "the node's host does not respond";
 
+/**
+ * Returns what a node without a session is known to have lost. Version 0.4 stores only the message, so the three messages
+ * above are part of the stored format, and only this function reads them.
+ */
+export function lossOf({ Status: { Message } }: Node): 'daemon' | 'host' | undefined {
+  if (Message === DAEMON_STOPPED || Message === DAEMON_EXITED) return 'daemon';
+  return Message === HOST_UNREACHABLE ? 'host' : undefined;
+}
+
 /** Returns the node with the given status and without a session or a session owner. */
 export function withoutSession(node: Node, State: Node['Status']['State'], Message: string): Node {
   const { SessionID: _sessionId, SessionOwner: _sessionOwner, ...Internal } = node.Internal;

@@ -3,7 +3,6 @@ import { node, onNode1, setUp } from '../../../../test/support/manager/dispatche
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NodeId, NodeRole } from '../../../model/index.ts';
-import { PEER_CLOSED } from '../../../rpc/index.ts';
 import type { Store } from '../../../store/index.ts';
 import { HOST_UNREACHABLE } from './node-states.ts';
 import { MASS_RECONNECT_NODES, MAX_MASS_RECONNECT_MS } from './unowned-nodes.ts';
@@ -310,11 +309,11 @@ test('gives a node whose host closed the connection a grace period, but not at i
     await settle();
     return node(store).Status.State;
   };
-  (await join()).disconnect(PEER_CLOSED);
+  (await join()).exit();
   expect(await stateAfter(3_000)).toBe('disconnected');
   expect(await stateAfter(14_999)).toBe('disconnected');
   expect(await stateAfter(1)).toBe('down');
-  (await join()).disconnect(PEER_CLOSED);
+  (await join()).exit();
   expect(await stateAfter(1_000)).toBe('ready');
   await join();
   expect(await stateAfter(3_000)).toBe('down');

@@ -4,12 +4,11 @@ import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
 import {
-  DAEMON_EXITED,
-  DAEMON_STOPPED,
   HEARTBEAT_FAILURE,
   HOST_UNREACHABLE,
   hasExclusiveTask,
   LEADERSHIP_CHANGED,
+  lossOf,
   markedDown,
   UNKNOWN_HEARTBEAT_FAILURE,
   withoutSession,
@@ -298,8 +297,7 @@ export class UnownedNodes {
     const missingNodes = this.#expired.get(node.ID);
     if (missingNodes !== undefined) {
       const message = State === 'unknown' ? UNKNOWN_HEARTBEAT_FAILURE : HEARTBEAT_FAILURE;
-      const hasLostDaemon =
-        this.#runningHosts.has(node.ID) || [DAEMON_STOPPED, DAEMON_EXITED].includes(node.Status.Message ?? '');
+      const hasLostDaemon = this.#runningHosts.has(node.ID) || lossOf(node) === 'daemon';
       const cause = { By: this.#options.nodeId, LostCount: missingNodes };
       return markedDown(
         node,
@@ -312,9 +310,8 @@ export class UnownedNodes {
     if (SessionOwner !== undefined) return withoutSession(node, 'unknown', MANAGER_UNREACHABLE);
     if (State === 'ready') return withoutSession(node, 'unknown', LEADERSHIP_CHANGED);
     const isHostLost = this.#silentHosts.has(node.ID) && this.#options.silentMs(node.ID) >= HOST_SILENCE_MS;
-    if (isHostLost)
-      return node.Status.Message === HOST_UNREACHABLE ? undefined : withoutSession(node, State, HOST_UNREACHABLE);
+    if (isHostLost) return lossOf(node) === 'host' ? undefined : withoutSession(node, State, HOST_UNREACHABLE);
     // The host has responded again, or an earlier leader made the observation.
-    return node.Status.Message === HOST_UNREACHABLE ? withoutSession(node, State, LEADERSHIP_CHANGED) : undefined;
+    return lossOf(node) === 'host' ? withoutSession(node, State, LEADERSHIP_CHANGED) : undefined;
   }
 }

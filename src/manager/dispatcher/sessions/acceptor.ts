@@ -81,11 +81,11 @@ export class ConnectionAcceptor {
       if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${formatMs(timeoutMs)}`);
     });
     connection.onMessage((message) => this.#onMessage(client, message));
-    connection.onClose((reason) => {
+    connection.onClose((_reason, isHostAlive = false) => {
       client.isClosed = true;
       cancelTimeout();
       this.#connectionCount--;
-      if (client.phase.kind === 'open') sessionManager.onConnectionClosed(client.phase.session, reason);
+      if (client.phase.kind === 'open') sessionManager.onConnectionClosed(client.phase.session, isHostAlive);
     });
   }
 

@@ -1,6 +1,6 @@
 import { messageOf } from '../../../base/index.ts';
 import { type Node, type NodeId, newId } from '../../../model/index.ts';
-import { type AgentMessage, wasClosedByPeer } from '../../../rpc/index.ts';
+import type { AgentMessage } from '../../../rpc/index.ts';
 import type { AssignmentPublisher } from '../assignments/publisher.ts';
 import type { EndpointDrainer } from '../endpoints/drainer.ts';
 import { withdrawEndpoints } from '../endpoints/withdrawal.ts';
@@ -165,10 +165,10 @@ export class SessionManager {
   }
 
   /** Handles the end of a session's connection, whichever side caused it. */
-  onConnectionClosed(session: Session, reason: string): void {
+  onConnectionClosed(session: Session, isHostAlive: boolean): void {
     const { sessions, liveness } = this.#options;
     const mayReturn = sessions.get(session.nodeId) === session && !this.#leaving.has(session);
-    if (mayReturn && wasClosedByPeer(reason)) liveness.onClosedByHost(session.nodeId);
+    if (mayReturn && isHostAlive) liveness.onClosedByHost(session.nodeId);
     if (mayReturn && this.#options.load.extraTimeoutMs >= AGENTS_GIVE_UP_MS) liveness.expectReconnect(session.nodeId);
     this.onClosed(session);
   }

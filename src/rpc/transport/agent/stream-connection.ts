@@ -1,7 +1,7 @@
 import { assert, type Cancel, type Clock, messageOf, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Envelope } from '../../protocol/agent-methods.ts';
-import { PEER_CLOSED } from '../link.ts';
+import { type CloseListener, PEER_CLOSED } from '../link.ts';
 import type { Stream } from '../streams/message-stream.ts';
 import type { Connection } from './transport.ts';
 
@@ -31,8 +31,9 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
   readonly #options: StreamConnectionOptions<Send, Receive>;
   #output: { stream: Stream<Envelope<Send>, undefined> | undefined; readonly pending: Send[] } | undefined;
   #messageListener: ((message: Receive) => void) | undefined;
-  #closeListener: ((reason: string) => void) | undefined;
+  #closeListener: CloseListener | undefined;
   #closeReason: string | undefined;
+  #isHostAlive = false;
   readonly #inputs: Stream<never, Envelope<Receive>>[] = [];
   #cancelTimeout: Cancel = () => undefined;
 
@@ -41,7 +42,8 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     void options.stream.closed.then((cause) => {
       this.#cancelTimeout();
       // If there is a listener, it reads the remaining messages first and then closes the connection.
-      if (this.#messageListener === undefined) this.#markClosed(cause === undefined ? PEER_CLOSED : cause.message);
+      if (this.#messageListener === undefined)
+        this.#markClosed(cause?.message ?? PEER_CLOSED, cause === undefined || showsLiveHost(cause));
     });
     this.#inputs.push(options.stream);
   }
@@ -77,7 +79,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     for (const input of this.#inputs.splice(0)) void this.#listen(input);
   }
 
-  onClose(listener: (reason: string) => void): void {
+  onClose(listener: CloseListener): void {
     assert(this.#closeListener === undefined, 'the close listener is already set');
     this.#closeListener = listener;
     if (this.#closeReason !== undefined) this.#notifyClosed(this.#closeReason);
@@ -100,9 +102,9 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     try {
       for await (const envelope of stream) this.#handleEnvelope(envelope);
       // Only the end of the session stream closes the connection. The log stream may end earlier.
-      if (stream === this.#options.stream) this.#markClosed(PEER_CLOSED);
+      if (stream === this.#options.stream) this.#markClosed(PEER_CLOSED, true);
     } catch (error) {
-      if (error instanceof RucheError) this.#abort(messageOf(error));
+      if (error instanceof RucheError) this.#abort(messageOf(error), showsLiveHost(error));
       else throw error;
     }
   }
@@ -125,7 +127,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
       this.#output = { stream: undefined, pending: [] };
       output?.open().then(
         (stream) => this.#openOutput(stream),
-        (error) => this.#abort(messageOf(error)),
+        (error) => this.#abort(messageOf(error), showsLiveHost(error)),
       );
     }
     const { stream, pending } = this.#output;
@@ -140,7 +142,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     if (this.#closeReason !== undefined) this.#dropOutput();
     for (const message of pending) if (!stream.trySend(message)) this.#abort('the log queue is full');
     void stream.closed.then((cause) => {
-      if (cause !== undefined) this.#abort(cause.message);
+      if (cause !== undefined) this.#abort(cause.message, showsLiveHost(cause));
     });
   }
 
@@ -148,20 +150,25 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     this.#output?.stream?.reset(rpcError('stream-ended', { name: 'the session' }));
   }
 
-  #abort(reason: string): void {
+  #abort(reason: string, isHostAlive = false): void {
     this.#options.stream.reset(rpcError('peer-disconnected', { reason }));
-    this.#markClosed(reason);
+    this.#markClosed(reason, isHostAlive);
   }
 
-  #markClosed(reason: string): void {
+  #markClosed(reason: string, isHostAlive = false): void {
     if (this.#closeReason !== undefined) return;
     this.#closeReason = reason;
+    this.#isHostAlive = isHostAlive;
     this.#dropOutput();
     if (this.#closeListener !== undefined) this.#notifyClosed(reason);
   }
 
   #notifyClosed(reason: string): void {
     // Never call the listener synchronously from the call that closed the connection.
-    queueMicrotask(() => this.#closeListener?.(reason));
+    queueMicrotask(() => this.#closeListener?.(reason, this.#isHostAlive));
   }
+}
+
+function showsLiveHost(error: unknown): boolean {
+  return error instanceof RucheError && error.code === 'connection-lost' && error.params.isHostAlive === true;
 }

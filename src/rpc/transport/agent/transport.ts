@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../model/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
+import type { CloseListener } from '../link.ts';
 
 /**
  * One side of an open connection. Messages arrive exactly once and in order, or the connection closes. Task logs are
@@ -18,7 +19,7 @@ export interface Connection<Send, Receive> {
   expectMessageEvery?(intervalMs: number): void;
   /** Sets the listener and delivers earlier messages. Call it once, in the turn that created the connection. */
   onMessage(listener: (message: Receive) => void): void;
-  onClose(listener: (reason: string) => void): void;
+  onClose(listener: CloseListener): void;
   close(reason: string): void;
 }
 

@@ -94,9 +94,9 @@ export class Session implements Multiplexer {
     });
     link.listen({
       data: (chunk) => this.#read(chunk),
-      closed: (reason) => {
+      closed: (reason, isHostAlive = false) => {
         this.#cancelLinger();
-        this.#markClosed(rpcError('connection-lost', { reason }));
+        this.#markClosed(rpcError('connection-lost', { reason, isHostAlive }));
       },
     });
     if (channel !== undefined) this.#sendHello(channel);

@@ -12,7 +12,7 @@ export class TlsLink implements Link {
     // Small frames are already batched, so Nagle's algorithm would only add latency.
     socket.setNoDelay(true);
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      this.#error = error.code === 'ECONNRESET' || error.code === 'EPIPE' ? PEER_CLOSED : messageOf(error);
+      this.#error = error.code === 'ECONNRESET' || error.code === 'EPIPE' ? undefined : messageOf(error);
     });
   }
 
@@ -38,9 +38,10 @@ export class TlsLink implements Link {
   }
 
   listen({ data, closed }: LinkListener): void {
+    const notify = () => closed(this.#error ?? PEER_CLOSED, this.#error === undefined);
     this.#socket.on('data', data);
-    this.#socket.on('close', () => closed(this.#error ?? PEER_CLOSED));
+    this.#socket.on('close', notify);
     // The socket may have closed while its certificate was being checked.
-    if (this.#socket.destroyed) queueMicrotask(() => closed(this.#error ?? PEER_CLOSED));
+    if (this.#socket.destroyed) queueMicrotask(notify);
   }
 }
