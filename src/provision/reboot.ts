@@ -190,7 +190,7 @@ async function restartMachine(step: Step, unlockKey: string): Promise<void> {
     return commandError ?? 'it is shutting down';
   });
   await wait(step, failure, async () => {
-    const problem = await resumeMembership(machine, node, unlockKey);
+    const problem = await resumeMembership(cluster, machine, node, unlockKey);
     if (problem !== undefined) return problem;
     if (performance.now() < lastSeenMs + RESTART_GRACE_MS) return 'it has just started';
     // A manager responds only after it has caught up with the leader.

@@ -1,3 +1,8 @@
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Node } from '../model/index.ts';
 import type { Machine } from './machine.ts';
@@ -17,16 +22,26 @@ test('upgrades followers, the leader and then workers, starting with the unhealt
   expect(upgradeOrder(nodes)).toEqual(nodes.toReversed());
 });
 
-test('only a manager gets the unlock key', async () => {
+const withRole = (Role: string) => ({ ID: 'a', Spec: { Role } }) as Node;
+
+test.each([
+  { earlier: 'manager', status: 200, now: 'manager', outcome: 'it is being unlocked' },
+  { earlier: 'manager', status: 200, now: 'worker', outcome: 'a is a worker' },
+  { earlier: 'manager', status: 404, now: 'removed', outcome: 'a has been removed' },
+  { earlier: 'manager', status: 500, now: 'unknown', outcome: 'it is being unlocked' },
+  { earlier: 'worker', status: 500, now: 'unknown', outcome: 'a is a worker' },
+])('only a manager gets the unlock key: $earlier, and now $now', async ({ earlier, status, now, outcome }) => {
+  const socket = join(tmpdir(), `ruche-upgrade-${randomUUID()}.sock`);
+  await using cluster = createServer((_request, response) => {
+    response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(withRole(now)));
+  });
+  await once(cluster.listen(socket), 'listening');
   const sent: unknown[] = [];
   const machine = {
     membership: async () => ({ LocalNodeState: 'locked' }),
     call: async (_path: string, body: unknown) => sent.push(body),
     error: (reason: string) => new Error(reason),
   } as unknown as Machine;
-  const withRole = (Role: string) => ({ ID: 'a', Spec: { Role } }) as Node;
-  await expect(resumeMembership(machine, withRole('worker'), 'key')).rejects.toThrow('a is a worker');
-  expect(sent).toEqual([]);
-  await resumeMembership(machine, withRole('manager'), 'key');
-  expect(sent).toEqual([{ UnlockKey: 'key' }]);
+  expect(await resumeMembership(socket, machine, withRole(earlier), 'key').catch(String)).toContain(outcome);
+  expect(sent).toEqual(outcome === 'it is being unlocked' ? [{ UnlockKey: 'key' }] : []);
 });

@@ -1,6 +1,6 @@
 import { engineVersion } from '../api/index.ts';
 import { trueFirst } from '../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { Node } from '../model/index.ts';
 import { checkMachine, install, runningVersion } from './install.ts';
 import type { Machine, SshSession } from './machine.ts';
@@ -50,7 +50,9 @@ export async function upgradeCluster(
   // The cluster may not have noticed yet that the daemon at which an earlier run stopped is down.
   steps.sort((a, b) => trueFirst(a.running === undefined, b.running === undefined));
   for (const step of steps) {
-    const { node, machine, running, installed } = step;
+    const { machine, running, installed } = step;
+    // The role may have changed while the earlier nodes were upgraded.
+    const node = await getNode(cluster, step.node.ID);
     const isCurrent = running === version && installed === version;
     if (!isCurrent) {
       if (isManager(node) && running !== undefined) await waitForOtherManagers(cluster, node);
@@ -61,7 +63,7 @@ export async function upgradeCluster(
     const failure = `the upgrade stopped, because ${nameOf(node)} did not come back healthy`;
     const advice = 'run "journalctl -u ruche" there, and check that it reaches the managers (usually on 2377/tcp)';
     await waitUntilClear({ failure, advice }, async () => {
-      const problem = await resumeMembership(machine, node, UnlockKey);
+      const problem = await resumeMembership(cluster, machine, node, UnlockKey);
       if (problem !== undefined) return problem;
       // A manager has caught up with the log when its own store shows its new version.
       const current = await getNode(isManager(node) ? machine.daemon : cluster, node.ID);
@@ -90,18 +92,25 @@ export function waitForOtherManagers(cluster: DaemonAddress, node: Node): Promis
 /**
  * Unlocks a locked manager. Returns the daemon's state unless it is active.
  *
- * @param node The cluster's record of the machine. What the machine says about itself does not count.
+ * @param node The cluster's record of the machine, from just before its restart. What the machine says about itself does not count.
  * @throws {RucheError} If a worker claims to be locked. The unlock key also decrypts the cluster's backups.
  */
-export async function resumeMembership(machine: Machine, node: Node, UnlockKey: string): Promise<string | undefined> {
+export async function resumeMembership(
+  cluster: DaemonAddress,
+  machine: Machine,
+  node: Node,
+  UnlockKey: string,
+): Promise<string | undefined> {
   const { LocalNodeState: state, Error: error } = await machine.membership();
-  if (state === 'locked' && !isManager(node))
+  if (state !== 'locked') return state === 'active' ? undefined : error || `its state is ${state}`;
+  // The cluster may be unable to answer until this very manager is unlocked. The earlier record then decides.
+  const current = await callApi<Node>(cluster, `/nodes/${node.ID}`).catch(() => undefined);
+  if (current?.ok === false && current.status === 404)
+    throw machine.error(`it asks for the unlock key, but ${nameOf(node)} has been removed`);
+  if (!isManager(current?.ok ? current.body : node))
     throw machine.error(
       `it asks for the unlock key, but ${nameOf(node)} is a worker; if it was demoted while it was down, run there: docker swarm unlock`,
     );
-  if (state === 'locked') {
-    await machine.call('/swarm/unlock', { UnlockKey });
-    return 'it is being unlocked';
-  }
-  return state === 'active' ? undefined : error || `its state is ${state}`;
+  await machine.call('/swarm/unlock', { UnlockKey });
+  return 'it is being unlocked';
 }
