@@ -173,6 +173,12 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     expected: 'a whole number of bytes, where 0 keeps no build cache',
     accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
   },
+  buildMemoryBytes: {
+    default: 0,
+    expected: "a whole number of bytes from 16777216 up, or 0 for half of the node's memory",
+    accepts: (value) =>
+      typeof value === 'number' && (value === 0 || value >= 16 * 1024 ** 2) && Number.isSafeInteger(value),
+  },
   logRetentionBytes: {
     default: 1024 ** 3,
     expected: 'a whole number of bytes, where 0 keeps no logs of removed tasks',

@@ -513,7 +513,7 @@ export {
   isMutableReference,
   isSameImage,
   isUploadPin,
-  normalImageTag,
+  buildTagOf, normalImageTag,
   originOf,
   type PullCredentials,
   pinDigest,

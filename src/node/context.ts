@@ -63,6 +63,8 @@ export interface NodeConfig {
   readonly logRetentionAge: string;
   /** The size to which the embedded engine reduces its build cache after a build. */
   readonly buildCacheBytes: number;
+  /** The memory that builds may use, or 0 for half of the node's memory. */
+  readonly buildMemoryBytes: number;
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 

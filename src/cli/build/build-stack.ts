@@ -12,7 +12,7 @@ import { callApi, type DaemonAddress, fetchApi, responseError } from '../../clie
 import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
 import type { SavedImage, SavedLayer } from '../../images/index.ts';
-import { imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
+import { buildTagOf, imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable, writeError } from '../output.ts';
@@ -53,8 +53,6 @@ export interface BuiltStack {
   readonly nameImages?: () => Promise<void>;
 }
 
-const TAG_DIGITS = 12;
-
 /**
  * Builds the images of a stack and makes them available to the cluster. It changes no service, and it prints only to the
  * standard error. All builds are checked before the first one starts.
@@ -74,6 +72,10 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   if (builder.kind === 'classic')
     report(
       "Warning: Docker's classic builder reads some Dockerfiles differently. For BuildKit, use the docker CLI with the buildx plugin.",
+    );
+  if (builder.kind === 'buildkit' && builder.rucheVersion !== undefined)
+    report(
+      "Warning: BuildKit accepts no memory limit, so this build can use all of the node's memory. For a limit, set DOCKER_BUILDKIT=0.",
     );
 
   // An interrupt must not leave an exported image behind.
@@ -282,8 +284,7 @@ async function upload(
 /** For one platform, the tag contains the short ID that `docker images` prints. */
 function tagOf(ids: readonly string[]): string {
   const [first = ''] = ids;
-  const digits = ids.length === 1 ? first.replace('sha256:', '') : hash('sha256', ids.toSorted().join());
-  return `build-${digits.slice(0, TAG_DIGITS)}`;
+  return buildTagOf(ids.length === 1 ? first : hash('sha256', ids.toSorted().join()));
 }
 
 function taggedImageOf({ spec }: StackService, tag: string): string {

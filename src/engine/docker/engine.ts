@@ -181,12 +181,17 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     return (image as ImageInspect).RepoTags ?? []; // The Engine API defines this shape.
   }
 
-  /** Removes a tag or an image without force, and keeps its parent images. */
-  async removeImage(reference: string, signal: AbortSignal): Promise<void> {
+  async listImages(signal: AbortSignal): Promise<ReadonlyArray<Pick<ImageInspect, 'Id' | 'RepoTags'>>> {
+    const call = { method: 'GET', path: '/images/json', timeoutMs: this.#deadlines.queryMs, signal } as const;
+    return (await this.#connection.call(call)) as ImageInspect[]; // The Engine API defines this shape.
+  }
+
+  /** Removes a tag or an image without force. By default, it keeps the image's untagged parents. */
+  async removeImage(reference: string, signal: AbortSignal, { prunesParents = false } = {}): Promise<void> {
     const call = {
       method: 'DELETE',
       path: `/images/${encodePathSegment(reference)}`,
-      query: { noprune: '1' },
+      query: { noprune: prunesParents ? '0' : '1' },
     } as const;
     await this.#connection.call({ ...call, timeoutMs: this.#deadlines.removeMs, signal });
   }

@@ -3,6 +3,7 @@ import type { Images, ResolvedImage } from '../../images/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
 import { osError } from '../../os/index.ts';
 import { abortable } from '../abortable.ts';
+import type { BuildLimits } from '../build-limits.ts';
 import { engineError } from '../errors.ts';
 import type {
   ContainerCreate,
@@ -91,7 +92,7 @@ export interface EmbeddedEngine extends LocalEngine {
    */
   checkRuntime(timeoutMs: number): Promise<void>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
-  openBuilder(images: Images, directory: string, maxCacheBytes: number): Promise<Builder>;
+  openBuilder(images: Images, directory: string, limits: BuildLimits): Promise<Builder>;
   /** Creates an image in `images` from a container, and returns its ID. */
   commitContainer(images: Images, id: ContainerId, request: CommitRequest): Promise<string>;
   /** The live counters of the log drivers that have a collector. */
@@ -411,8 +412,8 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     await this.#context.startProbe.check(this.#context);
   }
 
-  async openBuilder(images: Images, directory: string, maxCacheBytes: number): Promise<Builder> {
-    const builder = new Builder(this.#context, images, directory, maxCacheBytes);
+  async openBuilder(images: Images, directory: string, limits: BuildLimits): Promise<Builder> {
+    const builder = new Builder(this.#context, images, directory, limits);
     await builder.recover();
     return builder;
   }

@@ -141,3 +141,8 @@ export function repositoryOfImage(reference: string): string {
   const [name = ''] = reference.split('@');
   return normalImageTag(name).replace(/:[^:/]*$/, '');
 }
+
+/** Returns the tag that `ruche deploy` gives a built image. It contains the short form of the ID, as `docker images` prints it. */
+export function buildTagOf(imageId: string): string {
+  return `build-${imageId.replace('sha256:', '').slice(0, 12)}`;
+}

@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberContext } from '../member-context.ts';
+import { BuiltImages } from './built-images.ts';
 import { DiskMonitor } from './disk-monitor.ts';
 import { PulledImages, type PulledImagesOptions } from './pulled-images.ts';
 
@@ -17,7 +18,7 @@ export async function startNodeDisk(
   { configuration, node, clock, log }: MemberContext,
   { isNeeded, onChange }: Pick<PulledImagesOptions, 'isNeeded'> & { readonly onChange: () => void },
 ): Promise<NodeDisk> {
-  const { engine, storage } = node;
+  const { engine, storage, imageLookup: lookup } = node;
   // The file is outside the swarm directory, because the images remain when the node leaves its swarm.
   const file = join(configuration.stateDirectory, 'pulled-images.json');
   // Removing an image from a shared store frees no space.
@@ -52,11 +53,13 @@ export async function startNodeDisk(
     },
   });
   await monitor.start();
+  const builtImages = pulledImages && storage && lookup && new BuiltImages({ storage, lookup, clock, log, isNeeded });
   return {
     monitor,
     pulledImages,
     stop: async () => {
       await monitor.stop();
+      await builtImages?.stop();
       await pulledImages?.close();
     },
   };

@@ -19,7 +19,7 @@ export interface PulledImagesOptions {
 
 /**
  * Records the images that the agent pulled for tasks, and removes them when disk space is needed. An image that is not
- * recorded here is never removed, because it may have been built, loaded or imported, and may exist nowhere else.
+ * recorded here is left alone, because it may have been built, loaded or imported, and may exist nowhere else.
  */
 export class PulledImages {
   readonly #options: PulledImagesOptions;

@@ -47,6 +47,11 @@ export interface ImageStorage {
   tagsOf(id: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Removes a tag or an image, like `docker rmi` without `--force`. Rejects if a container uses the image. */
   removeImage(reference: string, signal: AbortSignal): Promise<void>;
+  listImages(
+    signal: AbortSignal,
+  ): Promise<ReadonlyArray<{ readonly Id: string; readonly RepoTags?: readonly string[] | null }>>;
+  /** Like `removeImage`, but also removes the intermediate images that Docker's classic builder has made for it. */
+  removeBuiltImage(reference: string, signal: AbortSignal): Promise<void>;
   /** Deletes the build cache unless a build is running, and returns the freed bytes. A Docker Engine manages its own cache. */
   readonly pruneBuildCache?: () => Promise<number>;
 }

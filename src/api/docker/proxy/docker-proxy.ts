@@ -20,7 +20,7 @@ import { ClusterNetworkIds } from './cluster-network-ids.ts';
 import { adaptContainerRead } from './containers.ts';
 import { requestHeaders, responseHeaders, upgradeHeaders } from './headers.ts';
 import { forwardNetworkRequest, type NameServerFor, withClusterDns } from './networks.ts';
-import { rejectForm, translateQuery, unambiguousQuery } from './query-rules.ts';
+import { rejectForm, translateQuery, unambiguousQuery, withBuildLimits } from './query-rules.ts';
 import { relay } from './relay.ts';
 import { hasResponseRules, translateResponse } from './response-rules.ts';
 import { resize, resizeAfterStart, translatedStreamType } from './stream-rules.ts';
@@ -38,6 +38,8 @@ export interface ProxyOptions {
   /** Creates the named cluster networks in the engine, and returns the DNS server for containers on them. */
   readonly nameServerFor?: NameServerFor | undefined;
   readonly resolveBindSource?: ResolveBindSource;
+  /** The default memory limit of a build step. */
+  readonly buildMemoryBytes?: number;
 }
 
 interface Upstream {
@@ -45,6 +47,7 @@ interface Upstream {
   readonly probing: LivenessOptions;
   readonly nameServerFor: NameServerFor | undefined;
   readonly resolveBindSource: ResolveBindSource;
+  readonly buildMemoryBytes: number | undefined;
   readonly networkIds: ClusterNetworkIds;
   readonly mountGuard: MountGuard;
   /** The engine's side of each upgraded connection, with the container or exec that its request named. */
@@ -63,7 +66,12 @@ interface Upstream {
  */
 export function createDockerProxy(
   connection: EngineConnection,
-  { probing = defaultLivenessOptions, nameServerFor, resolveBindSource = async (source) => source }: ProxyOptions = {},
+  {
+    probing = defaultLivenessOptions,
+    nameServerFor,
+    resolveBindSource = async (source) => source,
+    buildMemoryBytes,
+  }: ProxyOptions = {},
 ): EngineBackend {
   const networkIds = new ClusterNetworkIds(connection);
   const upstream = {
@@ -71,6 +79,7 @@ export function createDockerProxy(
     probing,
     nameServerFor,
     resolveBindSource,
+    buildMemoryBytes,
     networkIds,
     mountGuard: new MountGuard(connection),
     attachments: new Map(),
@@ -108,12 +117,13 @@ async function withVersionReset<T>(connection: EngineConnection, work: () => Pro
 
 /** Builds the request to the engine. `options` is the request body if it had to be read for translation. */
 async function translateRequest(
-  { nameServerFor, resolveBindSource }: Upstream,
+  { nameServerFor, resolveBindSource, buildMemoryBytes }: Upstream,
   translation: Translation,
   exchange: Exchange,
-  query?: string,
+  query = exchange.target.query,
 ): Promise<{ readonly request: Omit<RawRequest, 'signal'>; readonly options: Buffer | undefined }> {
-  const path = enginePath(translation, exchange, query);
+  const isLimitedBuild = translation.endpoint === 'POST /build' && buildMemoryBytes !== undefined;
+  const path = enginePath(translation, exchange, isLimitedBuild ? withBuildLimits(query, buildMemoryBytes) : query);
   const translated = hasBodyRules(translation)
     ? translateBody(translation, await exchange.readBody(MAX_OPTIONS_BYTES))
     : undefined;

@@ -1,6 +1,6 @@
 import type { RucheError } from '../../../base/index.ts';
 import { formatApiVersion } from '../../../engine/docker/index.ts';
-import { engineError } from '../../../engine/index.ts';
+import { BUILD_CPU_SHARES, engineError } from '../../../engine/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
@@ -73,6 +73,16 @@ export function translateQuery(translation: Translation, query: string): string 
     return params.toString();
   }
   return query;
+}
+
+/** Adds the node's limits to the query of a build that has none. Only Docker's classic builder applies them. */
+export function withBuildLimits(query: string, memoryBytes: number): string {
+  const params = new URLSearchParams(unambiguousQuery(query));
+  const isUnset = (name: string) => !Number(params.get(name));
+  if (isUnset('memory') && isUnset('memswap')) params.set('memswap', String(memoryBytes));
+  if (isUnset('memory')) params.set('memory', String(memoryBytes));
+  if (isUnset('cpushares')) params.set('cpushares', String(BUILD_CPU_SHARES));
+  return params.toString();
 }
 
 /** Translates the `all` filter. A mistake here would lose data, because older engines also prune named volumes. */

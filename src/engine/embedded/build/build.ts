@@ -1,5 +1,6 @@
 import type { Semaphore } from '../../../base/index.ts';
 import type { BuildStore, Images } from '../../../images/index.ts';
+import type { BuildLimits } from '../../build-limits.ts';
 import type { EngineContext } from '../context.ts';
 import type { BuildCache } from './cache.ts';
 import type { BuildOptions } from './options.ts';
@@ -10,6 +11,7 @@ export interface Build {
   /** The directory for temporary files. It is on the same file system as the cache. */
   readonly directory: string;
   readonly options: BuildOptions;
+  readonly limits: BuildLimits;
   readonly secrets: BuildSecrets;
   readonly signal: AbortSignal;
   readonly engine: EngineContext;

@@ -5,6 +5,7 @@ import type { Images } from '../../../images/index.ts';
 import { type Digest, pruneCutoff, shortId } from '../../../images/index.ts';
 import { removeTree } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
+import type { BuildLimits } from '../../build-limits.ts';
 import { engineError } from '../../errors.ts';
 import type { EngineContext } from '../context.ts';
 import { ignoreMissing } from '../host/path-exists.ts';
@@ -37,7 +38,7 @@ export class Builder {
   readonly #context: EngineContext;
   readonly #images: Images;
   readonly #cache: BuildCache;
-  readonly #maxCacheBytes: number;
+  readonly #limits: BuildLimits;
   /** Contains one directory for each running build. */
   readonly #work: string;
   readonly #slots = new Semaphore(MAX_CONCURRENT_BUILDS);
@@ -49,11 +50,11 @@ export class Builder {
   readonly #requests = new Set<Promise<void>>();
   #running = 0;
 
-  constructor(context: EngineContext, images: Images, directory: string, maxCacheBytes: number) {
+  constructor(context: EngineContext, images: Images, directory: string, limits: BuildLimits) {
     this.#context = context;
     this.#images = images;
     this.#cache = new BuildCache(join(directory, 'cache'), (path) => this.#measure(path));
-    this.#maxCacheBytes = maxCacheBytes;
+    this.#limits = limits;
     this.#work = join(directory, 'work');
   }
 
@@ -156,7 +157,7 @@ export class Builder {
     };
     const mountLock = this.#mountLocks.get(options.stack) ?? new Semaphore(1);
     this.#mountLocks.set(options.stack, mountLock);
-    const shared = { engine: this.#context, images: this.#images, mountLock };
+    const shared = { engine: this.#context, images: this.#images, limits: this.#limits, mountLock };
     const build: Build = { ...shared, directory, options, secrets, signal, store, cache, write };
     const context = await BuildContext.receive(archive, directory, options.dockerfile, signal);
     const backend = new Backend(build, context, request);
@@ -177,7 +178,7 @@ export class Builder {
   async #cleanUp(id: string): Promise<void> {
     try {
       // The image store has the unpacked copies of the evicted layers.
-      if (await this.#cache.trim(this.#maxCacheBytes, join(this.#work, id))) await this.#images.collectGarbage();
+      if (await this.#cache.trim(this.#limits.cacheBytes, join(this.#work, id))) await this.#images.collectGarbage();
     } catch (cause) {
       this.#context.log.warn({ cause }, 'failed to limit the size of the build cache');
     }

@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors, messageOf, RucheError } from '../../../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, messageOf, RucheError } from '../../../base/index.ts';
 
 /** Errors of `docker build` on the embedded engine. */
 export const buildError = defineErrors({
@@ -13,6 +13,13 @@ export const buildError = defineErrors({
       `Cannot locate specified Dockerfile: ${path}: it must be a file inside the build context`,
   },
   'build-failed': { kind: 'invalid', message: ({ reason }: { reason: string }) => `build failed: ${reason}` },
+  'build-out-of-memory': {
+    kind: 'invalid',
+    message: ({ limitBytes, isShared }: { limitBytes: number; isShared: boolean }) =>
+      isShared
+        ? `the step ran out of memory; the builds on this node share at most ${formatBytes(limitBytes)}: build on another machine, or raise buildMemoryBytes in the node's configuration`
+        : `the step ran out of memory; --memory limits it to ${formatBytes(limitBytes)}`,
+  },
   'build-command-failed': {
     kind: 'invalid',
     message: ({ command, exitCode }: { command: string; exitCode: number }) =>

@@ -4,6 +4,8 @@ import { basename, join } from 'node:path';
 import { unreachable } from '../../../base/index.ts';
 import { computeDigest, type Digest } from '../../../images/index.ts';
 import { removeTree } from '../../../os/index.ts';
+import { BUILD_CPU_SHARES } from '../../build-limits.ts';
+import type { HostConfig } from '../../interface/container.ts';
 import { readChanges } from '../archive/changes.ts';
 import type { Container } from '../containers/container.ts';
 import { createContainer } from '../containers/create.ts';
@@ -22,6 +24,10 @@ import { secretsRoot } from './secrets.ts';
 import { type RunStep, SCRIPT_PATH } from './steps.ts';
 
 const REMOVAL_TIMEOUT_MS = 300_000;
+/** Enough for a parallel compiler, and a quarter of the kernel's smallest default for the whole host. */
+const MAX_STEP_PROCESSES = 8_192;
+/** If the whole host runs out of memory, the kernel kills a build before any task. */
+const STEP_OOM_SCORE = 1_000;
 /** The path of a mount's file or directory in its archive, and in the directory into which that is unpacked. */
 export const MOUNT_ENTRY = '/source';
 
@@ -76,6 +82,9 @@ async function runInContainer(
     await addSecretVariables(build, step, container, workspace);
     const mountPoints = await checkMountTargets(container.bundle, container.record);
     const exitCode = await execute(build, container);
+    const { state } = container.record;
+    if (exitCode !== 0 && state.kind === 'exited' && state.oomKilled)
+      throw buildError('build-out-of-memory', memoryLimitOf(build));
     if (exitCode !== 0) throw buildError('build-command-failed', { command: step.command.join(' '), exitCode });
     const archive = join(workspace.directory, 'layer.tar');
     await writeFile(archive, readChanges(engine, container, 'layer', signal, mountPoints));
@@ -83,16 +92,38 @@ async function runInContainer(
   } finally {
     engine.accounts.delete(container.record.image.id);
     await removeContainer(engine, container, AbortSignal.timeout(REMOVAL_TIMEOUT_MS));
+    engine.cgroups.forgetBuildStep(container.record.id);
   }
+}
+
+/** The builds without a limit of their own share the node's, so that several of them cannot exhaust its memory either. */
+function memoryLimitOf({ options, limits }: Build): { limitBytes: number; isShared: boolean } {
+  const ownBytes = Number(options.hostConfig.Memory ?? 0);
+  return { limitBytes: ownBytes || limits.memoryBytes, isShared: ownBytes === 0 };
+}
+
+/** Returns the settings of a build's containers, with the defaults that protect the node. */
+function stepHostConfig(build: Build): HostConfig {
+  const { hostConfig } = build.options;
+  const { limitBytes, isShared } = memoryLimitOf(build);
+  return {
+    ...hostConfig,
+    // A step gets no swap by default, because that would stall the disk on which a manager keeps its log.
+    ...(isShared && { Memory: limitBytes, MemorySwap: hostConfig.MemorySwap || limitBytes }),
+    CpuShares: hostConfig.CpuShares || BUILD_CPU_SHARES,
+    PidsLimit: MAX_STEP_PROCESSES,
+    OomScoreAdj: STEP_OOM_SCORE,
+  };
 }
 
 /** The container gets none of the image's other settings, such as its entrypoint, health check, labels and volumes. */
 async function createStepContainer(
-  { engine, store, options, signal }: Build,
+  build: Build,
   layers: readonly Digest[],
   { command, config, network }: RunStep,
   mounts: readonly ResolvedMount[],
 ): Promise<Container> {
+  const { engine, store, options, signal } = build;
   // An entry without a value removes the engine's default, which BuildKit does not have.
   const Env = ['HOSTNAME', ...config.Env, ...proxyEnvironment(options.args)];
   const image = {
@@ -101,9 +132,10 @@ async function createStepContainer(
     config: { ...config, Env },
     layers: store.directories(layers),
   };
-  const hostConfig = { ...options.hostConfig, ...(network === 'none' && { NetworkMode: 'none' }) };
+  const hostConfig = { ...stepHostConfig(build), ...(network === 'none' && { NetworkMode: 'none' }) };
   const create = { Image: image.id, Cmd: command, HostConfig: { ...hostConfig, LogConfig: { Type: 'none' } } };
-  return engine.containers.require(await createContainer(engine, '', create, { signal }, { image, mounts }));
+  const inputs = { image, mounts, sharesLimits: memoryLimitOf(build).isShared };
+  return engine.containers.require(await createContainer(engine, '', create, { signal }, inputs));
 }
 
 async function stepMounts(build: Build, step: RunStep, workspace: Workspace): Promise<ResolvedMount[]> {
@@ -203,13 +235,14 @@ async function addSecretVariables(
 }
 
 /** Starts the container, sends its output to the client, and returns its exit status. */
-async function execute({ engine, secrets, signal, write }: Build, container: Container): Promise<number> {
+async function execute({ engine, limits, secrets, signal, write }: Build, container: Container): Promise<number> {
   const streams = { stdin: false, stdout: true, stderr: true, logs: false, stream: true };
   const attached = await attachContainer(container, streams, signal);
   const close = () => attached.close();
   signal.addEventListener('abort', close);
   try {
     await startContainer(engine, container, signal);
+    await engine.cgroups.limitBuilds(container.record.id, limits.memoryBytes, BUILD_CPU_SHARES);
     const masks = { stdout: new SecretMask(secrets), stderr: new SecretMask(secrets) };
     for await (const { stream, bytes } of attached.output) await write(masks[stream].write(bytes));
     signal.throwIfAborted();

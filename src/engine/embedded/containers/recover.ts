@@ -83,6 +83,7 @@ async function recoverContainer(context: EngineContext, record: ContainerRecord,
 export async function recover(context: EngineContext): Promise<void> {
   const isNewBoot = await isFirstSinceBoot(context);
   if (isNewBoot) await clearRuncState(context);
+  await context.cgroups.findBuildSteps();
   const interrupted = await context.journal.listInterruptedRemovals();
   await Promise.all(interrupted.map((id) => logFailure(context, id, () => context.journal.finishRemoval(id))));
   const entries = await context.journal.readAll();

@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { killNow, osError, readIfExists } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
-import { pathExists } from '../host/path-exists.ts';
+import { ignoreMissing, pathExists } from '../host/path-exists.ts';
 
 export interface CgroupOptions {
   readonly version: 1 | 2;
@@ -11,6 +11,11 @@ export interface CgroupOptions {
   /** Name of the parent cgroup for all containers of this engine. */
   readonly parent: string;
 }
+
+/** The cgroup below the parent that contains the steps of builds. */
+const BUILDS = 'builds';
+/** A container's default CPU weight is 1,024 in cgroup v1, and 100 in v2. */
+const SHARES_PER_WEIGHT = 10.24;
 
 /** The kernel does not signal when a killed process has left its cgroup, so crash cleanup polls for up to 1 s. */
 const KILL_POLL_MS = 5;
@@ -34,6 +39,7 @@ const MAX_FREEZE_ATTEMPTS = 1000;
  */
 export class Cgroups {
   readonly #options: CgroupOptions;
+  readonly #buildSteps = new Set<string>();
   #monitorsReady: Promise<readonly string[]> | undefined;
 
   constructor(options: CgroupOptions) {
@@ -42,14 +48,50 @@ export class Cgroups {
 
   /** Returns the value for `linux.cgroupsPath`. */
   containerPath(id: string): string {
-    return `/${this.#options.parent}/${id}`;
+    return join('/', this.#options.parent, this.#buildSteps.has(id) ? BUILDS : '', id);
+  }
+
+  /** Places a new container in the cgroup that builds share. */
+  addBuildStep(id: string): void {
+    this.#buildSteps.add(id);
+  }
+
+  forgetBuildStep(id: string): void {
+    this.#buildSteps.delete(id);
+  }
+
+  /** Finds the steps that a crash has left, so that `removeContainer` reaches their processes. */
+  async findBuildSteps(): Promise<void> {
+    for (const mount of this.#options.mounts) {
+      const entries = await ignoreMissing(readdir(join(mount, this.containerPath(BUILDS)), { withFileTypes: true }));
+      for (const entry of entries ?? []) if (entry.isDirectory()) this.#buildSteps.add(entry.name);
+    }
+  }
+
+  /**
+   * Limits the cgroup that builds share, if this container is in it. The container must have started, because it is
+   * runc that creates the cgroup and enables its controllers.
+   */
+  async limitBuilds(id: string, memoryBytes: number, cpuShares: number): Promise<void> {
+    if (!this.#buildSteps.has(id)) return;
+    const write = async (controller: string, file: string, value: number) => {
+      const directory = this.directory(BUILDS, controller);
+      if (directory !== undefined) await writeFile(join(directory, file), String(value), { flag: 'r+' });
+    };
+    if (this.#options.version === 1) {
+      await write('memory', 'memory.limit_in_bytes', memoryBytes);
+      await write('cpu', 'cpu.shares', cpuShares);
+    } else {
+      await write('memory', 'memory.max', memoryBytes);
+      await write('cpu', 'cpu.weight', Math.ceil(cpuShares / SHARES_PER_WEIGHT));
+    }
   }
 
   /** Returns the container's directory in a controller's hierarchy, or `undefined` if the controller is not mounted. */
   directory(id: string, controller: string): string | undefined {
-    const { version, mounts, parent } = this.#options;
+    const { version, mounts } = this.#options;
     const mount = version === 2 ? mounts[0] : mounts.find((path) => basename(path).split(',').includes(controller));
-    return mount === undefined ? undefined : join(mount, parent, id);
+    return mount === undefined ? undefined : join(mount, this.containerPath(id));
   }
 
   /** Returns how many of a container's processes the OOM killer has killed, or `undefined` if the cgroup is gone. */
@@ -115,7 +157,7 @@ export class Cgroups {
    * cannot be killed, because the container is then still running.
    */
   async removeContainer(id: string): Promise<void> {
-    const directories = this.#options.mounts.map((mount) => join(mount, this.#options.parent, id));
+    const directories = this.#options.mounts.map((mount) => join(mount, this.containerPath(id)));
     // The cgroups of an exited container are normally empty, so one call per hierarchy is enough.
     if (!(await Promise.all(directories.map(removeIfEmpty))).includes(false)) return;
     let pids: readonly number[] = [];

@@ -15,6 +15,7 @@ import { copyLogBeforeRemoval, NodeTaskLogs } from '../../../engine/task-logs/in
 import { dockerVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext } from '../../context.ts';
 import { dockerSocketUsers } from '../api-socket/socket-users.ts';
+import { buildLimits } from '../build-limits.ts';
 import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import type { CommandRunner } from '../node-networks.ts';
@@ -100,8 +101,14 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
       directories: typeof initialInfo.DockerRootDir === 'string' ? [initialInfo.DockerRootDir] : [],
       tagsOf: (id, signal) => engine.imageTags(id, signal),
       removeImage: (reference, signal) => engine.removeImage(reference, signal),
+      listImages: (signal) => engine.listImages(signal),
+      removeBuiltImage: (reference, signal) => engine.removeImage(reference, signal, { prunesParents: true }),
     },
-    apiBackend: createDockerProxy(clientConnection, { nameServerFor: networks.nameServerFor, resolveBindSource }),
+    apiBackend: createDockerProxy(clientConnection, {
+      nameServerFor: networks.nameServerFor,
+      resolveBindSource,
+      buildMemoryBytes: buildLimits(configuration).memoryBytes,
+    }),
     info: {
       info: (signal) => infoCache.current(signal),
       watchEvents: (listener) => {

@@ -11,6 +11,7 @@ import { readBoot } from '../../../os/index.ts';
 import { embeddedVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
+import { buildLimits } from '../build-limits.ts';
 import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { ownerName } from '../owner-name.ts';
@@ -65,7 +66,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   });
   opened.engine = engine;
   await images.collectGarbage();
-  const builder = await engine.openBuilder(images, join(stateDirectory, 'build'), configuration.buildCacheBytes);
+  const builder = await engine.openBuilder(images, join(stateDirectory, 'build'), buildLimits(configuration));
   const { network, containers, configNetworks } = await networking.promise;
   return {
     engine,
@@ -80,6 +81,8 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
       tagsOf: async (id) => images.inspect(id).RepoTags,
       removeImage: async (reference) => void (await images.remove(reference)),
+      listImages: async () => images.list(),
+      removeBuiltImage: async (reference) => void (await images.remove(reference)),
       pruneBuildCache: async () => (await builder.prune(new Map(), 0)).SpaceReclaimed,
     },
     apiBackend: createEmbeddedBackend(engine, localImages(images, builder, engine), {
