@@ -8,6 +8,7 @@ import type {
   NodeNetworkAttachment,
   NodeRange,
   PortConfig,
+  PortProber,
   ProbeOrigin,
   ProbeTarget,
   TaskId,
@@ -113,6 +114,8 @@ export interface DataPlane {
 /** Read-only network state for the node's description and the API. */
 export interface NetworkStatus {
   readonly supportsOverlay: boolean;
+  /** Absent if the host has no overlay networks. */
+  readonly portProber?: PortProber;
   /** The networks in which the node itself has addresses. */
   nodeEndpoints(): readonly NodeNetworkAttachment[];
   /** The subnets of local networks that the host's routes do not reveal. The cluster avoids them. */

@@ -238,6 +238,12 @@ export const apiError = defineErrors({
     message: () =>
       'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.',
   },
+  'encryption-check-failed': {
+    kind: 'conflict',
+    message: ({ problems }: { problems: readonly string[] }) =>
+      `the check of the network between the nodes failed, so no setting was changed:\n  ${problems.join('\n  ')}`,
+  },
+  'port-probe-failed': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'swarm-not-locked': { kind: 'conflict', message: () => 'swarm is not locked' },
   'leave-locked': {
     kind: 'unavailable',

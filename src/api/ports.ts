@@ -14,6 +14,7 @@ import type {
   NodeNetworkAttachment,
   NodeRole,
   OwnHealth,
+  PortProber,
   PullCredentials,
   RegistryAccount,
   SwarmInitRequest,
@@ -327,6 +328,7 @@ export interface ApiPorts {
   readonly containers?: ContainersPort;
   readonly audit?: AuditLog;
   readonly tunnels?: TunnelsPort;
+  readonly portProber?: PortProber | undefined;
   /** Runs for every request, before the built-in middleware. */
   readonly middleware?: readonly Middleware[];
   /** Returns this node's own attachments to swarm networks, as assigned by the managers. */

@@ -1,14 +1,18 @@
 import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
-import type { Cluster } from '../model/index.ts';
+import { type Cluster, ENCRYPTION_LABEL, isClusterEncrypted, pathMtuOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect, parseWholeNumber } from './options.ts';
 import { print, printJson } from './output.ts';
 
+/** This is longer than the manager's own deadline, whose error says more. */
+const UPDATE_TIMEOUT_MS = 60_000;
+
 type Swarm = Pick<Cluster, 'ID' | 'Version' | 'Spec'>;
 
 interface UpdateFlags extends ConnectionOptions {
+  readonly encryption?: boolean;
   readonly labelAdd?: readonly string[];
   readonly labelRm?: readonly string[];
   readonly slowFollowerEntries?: number;
@@ -25,6 +29,8 @@ export function registerSettings(cluster: Command): void {
     });
   withConnection(cluster.command('update'))
     .description('Change the settings for which "docker swarm update" has no option')
+    .option('--encryption', 'Encrypt all traffic between nodes, which pauses it for a few seconds')
+    .option('--no-encryption', 'Encrypt only the networks that have the option "encrypted"')
     .option('--label-add <key=value>', 'Set a cluster label, such as ruche.eviction.pause=2m (repeatable)', collect)
     .option('--label-rm <key>', 'Remove a cluster label, which restores its default (repeatable)', collect)
     .option('--slow-follower-entries <count>', 'Number of Raft entries to keep after a snapshot', parseWholeNumber)
@@ -32,9 +38,9 @@ export function registerSettings(cluster: Command): void {
 }
 
 async function update(flags: UpdateFlags): Promise<void> {
-  const { labelAdd = [], labelRm = [], slowFollowerEntries } = flags;
+  const { labelAdd = [], labelRm = [], slowFollowerEntries, encryption } = flags;
   const invalid = (reason: string) => cliError('cluster-update-invalid', { reason });
-  if (labelAdd.length + labelRm.length === 0 && slowFollowerEntries === undefined)
+  if (labelAdd.length + labelRm.length === 0 && slowFollowerEntries === undefined && encryption === undefined)
     throw invalid('name a setting; see: ruche cluster update --help');
   const daemon = await resolveDaemon(flags);
   const { Version, Spec } = await fetchApi<Swarm>(daemon, '/swarm');
@@ -46,8 +52,24 @@ async function update(flags: UpdateFlags): Promise<void> {
     if (at < 1) throw invalid(`--label-add needs KEY=VALUE, but got "${label}"`);
     labels.set(label.slice(0, at), label.slice(at + 1));
   }
+  if (encryption !== undefined) labels.set(ENCRYPTION_LABEL, String(encryption));
+  // The cluster keeps its encryption if the label is merely absent.
+  if (isClusterEncrypted(Spec) && !labels.has(ENCRYPTION_LABEL)) labels.set(ENCRYPTION_LABEL, 'false');
   const LogEntriesForSlowFollowers = slowFollowerEntries ?? Spec.Raft?.LogEntriesForSlowFollowers;
   const body = { ...Spec, Labels: Object.fromEntries(labels), Raft: { ...Spec.Raft, LogEntriesForSlowFollowers } };
-  await fetchApi(daemon, `/swarm/update?version=${Version.Index}`, { body });
+  const changesEncryption = isClusterEncrypted(Spec) !== isClusterEncrypted({ Labels: body.Labels });
+  const isVerified = changesEncryption || encryption === true;
+  if (isVerified) print('Checking the ports between the nodes.');
+  if (changesEncryption)
+    print('If they are open, the traffic between nodes pauses for a few seconds. No task restarts.');
+  const query = `version=${Version.Index}${isVerified ? '&verifyEncryption=true' : ''}`;
+  await fetchApi(daemon, `/swarm/update?${query}`, { body, timeoutMs: UPDATE_TIMEOUT_MS });
   print('Updated the cluster.');
+  if (isVerified) print(describeEncryption(await fetchApi<Swarm>(daemon, '/swarm')));
+}
+
+function describeEncryption({ Spec }: Swarm): string {
+  return isClusterEncrypted(Spec)
+    ? `The traffic between nodes is encrypted, in packets of at most ${pathMtuOf(Spec)} bytes.`
+    : 'The traffic of containers is encrypted only on networks with the option "encrypted".';
 }

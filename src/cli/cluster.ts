@@ -37,6 +37,7 @@ interface InstallFlags extends ConnectionOptions {
 interface CreateFlags extends InstallFlags, FirstLoginFlags {
   readonly managers?: string;
   readonly ingress?: true;
+  readonly encryption: boolean;
   readonly defaultAddrPool?: readonly string[];
 }
 
@@ -68,6 +69,7 @@ export function registerCluster(program: Command): void {
     .option(...advertiseOption)
     .option(...managersOption)
     .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
+    .option('--no-encryption', 'Do not encrypt the traffic of containers between the machines')
     .option('--ingress', 'Serve HTTP routes on ports 80 and 443 of all machines')
     .option('-u, --username <name>', 'Name of the first administrator', 'admin')
     .option('--password-file <file>', 'File with the password, or - for stdin (default: generate one)')

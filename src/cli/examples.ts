@@ -22,7 +22,10 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
   'ruche cluster reboot': ['ruche cluster reboot --dry-run', 'ruche cluster reboot server2 server3'],
-  'ruche cluster update': ['ruche cluster update --label-add ruche.eviction.pause=2m'],
+  'ruche cluster update': [
+    'ruche cluster update --encryption',
+    'ruche cluster update --label-add ruche.eviction.pause=2m',
+  ],
   'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],
   'ruche node rm': ['ruche node rm server4', 'ruche node rm server4 --move-to server5'],
   'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],

@@ -154,6 +154,7 @@ async function start(
     tunnels: swarm,
     volumes: volumes.port,
     sendNotification: notifier.send,
+    portProber: node.network.status.portProber,
     nodeAttachments: node.network.status.nodeEndpoints,
     timeRequest: collector.timeRequest,
   });

@@ -12,6 +12,11 @@ export const managerError = defineErrors({
     rpc: 'InvalidArgument',
     message: () => 'A valid join token is necessary to join this cluster',
   },
+  'join-probe-impossible': {
+    kind: 'unavailable',
+    message: () =>
+      'the cluster is encrypted, but this manager cannot test the WireGuard ports with this node; check the data path address, or join through another manager',
+  },
   'join-listen-failed': {
     kind: 'invalid',
     message: ({ reason }: { reason: string }) =>

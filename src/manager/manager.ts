@@ -31,6 +31,7 @@ import {
   type NodeId,
   type NodeState,
   oldSnapshots,
+  type PortProber,
   type RucheVersion,
   snapshotInterval,
   type TaskState,
@@ -92,6 +93,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly wall?: Pick<Clock, 'now'>;
   /** Returns this manager's certificate, which it presents to an external CA. */
   readonly credentials?: (() => KeyedCertificate) | undefined;
+  /** Without it, this manager admits no node to an encrypted cluster. */
+  readonly portProber?: PortProber | undefined;
   readonly random: Random;
   readonly log: ManagerLog;
   /** Called once if the state can no longer be trusted. The process must then exit. */
@@ -296,7 +299,8 @@ export class Manager {
     const pinView = () => machine.pause();
     this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, pinView, loop }));
     const certificateOptions = { ...shared, wall: options.wall ?? clock, credentials: options.credentials };
-    const admission = new Admission({ ...certificateOptions, managers });
+    const self = { nodeId: options.nodeId, portProber: options.portProber };
+    const admission = new Admission({ ...certificateOptions, managers, self });
     this.rejections = admission.rejections;
     this.#cleanups.push(() => admission.stop());
     const fence = () => ({ epoch: store.cluster()?.Internal.Epoch ?? 1, term: machine.term, index: store.index });

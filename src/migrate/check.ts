@@ -9,7 +9,7 @@ import {
   decodeJson,
   describeVolumes,
   findUnsupportedField,
-  isEncrypted,
+  hasEncryptedOption,
   isJob,
   localVolumeMounts,
   type NetworkSpec,
@@ -76,7 +76,7 @@ function* checkNetwork(network: NetworkSpec): Generator<Remark> {
   yield* validate(networkCreateSchema, network, (spec) =>
     checkEffective(acceptNetworkSpec(spec, API_MINOR, () => true)),
   );
-  if (isEncrypted(network))
+  if (hasEncryptedOption(network))
     yield ['note', 'Ruche encrypts it with WireGuard instead of IPsec, which needs other firewall ports.'];
   if (network.ConfigFrom?.Network)
     yield ['note', `Each node needs the config-only network ${network.ConfigFrom.Network}.`];

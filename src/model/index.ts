@@ -82,6 +82,18 @@ export {
   type VxlanIdCooldown,
 } from './cluster/cluster.ts';
 export {
+  isClusterEncrypted,
+  isEncrypted,
+  JOIN_PROBE_NAMES,
+  type PortProbe,
+  type PortProbeResult,
+  type PortProber,
+  pathMtuOf,
+  tunnelPorts,
+  WIREGUARD_MISSING,
+  withProbedMtu,
+} from './cluster/encryption.ts';
+export {
   type Feature,
   type FeatureLevel,
   featureLevels,
@@ -250,6 +262,7 @@ export {
   enabledLabels,
   publishAddressesOf,
 } from './labels/container.ts';
+export { ENCRYPTION_LABEL } from './labels/encryption-labels.ts';
 export { type ContainerCommand, HOOK_LABELS } from './labels/lifecycle-labels.ts';
 export { MAX_PIDS } from './labels/limit-labels.ts';
 export { labelInGroup, labelValue } from './labels/lookup.ts';
@@ -324,8 +337,8 @@ export {
   ADDRESS_COOLDOWN_MS,
   cooldownEnd,
   FIRST_VXLAN_ID,
+  hasEncryptedOption,
   isClusterWide,
-  isEncrypted,
   isPredefinedNetwork,
   joinsIngress,
   LAST_VXLAN_ID,
@@ -366,7 +379,13 @@ export {
   withOwnHealth,
 } from './node/conditions.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
-export { dataPathAddressOf, MIN_DATA_PATH_MTU, tunnelKeyPrefix, unicastAddress } from './node/data-path.ts';
+export {
+  dataPathAddressOf,
+  isPublicAddress,
+  MIN_DATA_PATH_MTU,
+  tunnelKeyPrefix,
+  unicastAddress,
+} from './node/data-path.ts';
 export {
   type HostNeeds,
   hostNeedsOf,
@@ -505,6 +524,7 @@ export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusi
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export {
   buildKey,
+  buildTagOf,
   type ImageOrigin,
   type ImagePin,
   imageReferenceOf,
@@ -513,7 +533,7 @@ export {
   isMutableReference,
   isSameImage,
   isUploadPin,
-  buildTagOf, normalImageTag,
+  normalImageTag,
   originOf,
   type PullCredentials,
   pinDigest,

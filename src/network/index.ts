@@ -56,3 +56,4 @@ export { ReconcileLoop } from './reconcile-loop.ts';
 export { ConnectionResetter } from './resets/resetter.ts';
 export type { RecoveredAllocations } from './task-allocations.ts';
 export { canEncrypt, TunnelKeys } from './wireguard/keys.ts';
+export { HostPortProber, vxlanProbeChains } from './wireguard/port-prober.ts';

@@ -55,6 +55,10 @@ export const nodeError = defineErrors({
     message: ({ reason }: { reason: string }) =>
       `this node is waiting to join the swarm, because ${reason}. It keeps trying in the background. Run "docker info" to see its status, or "docker swarm leave" to cancel`,
   },
+  'join-encryption-failed': {
+    kind: 'conflict',
+    message: ({ reason }: { reason: string }) => `this node cannot join the encrypted cluster: ${reason}`,
+  },
   'join-timeout': {
     kind: 'unavailable',
     retryable: true,

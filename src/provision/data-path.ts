@@ -1,7 +1,8 @@
 import { isIPv4 } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatList } from '../base/index.ts';
-import { DOCTOR_TABLE } from '../network/index.ts';
+import { tunnelPorts } from '../model/index.ts';
+import { DOCTOR_TABLE, vxlanProbeChains } from '../network/index.ts';
 import type { Machine } from './machine.ts';
 import { mapAll } from './wait.ts';
 
@@ -19,24 +20,29 @@ export interface Peer {
   readonly managerPort: number | undefined;
 }
 
+export interface DataPathSettings {
+  /** The cluster's VXLAN port. */
+  readonly port: number;
+  readonly isEncrypted: boolean;
+}
+
 /**
  * Checks that packets from every peer pass the network and the firewall of every other peer. A temporary nftables chain
- * records them, because the ports may already be in use. Blocked WireGuard ports cause only a warning.
+ * records them, because the ports may already be in use. Without encryption, blocked WireGuard ports cause only a warning.
  *
- * @param port The cluster's VXLAN port.
  * @throws {RucheError} An error that names the ports to open on each machine.
  */
-export async function verifyDataPath(all: readonly Peer[], port: number): Promise<void> {
+export async function verifyDataPath(all: readonly Peer[], { port, isEncrypted }: DataPathSettings): Promise<void> {
   const peers = all.filter(({ address }) => isIPv4(address));
   for (const peer of all)
     peer.machine.report(
       peers.includes(peer) ? 'checking the data path' : 'warning: only IPv4 data paths can be checked',
     );
-  const optional = [`${port + 1}/udp`, `${port + 2}/udp`];
+  const wireGuard = tunnelPorts(port).map((number) => `${number}/udp`);
   const portsOf = ({ managerPort }: Peer) => [
     ...(managerPort ? [`${managerPort}/tcp`] : []),
     `${port}/udp`,
-    ...optional,
+    ...wireGuard,
   ];
   let blocked = peers.flatMap((to) =>
     peers.filter((from) => from !== to).flatMap((from) => portsOf(to).map((service) => ({ from, to, service }))),
@@ -64,22 +70,18 @@ export async function verifyDataPath(all: readonly Peer[], port: number): Promis
     const services = [...new Set(paths.map(({ service }) => service))];
     const sources = formatList([...new Set(paths.map(({ from }) => from.address))]);
     const advice = `open ${services.join(', ')} from ${sources} to ${address} in the firewalls and security groups`;
-    if (services.some((service) => !optional.includes(service)))
+    if (isEncrypted || services.some((service) => !wireGuard.includes(service)))
       throw machine.error(`cluster traffic does not arrive; ${advice}`);
     machine.report(`warning: before you use encrypted networks, ${advice}`);
   });
 }
 
-/**
- * The input chain runs after the host's firewalls. Ruche itself drops VXLAN packets from nodes that share no network
- * with this one, so a probe passes its raw chain under another port, and it ends before its NAT chain.
- */
+/** The input chain runs after the host's firewalls, and before Ruche's NAT chain. */
 function recordingTable({ managerPort }: Peer, port: number): string {
   const isProbe = `udp length 12 @th,64,32 0x${Buffer.from(PAYLOAD).toString('hex')}`;
   return `${REMOVE_TABLE}table ${DOCTOR_TABLE} {
   set seen { type ipv4_addr . inet_service; flags dynamic; }
-  chain hide { type filter hook prerouting priority raw - 10; udp dport ${port} ${isProbe} udp dport set 9; }
-  chain restore { type filter hook prerouting priority raw + 10; udp dport 9 ${isProbe} udp dport set ${port}; }
+  ${vxlanProbeChains(port, isProbe)}
   chain input {
     type filter hook input priority 99;
     udp dport ${port}-${port + 2} ${isProbe} add @seen { ip saddr . udp dport } drop

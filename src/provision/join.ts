@@ -3,8 +3,16 @@ import { isIP, isIPv4 } from 'node:net';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatList, formatShellArgument, messageOf, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { isLoopbackAddress, type Node } from '../model/index.ts';
-import { type Peer, verifyDataPath } from './data-path.ts';
+import {
+  DEFAULT_DATA_PATH_PORT,
+  ENCRYPTION_LABEL,
+  isClusterEncrypted,
+  isLoopbackAddress,
+  type Node,
+  type SwarmSpec,
+} from '../model/index.ts';
+import { type DataPathSettings, type Peer, verifyDataPath } from './data-path.ts';
+import { measurePaths, requireWireGuard } from './encryption.ts';
 import { provisionError } from './errors.ts';
 import { type CheckedMachine, checkMachine, install, runningVersion, startDaemon } from './install.ts';
 import { readJoinTokens } from './join-tokens.ts';
@@ -24,6 +32,8 @@ export interface JoinOptions {
 
 export interface CreateOptions extends JoinOptions {
   readonly managers?: number;
+  /** Whether the cluster encrypts its traffic. It is undefined for a restore, which takes its settings from the backup. */
+  readonly encryption?: boolean;
   readonly defaultAddrPool?: readonly string[];
   /** Runs before anything is installed, with a manager of the cluster if it already exists. It may reject. */
   readonly beforeChanges?: (manager: Machine | undefined) => Promise<void>;
@@ -36,6 +46,7 @@ interface Candidate extends CheckedMachine {
 }
 
 interface SwarmDetails {
+  readonly Spec: SwarmSpec;
   readonly DataPathPort: number;
   readonly DefaultAddrPool?: readonly string[];
 }
@@ -55,7 +66,8 @@ export async function createCluster(
   const { first, address, hasCluster, join } = await prepareMachines(session, targets, options);
   if (!hasCluster) {
     first.report(`creating the cluster at ${address}`);
-    await first.call('/swarm/init', { ...nodeFields({ address }), DefaultAddrPool: options.defaultAddrPool });
+    const Spec = { Labels: options.encryption ? { [ENCRYPTION_LABEL]: 'true' } : {} };
+    await first.call('/swarm/init', { ...nodeFields({ address }), Spec, DefaultAddrPool: options.defaultAddrPool });
   }
   return await join('active');
 }
@@ -87,12 +99,20 @@ export async function prepareMachines(
   await options.beforeChanges?.(exists ? machine : undefined);
   await installAll(candidates, exists ? machine.daemon : undefined, options.packages);
   const managers = candidates.slice(0, options.managers ?? defaultManagerCount(candidates.length));
+  // The settings of a new cluster are known, so a blocked port is found before it exists.
+  const isNew = !exists && options.encryption !== undefined;
+  if (isNew)
+    await verifyCandidates(candidates, managers, {
+      port: DEFAULT_DATA_PATH_PORT,
+      isEncrypted: options.encryption === true,
+    });
   return {
     first: machine,
     address: first.address,
     hasCluster: exists,
     async join(availability) {
-      await joinAll(machine.daemon, candidates, managers, [], availability);
+      if (!isNew) await verifyCandidates(candidates, managers, await readNetwork(machine.daemon));
+      await joinAll(machine.daemon, candidates, managers, availability);
       return [machine, ...managers.slice(1).map((manager) => manager.machine)];
     },
   };
@@ -120,13 +140,43 @@ export async function addNodes(
     );
   }
   await installAll(candidates, cluster, options.packages);
-  await joinAll(cluster, candidates, options.role === 'manager' ? candidates : [], peers, 'active');
+  const managers = options.role === 'manager' ? candidates : [];
+  await verifyCandidates(candidates, managers, await readNetwork(cluster), peers);
+  await joinAll(cluster, candidates, managers, 'active');
+}
+
+interface ClusterNetwork extends DataPathSettings {
+  /** Absent if the cluster does not exist yet. */
+  readonly nodes?: readonly Node[];
+}
+
+async function readNetwork(cluster: DaemonAddress): Promise<ClusterNetwork> {
+  const { DataPathPort, Spec } = await fetchApi<SwarmDetails>(cluster, '/swarm');
+  return { port: DataPathPort, isEncrypted: isClusterEncrypted(Spec), nodes: await listNodes(cluster) };
+}
+
+/** Checks that the candidates can exchange the cluster's traffic with each other and with `existing`. It changes nothing. */
+async function verifyCandidates(
+  candidates: readonly Candidate[],
+  managers: readonly Candidate[],
+  network: ClusterNetwork,
+  existing: readonly Peer[] = [],
+): Promise<void> {
+  const peers = await mapAll(candidates, async (candidate): Promise<Peer> => {
+    const { machine, address } = candidate;
+    const { NodeID } = await machine.membership();
+    const node = network.nodes?.find(({ ID }) => ID === NodeID);
+    if (node !== undefined) return peerOf(machine, node, managers.includes(candidate));
+    if (network.isEncrypted) await requireWireGuard(machine, network.port);
+    return { machine, address, managerPort: managers.includes(candidate) ? portOf() : undefined };
+  });
+  await verifyDataPath([...existing, ...peers], network);
 }
 
 const isListed = (node: Node, candidates: readonly Candidate[]) =>
   candidates.some(({ membership }) => membership?.NodeID === node.ID);
 
-/** A node joins as a paused worker, and it gets its label and its tasks only after its data path has been verified. */
+/** A node joins as a paused worker, and it gets its label and its tasks only after its identity and its paths have been verified. */
 const isUnverified = ({ Spec }: Node) => Spec.Availability === 'pause' && Spec.Labels?.[SSH_LABEL] === undefined;
 
 const nodeFields = ({ address }: Pick<Candidate, 'address'>) => ({
@@ -188,7 +238,7 @@ async function chooseAddress(machine: Machine, advertise: string | undefined): P
 async function requireSameCluster(
   manager: Machine,
   candidates: readonly Candidate[],
-  { defaultAddrPool, managers }: CreateOptions,
+  { defaultAddrPool, managers, encryption }: CreateOptions,
 ): Promise<void> {
   const nodes = await listNodes(manager.daemon);
   const others = nodes.filter((node) => !isListed(node, candidates) && !isUnverified(node));
@@ -198,7 +248,15 @@ async function requireSameCluster(
     );
   if (managers !== undefined && nodes.filter(isManager).length > managers)
     throw manager.error('its cluster already has more managers; omit --managers, or use: docker node demote');
-  const { DefaultAddrPool } = await manager.call<SwarmDetails>('/swarm');
+  const { DefaultAddrPool, Spec } = await manager.call<SwarmDetails>('/swarm');
+  if (encryption === true && !isClusterEncrypted(Spec))
+    throw manager.error(
+      'its cluster is not encrypted; add --no-encryption, or first run there: ruche cluster update --encryption',
+    );
+  if (encryption === false && isClusterEncrypted(Spec))
+    throw manager.error(
+      'its cluster is encrypted; omit --no-encryption, or first run there: ruche cluster update --no-encryption',
+    );
   if (defaultAddrPool !== undefined && String(defaultAddrPool) !== String(DefaultAddrPool))
     throw manager.error(
       'its cluster has another address pool; to start over, run on each machine: ruche leave --force',
@@ -231,7 +289,6 @@ async function joinAll(
   cluster: DaemonAddress,
   candidates: readonly Candidate[],
   managers: readonly Candidate[],
-  existing: readonly Peer[],
   Availability: 'active' | 'pause',
 ): Promise<void> {
   const { Worker: JoinToken } = await readJoinTokens(cluster);
@@ -260,7 +317,7 @@ async function joinAll(
     await verifyIdentity(cluster, machine, node);
     return { id, ...peerOf(machine, node, managers.includes(candidate)) };
   });
-  await verifyDataPath([...existing, ...joined], DataPathPort);
+  await measurePaths(cluster);
   for (const { id, machine, managerPort } of joined) {
     const Role = managerPort === undefined ? 'worker' : 'manager';
     await updateNode(cluster, id, (node) => ({

@@ -1,8 +1,11 @@
 import { expect, test } from 'vitest';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
+import type { NetworkId } from '../model/index.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 
-function warningsFor(...addresses: readonly string[]): readonly string[] {
+const warningsFor = (...addresses: readonly string[]) => dataPathWarnings(clusterAt(addresses));
+
+function clusterAt(addresses: readonly string[]) {
   const store = cluster({ nodes: addresses.length });
   const nodes = addresses.map((Addr, index) => ({
     ...nodeObject({ hostname: `host${index + 1}` }, index + 1),
@@ -12,7 +15,7 @@ function warningsFor(...addresses: readonly string[]): readonly string[] {
     store,
     nodes.map((node) => put('node', node)),
   );
-  return dataPathWarnings(store);
+  return store;
 }
 
 test('reports nothing if all nodes have addresses of one family', () => {
@@ -28,4 +31,24 @@ test('names the nodes of the smaller address family', () => {
   expect(warningsFor('192.0.2.1', '2001:db8::1', '192.0.2.3')).toEqual([
     expect.stringContaining('an IPv6 address (host2)'),
   ]);
+});
+
+test.each([
+  [['203.0.113.1', '10.0.0.2'], {}, 1],
+  [['2001:db8::1', '2001:db8::2'], {}, 1],
+  [['203.0.113.1', '203.0.113.2'], { encrypted: '' }, 0],
+  [['203.0.113.1'], {}, 0],
+  [['192.168.0.1', '100.64.0.2', '172.31.0.3'], {}, 0],
+  [['fd00::1', 'fd00::2'], {}, 0],
+])('warns about plain traffic only between nodes with a public address: %j, %j', (addresses, Options, count) => {
+  const store = clusterAt(addresses);
+  const meta = {
+    ID: 'app' as NetworkId,
+    Version: { Index: 0 },
+    CreatedAt: '',
+    UpdatedAt: '',
+    Internal: { Revision: 0 },
+  };
+  write(store, [{ kind: 'put', table: 'network', object: { ...meta, Spec: { Name: 'app', Options } } }]);
+  expect(dataPathWarnings(store).filter((text) => text.includes('exchange unencrypted'))).toHaveLength(count);
 });

@@ -1,23 +1,56 @@
 import { formatList } from '../base/index.ts';
-import { dataPathAddressOf, type Node } from '../model/index.ts';
+import {
+  dataPathAddressOf,
+  INGRESS,
+  isClusterEncrypted,
+  isClusterWide,
+  isEncrypted,
+  isPublicAddress,
+  type Network,
+  type Node,
+} from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 const ADVICE = 'make them leave the swarm, and join them again with a suitable --data-path-addr';
 
-/** Returns a warning for the ready nodes that other nodes leave out of their overlay networks because of their address. */
+/** Warns about the ready nodes that are left out of overlay networks, and about those whose traffic others may read. */
 export function dataPathWarnings(view: View): readonly string[] {
   const ready = [...view.list('node')].filter(({ Status }) => Status.State === 'ready' && Status.Addr !== undefined);
   const { unusable = [], IPv4 = [], IPv6 = [] } = Object.groupBy(ready, addressKind);
   const warnings: string[] = [];
   if (unusable.length > 0)
     warnings.push(`overlay networks exclude nodes without a usable address (${namesOf(unusable)}): ${ADVICE}`);
-  if (IPv4.length > 0 && IPv6.length > 0) {
+  if (IPv4.length > 0 && IPv6.length > 0 && !isClusterEncrypted(view.cluster()?.Spec)) {
     const [family, minority] = IPv4.length < IPv6.length ? ['IPv4', IPv4] : ['IPv6', IPv6];
     warnings.push(
       `nodes with an ${family} address (${namesOf(minority)}) cannot reach the others over unencrypted overlay networks: ${ADVICE}`,
     );
   }
-  return warnings;
+  return [...warnings, ...encryptionWarnings(view, ready)];
+}
+
+function encryptionWarnings(view: View, ready: readonly Node[]): readonly string[] {
+  if (isClusterEncrypted(view.cluster()?.Spec)) {
+    const excluded = ready.filter(({ Description }) => Description?.Internal?.TunnelKeys === undefined);
+    if (excluded.length === 0) return [];
+    return [
+      `the cluster is encrypted, so its networks exclude nodes without WireGuard (${namesOf(excluded)}): run "ruche doctor" there`,
+    ];
+  }
+  const exposed = ready.filter((node) => isPublicAddress(dataPathAddressOf(node) ?? ''));
+  if (ready.length < 2 || exposed.length === 0) return [];
+  if (![...view.list('network')].some((network) => carriesPlainTraffic(view, network))) return [];
+  return [
+    `nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run "ruche cluster update --encryption"`,
+  ];
+}
+
+function carriesPlainTraffic(view: View, { Spec }: Network): boolean {
+  if (!isClusterWide(Spec) || isEncrypted(Spec, view.cluster()?.Spec)) return false;
+  if (!Spec.Ingress) return true;
+  // Every cluster has an ingress network, whether or not a service uses it.
+  const [user] = view.find('template', 'network', INGRESS);
+  return user !== undefined;
 }
 
 function addressKind(node: Node): 'unusable' | 'IPv4' | 'IPv6' {

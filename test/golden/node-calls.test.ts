@@ -1,6 +1,8 @@
 /** The calls through API tunnels, whose bytes must not change between versions. `schemas.test.ts` covers all their fields. */
+
 import { Readable } from 'node:stream';
 import { expect, vi } from 'vitest';
+import { portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
 import { execRecordMethod } from '../../src/api/lookup/execs.ts';
 import { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
 import { jsonLineChunks } from '../../src/base/index.ts';
@@ -68,6 +70,13 @@ goldenMethod('exec', execRecordMethod, { id: 'e'.repeat(64) }, [
     IsStarted: true,
   },
 ]);
+
+goldenMethod(
+  'port-probe',
+  portProbeMethod,
+  { id: 'id', transport: 'wireguard', dataPathPort: 4789, self: 'a', peers: [{ name: 'b', address: '192.0.2.2' }] },
+  [[{ blockedPorts: [4791], isAcknowledged: true, mtu: 1400 }]],
+);
 
 const request: NodeRequest = { operation: 'verify', operationId: 'id', volume: { Name: 'data', Labels: {} } };
 

@@ -1,4 +1,4 @@
-import { type Clock, type Random, RucheError } from '../../base/index.ts';
+import { type Clock, messageOf, type Random, RucheError } from '../../base/index.ts';
 import {
   certify,
   JoinLimiter,
@@ -10,13 +10,20 @@ import {
 } from '../../ca/index.ts';
 import {
   type Cluster,
+  DEFAULT_DATA_PATH_PORT,
+  dataPathAddressOf,
   featureLevelError,
+  isClusterEncrypted,
+  JOIN_PROBE_NAMES,
   type Node,
   type NodeId,
   type NodeRole,
   newId,
+  type PortProber,
   rateLimitKey,
   rucheVersionOf,
+  unicastAddress,
+  withProbedMtu,
 } from '../../model/index.ts';
 import type { ManagerLog } from '../../replication/index.ts';
 import { type AgentMessage, type ManagerMessage, RejectionLog, type RemoteManager } from '../../rpc/index.ts';
@@ -48,6 +55,8 @@ export interface AdmissionOptions {
   readonly log: ManagerLog;
   /** Returns the managers with which a node can open a session. */
   readonly managers: () => readonly RemoteManager[];
+  /** This manager's node and its prober, with which the hosts that join an encrypted cluster test their ports. */
+  readonly self?: { readonly nodeId: NodeId; readonly portProber: PortProber | undefined };
   /** Overrides the rate limit on joins per address, for tests. */
   readonly joins?: Rate;
 }
@@ -95,9 +104,11 @@ export class Admission {
         const versionError = featureLevelError(cluster.Internal, rucheVersionOf(message.description));
         if (versionError !== undefined) throw versionError;
         if (attempt === 0) this.#checkRateLimit(peerAddress);
+        if (isClusterEncrypted(cluster.Spec) && message.probedMtu === undefined)
+          return this.#startPortProbe(cluster, message, peerAddress);
         const description = withoutImitatedTunnelKeys(this.#options.view, nodeId, message.description);
         const node = newNode(nodeId, role, { ...message, description, address: message.address ?? peerAddress });
-        const response = await this.#admit(cluster, node, message.request);
+        const response = await this.#admit(cluster, node, message);
         if (response === undefined) continue;
         log.info({ nodeId, hostname, address: peerAddress }, 'node joined');
         return response;
@@ -114,6 +125,29 @@ export class Admission {
         text: rejection.message,
       };
     }
+  }
+
+  /**
+   * Starts this manager's part of a probe, and returns the rejection that tells the host to run its own. The host judges
+   * the result. One that lies about it only cuts itself off.
+   */
+  #startPortProbe(cluster: Cluster, message: JoinMessage, peerAddress: string): ManagerMessage {
+    const { view, random, log, self } = this.#options;
+    const ownNode = self && view.get('node', self.nodeId);
+    const address = ownNode && dataPathAddressOf(ownNode);
+    const target = unicastAddress(message.dataPathAddress ?? message.address ?? peerAddress);
+    if (self?.portProber === undefined || address === undefined || target === undefined)
+      throw managerError('join-probe-impossible');
+    const shared = { id: newId(random), dataPathPort: cluster.DataPathPort || DEFAULT_DATA_PATH_PORT };
+    const peers = [{ name: JOIN_PROBE_NAMES.newNode, address: target }];
+    self.portProber
+      .probe({ ...shared, transport: 'wireguard', self: JOIN_PROBE_NAMES.manager, peers })
+      .catch((error: unknown) =>
+        log.warn({ address: target, reason: messageOf(error) }, 'failed to probe a joining node'),
+      );
+    const text =
+      'the cluster is encrypted, so only a node with overlay networks and WireGuard can join; run: ruche doctor';
+    return { kind: 'joinRejected', reason: 'other', text, portProbe: { ...shared, address } };
   }
 
   /** Validates a join token, and returns the cluster and the role that the token grants. */
@@ -137,7 +171,11 @@ export class Admission {
    * Issues the certificate and stores the node. Returns `undefined` if the cluster object changed after the token was
    * checked, because the tokens may have been rotated.
    */
-  async #admit(cluster: Cluster, uncertified: Node, request: string): Promise<ManagerMessage | undefined> {
+  async #admit(
+    cluster: Cluster,
+    uncertified: Node,
+    { request, probedMtu }: JoinMessage,
+  ): Promise<ManagerMessage | undefined> {
     const { proposer, wall, managers, credentials } = this.#options;
     const { certificate, node } = await certify({
       cluster,
@@ -146,7 +184,7 @@ export class Admission {
       client: credentials?.(),
       now: wall.now(),
     });
-    const { applied } = await proposer.submit(createNodeTransaction(node, cluster), 'request');
+    const { applied } = await proposer.submit(createNodeTransaction(node, cluster, probedMtu), 'request');
     if (!applied) return undefined;
     const { ID: nodeId, Status } = node;
     const address = Status.Addr ?? '';
@@ -170,12 +208,18 @@ function newNode(nodeId: NodeId, role: NodeRole, { availability, description, ad
   };
 }
 
-function createNodeTransaction(node: Node, { ID: id, Internal: { Revision: revision } }: Cluster): Transaction {
+function createNodeTransaction(node: Node, cluster: Cluster, probedMtu: number | undefined): Transaction {
+  const isMeasured = probedMtu !== undefined && isClusterEncrypted(cluster.Spec);
+  const Spec = isMeasured ? withProbedMtu(cluster.Spec, probedMtu) : cluster.Spec;
+  const lowerMtu = { kind: 'put', table: 'cluster', object: { ...cluster, Spec }, newVersion: true } as const;
   return {
     preconditions: [
       { kind: 'absent', table: 'node', id: node.ID },
-      { kind: 'revision', table: 'cluster', id, revision },
+      { kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision },
     ],
-    changes: [{ kind: 'put', table: 'node', object: node, newVersion: true }],
+    changes: [
+      { kind: 'put', table: 'node', object: node, newVersion: true },
+      ...(Spec === cluster.Spec ? [] : [lowerMtu]),
+    ],
   };
 }

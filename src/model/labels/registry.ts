@@ -4,6 +4,7 @@ import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
+import { encryptionLabels } from './encryption-labels.ts';
 import { lifecycleLabels } from './lifecycle-labels.ts';
 import { limitLabels } from './limit-labels.ts';
 import { portLabels } from './port-labels.ts';
@@ -297,6 +298,7 @@ export const labelRegistry = {
   ...lifecycleLabels,
   ...projectLabels,
   ...limitLabels,
+  ...encryptionLabels,
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

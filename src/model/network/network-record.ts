@@ -28,7 +28,7 @@ export interface NetworkRecord extends BaseRecord {
   readonly Subnets: readonly string[];
   /** The user-configured MTU in bytes, for packets between nodes or for the bridge of a node-local network. */
   readonly MTU?: number;
-  /** The MTU in bytes between any two nodes. Only set for ingress, where a node does not know all its peers. */
+  /** The MTU in bytes between any two nodes. Set if the cluster limits it, and for ingress, where a node does not know all its peers. */
   readonly DataPathMTU?: number;
   readonly Internal: boolean;
   /** Whether this is the ingress network. */

@@ -46,8 +46,8 @@ export function isClusterWide(spec: NetworkSpec): boolean {
   return (spec.Driver ?? 'overlay') === 'overlay';
 }
 
-/** Whether traffic between nodes must be encrypted. The `encrypted` option enables this regardless of its value. */
-export function isEncrypted({ Options }: NetworkSpec): boolean {
+/** Whether a network asks for encryption itself. The `encrypted` option does so regardless of its value. */
+export function hasEncryptedOption({ Options }: NetworkSpec): boolean {
   return Options !== undefined && Object.hasOwn(Options, 'encrypted');
 }
 

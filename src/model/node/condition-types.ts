@@ -48,7 +48,7 @@ const traits = {
   },
   'data-path-unreachable': {
     label: 'unreachable data path',
-    fix: 'Allow the data path port (UDP 4789 by default) between the nodes, and run "ruche network doctor" on the node.',
+    fix: 'Allow the data path ports (UDP 4789 to 4791 by default) between the nodes, and run "ruche network doctor" on the node.',
     mayStartTasks: true,
     affectsOnlyNetworks: true,
   },

@@ -31,3 +31,23 @@ export function dataPathAddressOf({ Description, Status }: Node): string | undef
 export function tunnelKeyPrefix(publicKey: string): string {
   return publicKey.slice(0, 20);
 }
+
+/** The private, shared (RFC 6598), loopback, link-local and benchmarking ranges. */
+const NOT_PUBLIC = [
+  '10.0.0.0/8',
+  '100.64.0.0/10',
+  '127.0.0.0/8',
+  '169.254.0.0/16',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '198.18.0.0/15',
+  '::1/128',
+  'fc00::/7',
+  'fe80::/10',
+].map(parsePrefix);
+
+/** Whether traffic to an address may cross the internet. */
+export function isPublicAddress(text: string): boolean {
+  const address = parseAddress(text);
+  return address !== undefined && !NOT_PUBLIC.some((range) => prefixContains(range, address));
+}

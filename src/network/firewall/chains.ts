@@ -86,11 +86,11 @@ export function filtersHostTraffic(json: string): boolean {
 function foreignFilterChains(families: readonly string[], hooks: readonly string[], json: string): readonly string[] {
   // The output of nft is trusted.
   const { nftables } = JSON.parse(json) as { readonly nftables: readonly ListedChain[] };
-  const managed = [tableName('inet'), USER_TABLE, DOCTOR_TABLE];
+  const managed = [tableName('inet'), USER_TABLE];
   return nftables.flatMap(({ chain }) => {
     if (chain?.type !== 'filter' || !hooks.includes(chain.hook ?? '') || !families.includes(chain.family)) return [];
     const table = `${chain.family} ${chain.table}`;
-    return managed.includes(table) ? [] : [`${table} ${chain.name}`];
+    return managed.includes(table) || table.startsWith(DOCTOR_TABLE) ? [] : [`${table} ${chain.name}`];
   });
 }
 

@@ -1,6 +1,7 @@
 import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index.ts';
 import { isRootOfToken, parseJoinToken } from '../../ca/index.ts';
 import { managerError } from '../../manager/index.ts';
+import { JOIN_PROBE_NAMES, type PortProber, tunnelPorts } from '../../model/index.ts';
 import {
   type AgentConnection,
   type AgentMessage,
@@ -23,6 +24,7 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 
 export type JoinMessage = Extract<AgentMessage, { kind: 'join' }>;
 export type Joined = Extract<ManagerMessage, { kind: 'joined' }>;
+type Rejection = Extract<ManagerMessage, { kind: 'joinRejected' }>;
 
 export interface JoinOptions {
   readonly clock: Clock;
@@ -31,12 +33,18 @@ export interface JoinOptions {
   /** The manager's host and port, for error messages. */
   readonly address: string;
   readonly message: JoinMessage;
+  /** Without it, the node cannot join an encrypted cluster. */
+  readonly portProber?: PortProber | undefined;
 }
 
 /** Like `joinCluster`, over a TLS connection to the manager at `address`, which is a host and port. */
 export function joinAt(
   context: PeerContext & Pick<MemberContext, 'wall'>,
-  { address, rootCertificate }: { readonly address: string; readonly rootCertificate?: string | undefined },
+  {
+    address,
+    rootCertificate,
+    portProber,
+  }: Pick<JoinOptions, 'address' | 'portProber'> & { readonly rootCertificate?: string | undefined },
   message: JoinMessage,
   signal: AbortSignal,
 ): Promise<Joined> {
@@ -48,7 +56,7 @@ export function joinAt(
     network: (roots) => tlsNetwork(tlsCredentialsOf({ identity: () => undefined, roots: () => roots }), clock),
     authorize: rootAuthorizer(undefined, wall),
   });
-  return joinCluster({ clock, transport, address, message }, signal);
+  return joinCluster({ clock, transport, address, message, portProber }, signal);
 }
 
 /**
@@ -56,6 +64,41 @@ export function joinAt(
  * fingerprint in it. Errors use Swarm's wording. Nothing is written locally.
  */
 export async function joinCluster(options: JoinOptions, signal: AbortSignal): Promise<Joined> {
+  const { message, portProber } = options;
+  let response = await requestAdmission(options, signal);
+  if (response.kind === 'joinRejected' && response.portProbe !== undefined && portProber !== undefined) {
+    const probedMtu = await probeManager(portProber, response.portProbe).catch((cause: unknown) => {
+      throw nodeError('join-encryption-failed', { reason: messageOf(cause), cause });
+    });
+    response = await requestAdmission({ ...options, message: { ...message, probedMtu } }, signal);
+  }
+  if (response.kind === 'joined') return response;
+  throw response.kind === 'joinRejected' ? rejectionError(response) : unexpectedResponseError(response);
+}
+
+/** Tests the WireGuard ports to and from the manager, and returns the path MTU in bytes. */
+async function probeManager(
+  prober: PortProber,
+  { id, dataPathPort, address }: NonNullable<Rejection['portProbe']>,
+): Promise<number> {
+  await prober.requireWireGuard(dataPathPort);
+  const peers = [{ name: JOIN_PROBE_NAMES.manager, address }];
+  const [result] = await prober.probe({
+    id,
+    dataPathPort,
+    transport: 'wireguard',
+    self: JOIN_PROBE_NAMES.newNode,
+    peers,
+  });
+  if (result?.isAcknowledged && result.blockedPorts.length === 0) return result.mtu;
+  const direction = result?.blockedPorts.length === 0 ? `from this node to ${address}` : `from ${address} to this node`;
+  const ports = tunnelPorts(dataPathPort).map((port) => `${port}/udp`);
+  throw new Error(
+    `packets ${direction} do not arrive; open ${ports.join(', ')} between all nodes in the firewalls and security groups`,
+  );
+}
+
+async function requestAdmission(options: JoinOptions, signal: AbortSignal): Promise<ManagerMessage> {
   const { message, clock } = options;
   const { digest } = parseJoinToken(message.token);
   const connection = await connect(options, signal);
@@ -65,9 +108,7 @@ export async function joinCluster(options: JoinOptions, signal: AbortSignal): Pr
     if (trust.kind !== 'trust') throw unexpectedResponseError(trust);
     if (!isRootOfToken(message.token, trust.rootCertificate))
       throw nodeError('join-ca-mismatch', { digest: Buffer.from(digest).toString('hex') });
-    const response = await client.request(message);
-    if (response.kind === 'joined') return response;
-    throw response.kind === 'joinRejected' ? rejectionError(response) : unexpectedResponseError(response);
+    return await client.request(message);
   } finally {
     connection.close('the join request has finished');
   }
@@ -83,7 +124,7 @@ async function connect({ transport, address }: JoinOptions, signal: AbortSignal)
   }
 }
 
-function rejectionError({ reason, text }: Extract<ManagerMessage, { kind: 'joinRejected' }>): RucheError {
+function rejectionError({ reason, text }: Rejection): RucheError {
   if (reason === 'token') return managerError('join-token-invalid');
   if (reason === 'ca') return nodeError('join-ca-unavailable', { reason: text });
   return rpcError('join-rejected', { reason: text });

@@ -234,7 +234,7 @@ function openHistory(
 }
 
 function openManager(
-  { clock, wall, random, log, fatal, metrics, version, leaderIo, configuration }: MemberContext,
+  { clock, wall, random, log, fatal, metrics, version, leaderIo, configuration, node }: MemberContext,
   { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs, readTaskUsage }: ManagerComponentOptions,
   thread: RaftThread,
   history: History,
@@ -258,6 +258,7 @@ function openManager(
   const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
   const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal: fatal };
   return startManager({
+    portProber: node.network.status.portProber,
     nodeId,
     isHostRunning,
     queryLoad: (manager, signal) => peers.call(manager, managerLoad, undefined, { signal }),

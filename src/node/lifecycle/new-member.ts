@@ -111,7 +111,7 @@ export async function newSwarm(
 
 /** Joins a swarm through the manager at `remoteAddress` and returns the resulting member and keys. */
 export async function joinSwarm(
-  context: Context,
+  context: Context & Pick<MemberContext, 'node'>,
   { request, listen, advertise, dataPathHost }: ResolvedJoin,
   remoteAddress: string,
   description: NodeDescription,
@@ -131,8 +131,10 @@ export async function joinSwarm(
     description,
     ...(advertise === undefined ? {} : { address: advertise.host }),
     ...(problem === undefined ? {} : { listenProblem: problem }),
+    ...(dataPathHost !== undefined && { dataPathAddress: dataPathHost }),
   } as const;
-  const joined = await joinAt(context, { address: remote }, message, signal).catch((error: unknown) => {
+  const { portProber } = context.node.network.status;
+  const joined = await joinAt(context, { address: remote, portProber }, message, signal).catch((error: unknown) => {
     // Log the failure here, because no manager sees a token for another swarm or a man-in-the-middle attack.
     if (error instanceof RucheError)
       context.log.warn({ address: remote, code: error.code, reason: error.message }, 'failed to join the swarm');

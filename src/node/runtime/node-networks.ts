@@ -10,6 +10,7 @@ import {
   Firewall,
   followProcess,
   HostLock,
+  HostPortProber,
   hostRanges,
   KernelWatch,
   kernelSysctls,
@@ -132,8 +133,13 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
   };
   const settings = { owner, publishAddresses, hostRoutes, externalLinks, dockerBridges, loadAllocations, tunnelKeys };
   const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
+  const activeSlots = () => {
+    const hasTunnels = networks.nodeEndpoints().some(({ network }) => network.Encrypted);
+    return tunnelKeys?.advertised.flatMap(({ Slot }) => (hasTunnels ? Slot : []));
+  };
   const status: NetworkStatus = {
     supportsOverlay: !isNftMissing,
+    ...(!isNftMissing && { portProber: new HostPortProber({ run: runWithInput, clock, activeSlots }) }),
     nodeEndpoints: () => networks.nodeEndpoints(),
     tunnelKeys: () => tunnelKeys?.advertised,
     portConflicts: () => networks.portConflicts,

@@ -219,6 +219,10 @@ export const agentMessageSchemas = {
       address: ipAddress,
       /** The reason why the node could not currently accept connections as a manager. */
       listenProblem: displayLine,
+      /** The address for overlay traffic, if it is not the advertised one. */
+      dataPathAddress: ipAddress,
+      /** Set once the node has passed the `portProbe` of a rejection, to the path MTU that it has measured, in bytes. */
+      probedMtu: count,
     },
   ),
   openSession: object(
@@ -269,7 +273,13 @@ export const managerMessageSchemas = {
     { epoch: count },
   ),
   /** The join failed, either because the token is invalid or for the reason in `text`. */
-  joinRejected: object({ reason: oneOf('token', 'ca', 'other'), text }),
+  joinRejected: object(
+    { reason: oneOf('token', 'ca', 'other'), text },
+    {
+      /** An encrypted cluster asks the node to test the WireGuard ports with the manager at `address`, and then to try again. */
+      portProbe: object({ id: identifier(), dataPathPort: count, address: ipAddress }),
+    },
+  ),
   session: object(
     { version, sessionId, heartbeatPeriodMs: count },
     {

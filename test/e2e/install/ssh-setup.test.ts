@@ -98,15 +98,15 @@ test('can be interrupted during the installation', slow, async () => {
   expect(await ended).toEqual([expect.stringContaining('interrupted\nYou can run the command again'), [1, null]]);
 });
 
-test('names blocked ports, and keeps tasks off the nodes until they are open', slow, async () => {
-  const rules = 'type filter hook input priority 0; udp dport 4789 drop; tcp dport 2377 drop;';
+test('names blocked ports, and creates no cluster until they are open', slow, async () => {
+  const rules = 'type filter hook input priority 0; udp dport { 4789, 4791 } drop; tcp dport 2377 drop;';
   await machines.on(3, `echo 'table ip wall { chain input { ${rules} }; }' | nft -f -`);
   const output = await ruche(create(), 1);
   await machines.on(3, 'nft delete table ip wall');
   expect(output.match(/open .* in the firewalls/g)).toEqual([
-    `open 2377/tcp, 4789/udp from ${address(1)}, ${address(2)} to ${address(3)} in the firewalls`,
+    `open 2377/tcp, 4789/udp, 4791/udp from ${address(1)}, ${address(2)} to ${address(3)} in the firewalls`,
   ]);
-  expect(await machines.on(1, 'ruche status || true')).toMatch(/server3 +ready +pause/);
+  await expect(machines.on(1, 'ruche network doctor')).rejects.toThrow('this machine is in no cluster');
 });
 
 test('completes the cluster, serves the dashboard and logs in', slow, async () => {

@@ -66,6 +66,11 @@ export class Machines {
     return `/proc/${this.#servers.get(`server${index}`)?.pid}/root/run/ruche/ruche.sock`;
   }
 
+  /** Returns the arguments of `nsenter` for the network namespace of a server. */
+  networkOf(index: number): readonly string[] {
+    return [`--net=/run/netns/${this.#namespace}-server${index}`];
+  }
+
   /** Waits until a server has shut itself down, and then starts it again with its disk and a new network stack. */
   async restartAfterShutdown(index: number): Promise<void> {
     const name = `server${index}`;

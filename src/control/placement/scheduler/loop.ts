@@ -1,4 +1,12 @@
-import type { ConditionType, NodeId, ServiceId, Task, TaskId, VolumeRecord } from '../../../model/index.ts';
+import {
+  type ConditionType,
+  isClusterEncrypted,
+  type NodeId,
+  type ServiceId,
+  type Task,
+  type TaskId,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import {
   isAssigned,
@@ -73,8 +81,12 @@ class Scheduler implements Loop {
   readonly #dirtyTasks = new Set<TaskId>();
   /** The tolerated conditions, and the epoch of the node set for which they were computed. */
   #tolerated: { readonly epoch: number; readonly types: readonly ConditionType[] } = { epoch: -1, types: [] };
+  /** Whether the cluster is encrypted. A change makes the cached requests stale. */
+  #isEncrypted = false;
+  #hasStaleRequests = false;
 
   start(view: View): Steps {
+    this.#isEncrypted = isClusterEncrypted(view.cluster()?.Spec);
     this.#queue.clear();
     this.#preassigned.clear();
     this.#withVolumes.clear();
@@ -105,6 +117,7 @@ class Scheduler implements Loop {
       // The cluster object holds the eviction pause, which extends the wait for a down node. The end of a restore ends a wait.
       if (changed.table === 'cluster' || changed.table === 'volumeRestore')
         for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
+      if (changed.table === 'cluster') this.#markEncryption(isClusterEncrypted(changed.after?.Spec));
       if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);
       if (changed.table === 'volumeHold') this.#markHeld();
       if (changed.table === 'template') {
@@ -119,6 +132,7 @@ class Scheduler implements Loop {
     const work = context.work ?? { objectsLeft: MAX_OBJECTS_PER_PASS };
     const changes: SchedulingChanges = { nodes: false, capacity: false };
     this.#pendingReleases.clear();
+    if (this.#hasStaleRequests) this.#renewRequests(view);
     for (const id of this.#quarantinedNodes.takeDue(context.now)) this.#dirtyNodes.add(id);
     for (const id of this.#quarantinedTasks.takeDue(context.now)) this.#dirtyTasks.add(id);
     out.push(...this.#syncTasks(view, context, changes, work));
@@ -152,7 +166,7 @@ class Scheduler implements Loop {
 
   nextDeadline() {
     const hasChanges = this.#dirtyTasks.size + this.#dirtyNodes.size + this.#woken.size > 0 || this.#mayHaveNewRules;
-    const syncDeadline = hasChanges ? Number.NEGATIVE_INFINITY : undefined;
+    const syncDeadline = hasChanges || this.#hasStaleRequests ? Number.NEGATIVE_INFINITY : undefined;
     return earliest(
       syncDeadline,
       this.#queue.nextDeadline(),
@@ -160,6 +174,23 @@ class Scheduler implements Loop {
       this.#quarantinedNodes.next(),
       this.#quarantinedTasks.next(),
     );
+  }
+
+  #markEncryption(isEncrypted: boolean): void {
+    if (isEncrypted !== this.#isEncrypted) this.#hasStaleRequests = true;
+    this.#isEncrypted = isEncrypted;
+  }
+
+  /** Rebuilds the requests of all pending tasks, and retries them. */
+  #renewRequests(view: View): void {
+    this.#hasStaleRequests = false;
+    const { services } = this.#nodeSet;
+    for (const group of [...services.invalidateAll(), ...this.#preassigned.values(), ...this.#withVolumes.values()]) {
+      const template = view.template(group.request.service.id, group.request.specVersion);
+      if (template !== undefined) group.request = services.requestForTemplate(view, template);
+      group.blocked = undefined;
+      this.#woken.add(group);
+    }
   }
 
   #markRecord(...versions: ReadonlyArray<VolumeRecord | undefined>): void {

@@ -224,7 +224,7 @@ const noNetworks: NetworkRequirements = {
   usesDataPath: false,
 };
 
-/** Returns the requirements of a template's networks. They can be cached, because a network's spec never changes. */
+/** Returns the requirements of a template's networks. They can be cached until the cluster's encryption changes. */
 export function networkRequirements(view: View, template: TaskTemplate): NetworkRequirements {
   const named = flatMapShared(template.Spec.Networks, ({ Target = '' }) => {
     const network = view.get('network', Target);
@@ -238,7 +238,7 @@ export function networkRequirements(view: View, template: TaskTemplate): Network
     // A node without overlay networks can publish ports by itself, but no proxy can reach its tasks.
     swarmNetworks: named.length > 0 || hasHttpRoutes(template.ServiceLabels),
     usesDataPath: [...named, ...ingress].some(isOverlay),
-    encryption: [...named, ...ingress].some(({ Spec }) => isEncrypted(Spec)),
+    encryption: [...named, ...ingress].some(({ Spec }) => isEncrypted(Spec, view.cluster()?.Spec)),
   };
 }
 

@@ -1,7 +1,14 @@
 import { expect, test } from 'vitest';
 import { globalWeb, toReplicas, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import type { Node, NodeId, ServiceSpec, Task } from '../../../model/index.ts';
+import {
+  ENCRYPTION_LABEL,
+  LEVEL_0_5,
+  type Node,
+  type NodeId,
+  type ServiceSpec,
+  type Task,
+} from '../../../model/index.ts';
 import { explainNode } from './explain.ts';
 
 const MIB = 2 ** 20;
@@ -159,6 +166,27 @@ test('schedules tasks of an encrypted network only on nodes that support encrypt
   const spec = { serviceId: ID, specVersion: world.service(ID).Internal.SpecVersion };
   const reasons = explainNode(world.view, world.node(plain.ID), spec, world.clock.now())?.reasons;
   expect(reasons?.map(({ filter }) => filter)).toEqual(['encryption']);
+});
+
+test("follows the cluster's encryption for services that it has scheduled before", () => {
+  const world = new World();
+  world.setFeatureLevel(LEVEL_0_5);
+  world.addNodes(1);
+  const network = world.createNetwork({ Name: 'net', Driver: 'overlay' });
+  const TaskTemplate = { Networks: [{ Target: network.ID }] };
+  const { ID } = world.createService(web(1, { TaskTemplate }));
+  const global = world.createService(globalWeb({ Name: 'everywhere', TaskTemplate }));
+  const pending = () =>
+    [...world.tasks(ID), ...world.tasks(global.ID)].filter(({ Status }) => Status.State === 'pending');
+  world.settle();
+  world.changeSettings({ Labels: { [ENCRYPTION_LABEL]: 'true' } });
+  world.updateService(ID, toReplicas(2));
+  world.addNodes(1);
+  world.settle();
+  expect(pending()).toHaveLength(2);
+  world.changeSettings({ Labels: { [ENCRYPTION_LABEL]: 'false' } });
+  world.settle();
+  expect(pending()).toEqual([]);
 });
 
 test('does not schedule tasks with swarm networks on nodes that do not support them', () => {

@@ -1,7 +1,7 @@
 import { IdMap } from '../../../base/index.ts';
 import type { ServiceId, Task, TaskTemplate } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { createRequest, type Request, ServiceState } from './request.ts';
+import { createRequest, type Group, type Request, ServiceState } from './request.ts';
 import { networkRequirements, RequirementsInterner } from './requirements.ts';
 
 /** The scheduler's state for each service, including its cached request. */
@@ -24,6 +24,13 @@ export class ServiceStates {
     state.request = undefined;
     state.earlierRequest = undefined;
     this.release(state);
+  }
+
+  /** Invalidates the cached requests of all services, and returns their groups, which still have the old ones. */
+  invalidateAll(): readonly Group[] {
+    const states = this.#states.toArray();
+    for (const { id } of states) this.invalidate(id);
+    return states.flatMap(({ groups }) => groups);
   }
 
   /** Drops a service's state if it has no active tasks, cached request or groups. */

@@ -144,7 +144,7 @@ export function networkWarnings(view: View, spec: NetworkSpec): readonly string[
       ? []
       : [`tasks on this network will stay pending until a node has the driver ${Driver}`];
   const warnings: string[] = [];
-  if (isEncrypted(spec) && !canEncrypt(view))
+  if (isEncrypted(spec, view.cluster()?.Spec) && !canEncrypt(view))
     warnings.push(
       'tasks on this network will stay pending until a node has WireGuard; run `ruche doctor` on a node for setup instructions',
     );

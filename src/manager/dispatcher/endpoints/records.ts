@@ -39,6 +39,7 @@ import {
   type ProxySettings,
   type PublishedPortRecord,
   parsePrefix,
+  pathMtuOf,
   proxySettings,
   publishesUnhealthyTasks,
   requestedVxlanIds,
@@ -68,6 +69,7 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
   if (Allocated === undefined) return undefined;
   const MTU = Number(Spec.Options?.[MTU_OPTION] ?? 0);
   const proxy = Spec.Ingress === true ? proxyOfRecord(view) : undefined;
+  const DataPathMTU = dataPathMtuOf(view, Spec);
   return {
     Kind: 'network',
     Network: ID,
@@ -76,12 +78,20 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
     DataPathPort: view.cluster()?.DataPathPort || DEFAULT_DATA_PATH_PORT,
     Subnets: (Allocated?.IPAM.Config ?? []).flatMap(({ Subnet = '' }) => (Subnet === '' ? [] : [Subnet])),
     ...(MTU > 0 && { MTU }),
-    ...(Spec.Ingress === true && { DataPathMTU: Math.max(MIN_DATA_PATH_MTU, view.smallestDataPathMtu()) }),
+    ...(DataPathMTU !== undefined && { DataPathMTU }),
     Internal: Spec.Internal === true,
     Ingress: Spec.Ingress === true,
     ...(proxy && { Proxy: proxy }),
-    ...(isClusterWide(Spec) ? isEncrypted(Spec) && { Encrypted: true } : { Driver: nodeDriver(Spec) }),
+    ...(isClusterWide(Spec)
+      ? isEncrypted(Spec, view.cluster()?.Spec) && { Encrypted: true }
+      : { Driver: nodeDriver(Spec) }),
   };
+}
+
+function dataPathMtuOf(view: View, spec: NetworkSpec): number | undefined {
+  const limit = isClusterWide(spec) ? pathMtuOf(view.cluster()?.Spec) : undefined;
+  if (spec.Ingress !== true) return limit;
+  return Math.max(MIN_DATA_PATH_MTU, Math.min(view.smallestDataPathMtu(), limit ?? Number.POSITIVE_INFINITY));
 }
 
 /** Proxies start only once the ACME account exists. The leader can therefore rely on each running proxy to pass a challenge. */
@@ -173,7 +183,8 @@ export function nodeRecords(
   const { TunnelKeys, OverlayUnsupported } = Description?.Internal ?? {};
   const proxyNetwork = isIngressNode(view.cluster()?.Spec, node) ? findIngressId(view) : undefined;
   return attachments.map(({ Network, Addresses }) => {
-    const includeKeys = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});
+    const includeKeys =
+      TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {}, view.cluster()?.Spec);
     const optionalFields = {
       ...(PrivateAddr !== undefined && { PrivateAddr }),
       ...(DataPathMTU !== undefined && { DataPathMTU }),

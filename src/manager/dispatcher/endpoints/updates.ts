@@ -57,7 +57,7 @@ export class EndpointUpdates {
   /** Marks the records that a store change affects. This is cheap for objects that are on no network. */
   onChange(changed: Changed): void {
     if (changed.table === 'template') this.#checkIngressUse();
-    if (changed.table === 'cluster') this.#checkProxyLabels(changed.before, changed.after);
+    if (changed.table === 'cluster') this.#checkClusterLabels(changed.before, changed.after);
     if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
     if (changed.table === 'node') this.#checkNodeAddresses(changed.before, changed.after);
@@ -96,11 +96,13 @@ export class EndpointUpdates {
     for (const session of this.#sessions()) this.syncSubscriptions(session, this.#view.get('node', session.nodeId));
   }
 
-  /** Resends the records that tell each node whether and how it runs the HTTP proxy. This scans all nodes. */
-  #checkProxyLabels(before: Cluster | undefined, after: Cluster | undefined): void {
+  /** Resends the records that depend on the settings of the HTTP proxy and of encryption. This scans all nodes and networks. */
+  #checkClusterLabels(before: Cluster | undefined, after: Cluster | undefined): void {
     if (equalCanonical(before?.Spec.Labels, after?.Spec.Labels)) return;
     this.#checkCandidates();
     for (const node of this.#view.list('node')) for (const record of nodeRecords(this.#view, node)) this.#put(record);
+    for (const network of this.#view.list('network'))
+      for (const record of optional(networkRecord(this.#view, network))) this.#put(record);
     this.#checkIngressUse();
   }
 

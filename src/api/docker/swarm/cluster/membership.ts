@@ -20,6 +20,7 @@ import { findObject } from '../../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts, ResolvedInit, SwarmControl } from '../../../ports.ts';
 import { requireListenAddress, resolveAddresses, withCurrentAddresses } from './addresses.ts';
+import { checkInitialEncryption } from './encryption.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 
 /** `POST /swarm/init`: validates the whole request before creating anything, and responds with the node ID. */
@@ -38,6 +39,7 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Ap
     isForced && kind === 'active' ? withCurrentAddresses(request, membership.addresses, interfaces) : request;
   const addresses = resolveAddresses(effectiveRequest, interfaces, true);
   if (addresses.advertise === undefined) throw apiError('advertise-address-none');
+  await checkInitialEncryption(ports, request);
   const caConfig = body.Spec?.CAConfig;
   const init = { request, ...addresses, advertise: addresses.advertise, ...(caConfig && { caConfig }) };
   const { swarm } = ports;

@@ -1,6 +1,7 @@
 import {
   acceptSwarmSpec,
   backupRequestSchema,
+  isClusterEncrypted,
   presentSwarm,
   type SwarmSpec,
   type SwarmUnlockRequest,
@@ -15,6 +16,7 @@ import { type ApiResponse, empty, json } from '../../../http/response.ts';
 import { type Route, route, unboundedRoute } from '../../../http/route.ts';
 import { consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
+import { keepingEncryption, verifyEncryption, waitForOverlays } from './encryption.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 
@@ -49,9 +51,14 @@ async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResp
     unlockKey: plainStrictFlag(exchange.query, 'rotateManagerUnlockKey'),
   };
   const before = requireCluster(await consistentView(ports.swarm, exchange.signal));
-  const Spec = acceptSwarmSpec(body, exchange.apiMinor);
+  const requested = keepingEncryption(before.Spec, acceptSwarmSpec(body, exchange.apiMinor));
   if (version !== before.Version.Index) throw apiError('update-out-of-sequence');
+  const changesEncryption = isClusterEncrypted(before.Spec) !== isClusterEncrypted(requested);
+  // The parameter is Ruche's own. It repeats the check without a change.
+  const mustVerify = changesEncryption || plainStrictFlag(exchange.query, 'verifyEncryption');
+  const Spec = mustVerify ? await verifyEncryption(ports, before, requested, exchange.signal) : requested;
   await applySwarmUpdate(ports.swarm, { before, Spec, caConfig: body.CAConfig, rotation }, exchange.signal);
+  if (mustVerify) await waitForOverlays(ports);
   return empty();
 }
 

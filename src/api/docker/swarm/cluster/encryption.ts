@@ -1,0 +1,195 @@
+/** Checks a change of the cluster's encryption before it is stored. See docs/decisions/22-encrypted-networks.md. */
+import Type from 'typebox';
+import { formatList, messageOf, withTimeout } from '../../../../base/index.ts';
+import {
+  type Cluster,
+  DEFAULT_DATA_PATH_PORT,
+  dataPathAddressOf,
+  ENCRYPTION_LABEL,
+  isClusterEncrypted,
+  isClusterWide,
+  LEVEL_0_5,
+  type Node,
+  newId,
+  type PortProbe,
+  type PortProbeResult,
+  type SwarmInitRequest,
+  type SwarmSpec,
+  withProbedMtu,
+} from '../../../../model/index.ts';
+import { callNode, matching, type NodeMethod } from '../../../../rpc/index.ts';
+import { requireFeature } from '../../../../store/index.ts';
+import { apiError } from '../../../errors.ts';
+import { nodeRoute } from '../../../http/node-route.ts';
+import type { Route } from '../../../http/route.ts';
+import { requireManager } from '../../../manager/manager-access.ts';
+import type { ApiPorts } from '../../../ports.ts';
+
+/** All nodes of a group probe each other. A larger cluster has several groups, so that the work of a node stays bounded. */
+const MAX_GROUP_SIZE = 32;
+const PROBE_TIMEOUT_MS = 14_000;
+const APPLY_TIMEOUT_MS = 5_000;
+const MAX_LISTED_PROBLEMS = 10;
+
+const uint16 = Type.Integer({ minimum: 0, maximum: 65_535 });
+const resultsSchema = Type.Array(
+  Type.Object({ blockedPorts: Type.Array(uint16, { maxItems: 2 }), isAcknowledged: Type.Boolean(), mtu: uint16 }),
+);
+
+export const portProbeMethod: NodeMethod<PortProbe, readonly PortProbeResult[]> = {
+  endpoint: 'POST /ruche/v1/port-probe',
+  decode(value, { peers }) {
+    const results = matching(resultsSchema)(value);
+    return results?.length === peers.length ? results : undefined;
+  },
+};
+
+export function portProbeRoute(ports: ApiPorts): Route {
+  return nodeRoute(portProbeMethod, (probe) =>
+    probeLocally(ports, probe).catch((cause: unknown) => {
+      throw apiError('port-probe-failed', { reason: messageOf(cause), cause });
+    }),
+  );
+}
+
+function requireProber({ portProber }: ApiPorts) {
+  if (portProber === undefined) throw new Error('it does not support overlay networks; run there: ruche doctor');
+  return portProber;
+}
+
+async function probeLocally(ports: ApiPorts, probe: PortProbe): Promise<readonly PortProbeResult[]> {
+  const prober = requireProber(ports);
+  if (probe.transport === 'wireguard') await prober.requireWireGuard(probe.dataPathPort);
+  return await prober.probe(probe);
+}
+
+/** Rejects a request for a new encrypted cluster if this host cannot encrypt. */
+export async function checkInitialEncryption(ports: ApiPorts, { Spec, DataPathPort }: SwarmInitRequest): Promise<void> {
+  if (!isClusterEncrypted(Spec)) return;
+  try {
+    await requireProber(ports).requireWireGuard(DataPathPort || DEFAULT_DATA_PATH_PORT);
+  } catch (cause) {
+    throw apiError('encryption-check-failed', { problems: [`this node: ${messageOf(cause)}`], cause });
+  }
+}
+
+/** Some Docker clients replace the spec without its labels, which must not turn encryption off. */
+export function keepingEncryption(before: SwarmSpec, spec: SwarmSpec): SwarmSpec {
+  if (!isClusterEncrypted(before) || spec.Labels?.[ENCRYPTION_LABEL] !== undefined) return spec;
+  return { ...spec, Labels: { ...spec.Labels, [ENCRYPTION_LABEL]: 'true' } };
+}
+
+/**
+ * Proves that the nodes reach each other on the ports that `spec` makes them use. Returns the spec, with a lower path
+ * MTU if large packets do not arrive.
+ *
+ * Turning encryption on needs an answer from every node. Otherwise, only the nodes that answer count, so that a broken
+ * node cannot keep encryption from being turned off.
+ *
+ * @throws {RucheError} `encryption-check-failed`
+ */
+export async function verifyEncryption(
+  ports: ApiPorts,
+  before: Cluster,
+  spec: SwarmSpec,
+  signal: AbortSignal,
+): Promise<SwarmSpec> {
+  const view = requireManager(ports.swarm).view();
+  requireFeature(view, { name: `the label ${ENCRYPTION_LABEL}`, level: LEVEL_0_5 });
+  const needsAllNodes = isClusterEncrypted(spec) && !isClusterEncrypted(before.Spec);
+  const nodes = [...view.list('node')];
+  const ready = nodes.filter(canBeProbed);
+  if (needsAllNodes) rejectProblems(nodes.filter((node) => !canBeProbed(node)).map(describeUnavailable));
+
+  const settings = {
+    transport: isClusterEncrypted(spec) ? 'wireguard' : 'vxlan',
+    dataPathPort: before.DataPathPort || DEFAULT_DATA_PATH_PORT,
+  } as const;
+  const reports = await Promise.all(probeGroups(ready).map((group) => probeGroup(ports, group, settings, signal)));
+  signal.throwIfAborted();
+  const paths = reports.flatMap((report) => report.paths);
+  const failures = needsAllNodes ? reports.flatMap((report) => report.failures) : [];
+  rejectProblems([...failures, ...describeBlocked(paths)]);
+  if (!isClusterEncrypted(spec)) return spec;
+  return withProbedMtu(spec, Math.min(...new Set(paths.map(({ mtu }) => mtu))));
+}
+
+/** Resolves when the nodes have switched their networks, or after a few seconds. */
+export async function waitForOverlays({ swarm }: ApiPorts): Promise<void> {
+  const manager = requireManager(swarm);
+  const overlays = [...manager.view().list('network')].filter(({ Spec }) => isClusterWide(Spec));
+  await Promise.all(overlays.map(({ ID }) => manager.waitForNetwork(ID, APPLY_TIMEOUT_MS)));
+}
+
+/** Splits the nodes into groups. Each shares a node with the next one, so that the tested paths connect the whole cluster. */
+function probeGroups(nodes: readonly Node[]): ReadonlyArray<readonly Node[]> {
+  const groups = [nodes.slice(0, MAX_GROUP_SIZE)];
+  for (let start = MAX_GROUP_SIZE - 1; start < nodes.length - 1; start += MAX_GROUP_SIZE - 1)
+    groups.push(nodes.slice(start, start + MAX_GROUP_SIZE));
+  return groups;
+}
+
+interface ProbedPath extends PortProbeResult {
+  readonly from: Node;
+  readonly to: Node;
+}
+
+/** Returns the paths between the nodes that have taken part, and the reasons why the others have not. */
+async function probeGroup(
+  ports: ApiPorts,
+  nodes: readonly Node[],
+  settings: Pick<PortProbe, 'transport' | 'dataPathPort'>,
+  signal: AbortSignal,
+): Promise<{ readonly paths: readonly ProbedPath[]; readonly failures: readonly string[] }> {
+  const id = newId(ports.random);
+  const failures = new Map<Node, string>();
+  const pathsTo = async (to: Node): Promise<readonly ProbedPath[]> => {
+    const others = nodes.filter((node) => node !== to);
+    const peers = others.map((node) => ({ name: node.ID, address: dataPathAddressOf(node) ?? '' }));
+    try {
+      const results = await probeOn(ports, to, { ...settings, id, self: to.ID, peers }, signal);
+      return others.flatMap((from, index) => (results[index] === undefined ? [] : { ...results[index], from, to }));
+    } catch (error) {
+      failures.set(to, `${nameOf(to)}: ${messageOf(error)}`);
+      return [];
+    }
+  };
+  const paths = (await Promise.all(nodes.map(pathsTo))).flat();
+  return { paths: paths.filter(({ from }) => !failures.has(from)), failures: [...failures.values()] };
+}
+
+function probeOn(ports: ApiPorts, node: Node, probe: PortProbe, signal: AbortSignal) {
+  const { clock, swarm, tunnels } = ports;
+  const limit = { what: () => new Error('it does not respond'), timeoutMs: PROBE_TIMEOUT_MS, signal };
+  return withTimeout(clock, limit, async (inner) => {
+    const membership = swarm.membership();
+    if ('nodeId' in membership && membership.nodeId === node.ID) return await probeLocally(ports, probe);
+    if (tunnels === undefined) throw new Error('this manager cannot connect to it');
+    const openTunnel = (opening: AbortSignal) => tunnels.openTunnel(node, opening);
+    return await callNode({ clock, openTunnel }, portProbeMethod, probe, inner);
+  });
+}
+
+const nameOf = ({ ID, Description }: Node) => Description?.Hostname || ID;
+const canBeProbed = (node: Node) => node.Status.State === 'ready' && dataPathAddressOf(node) !== undefined;
+
+function describeUnavailable(node: Node): string {
+  const reason = node.Status.State === 'ready' ? 'it has no usable address' : `its state is ${node.Status.State}`;
+  return `${nameOf(node)}: ${reason}; repair the node or remove it`;
+}
+
+function describeBlocked(paths: readonly ProbedPath[]): readonly string[] {
+  const blocked = paths.filter(({ blockedPorts }) => blockedPorts.length > 0);
+  return [...Map.groupBy(blocked, ({ to }) => to)].map(([to, incoming]) => {
+    const ports = new Set(incoming.flatMap(({ blockedPorts }) => blockedPorts.map((port) => `${port}/udp`)));
+    const sources = formatList(incoming.map(({ from }) => dataPathAddressOf(from) ?? '').sort());
+    return `${nameOf(to)}: open ${formatList([...ports])} from ${sources} to ${dataPathAddressOf(to)} in the firewalls and security groups`;
+  });
+}
+
+function rejectProblems(all: readonly string[]): void {
+  if (all.length === 0) return;
+  const problems = all.slice(0, MAX_LISTED_PROBLEMS);
+  if (all.length > problems.length) problems.push(`and ${all.length - problems.length} more`);
+  throw apiError('encryption-check-failed', { problems });
+}

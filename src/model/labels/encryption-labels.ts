@@ -1,0 +1,30 @@
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import type { LabelRule } from './rule.ts';
+import { booleanType, type LabelType } from './value-types.ts';
+
+export const ENCRYPTION_LABEL = 'ruche.network.encryption';
+export const PATH_MTU_LABEL = 'ruche.network.path-mtu';
+
+const mtuType: LabelType<number> = {
+  name: 'number',
+  expected: 'a number of bytes from 576 to 65000',
+  parse: (text) => (/^\d+$/.test(text) && Number(text) >= 576 && Number(text) <= 65_000 ? Number(text) : undefined),
+};
+
+const setting = { scope: 'cluster', level: LEVEL_0_5, privilege: 'none' } as const;
+
+export const encryptionLabels = {
+  [ENCRYPTION_LABEL]: {
+    ...setting,
+    type: booleanType,
+    default: 'false',
+    description:
+      'Encrypts all overlay networks, the routing mesh and the connections of the proxies. The commands ruche cluster create and ruche cluster update --encryption set it.',
+  },
+  [PATH_MTU_LABEL]: {
+    ...setting,
+    type: mtuType,
+    description:
+      'Limits the size of the packets between nodes, in bytes. An encrypted cluster assumes 1500, and sets this label if it measures less.',
+  },
+} as const satisfies Readonly<Record<string, LabelRule>>;
