@@ -77,7 +77,12 @@ describe('cleanup failures', () => {
       volumes: { unmount: asyncNoop, release: asyncNoop, disown: asyncNoop, recover: asyncNoop },
       images: { retain: () => true, release: noop },
       runc,
-      cgroups: { removeContainer: cleanUp, oomKills: async () => undefined },
+      cgroups: {
+        findBuildSteps: async () => undefined,
+        forgetBuildStep: () => undefined,
+        removeContainer: cleanUp,
+        oomKills: async () => undefined,
+      },
       exits: new ExitDirectory(join(directory, 'exit'), runc.root),
       events: { emit: noop },
       autoRemover: { removeIfDue: noop },
