@@ -35,6 +35,7 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'test/sim/pool/pool.test.ts',
   'test/sim/recovery.test.ts',
   'test/sim/regressions.test.ts',
+  'test/sim/volume-operations.test.ts',
   'test/tidy/bundle.test.ts',
 ];
 

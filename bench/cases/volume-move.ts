@@ -1,4 +1,4 @@
-import type { MoveInfo } from '../../src/contract/index.ts';
+import type { VolumeOperationInfo } from '../../src/contract/index.ts';
 import { commandsOn } from '../../test/support/backups.ts';
 import { succeed } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
@@ -55,7 +55,7 @@ export const bench: Bench = {
           const cpuBefore = cpuTimeMs(leader);
           samples.total.push(await timed(() => succeed(process.execPath, command, { timeoutMs: MOVE_TIMEOUT_MS })));
           leaderCpuPerGiB.push((cpuTimeMs(leader) - cpuBefore) / (sizeMiB / 1024));
-          const moves: MoveInfo[] = JSON.parse(await ruche('volume move --json'));
+          const moves: VolumeOperationInfo[] = JSON.parse(await ruche('volume move --json'));
           samples.stop.push(moves.at(-1)?.StoppedMs ?? Number.NaN);
         };
         const source = (await runningTask('db')).node;

@@ -1,6 +1,6 @@
 /** The requests and responses for volumes, their backups, restores and moves. */
 import * as Type from 'typebox';
-import { MOVE_PHASES } from '../model/index.ts';
+import { OPERATION_PHASES } from '../model/index.ts';
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 
@@ -216,37 +216,26 @@ const restorePlanSchema = Type.Object(
 );
 export type RestorePlanInfo = Type.Static<typeof restorePlanSchema>;
 
-const restoreSchema = Type.Object(
+const operationSchema = Type.Object(
   {
     ID: Type.String(),
-    Hostname: Type.String(),
+    CreatedAt: time('When the operation started.'),
+    Kind: choice(['node', 'snapshot', 'dump', 'upload'], 'Where the data comes from.'),
+    Source: text('The hostname of the node, the short IDs of the snapshots, or "upload".'),
+    Target: text('The hostname of the node that gets the data.'),
+    Replica: Type.Optional(text('The replica that the request for a move named.')),
+    Stack: Type.Optional(Type.String()),
     Volumes: Type.Array(Type.String()),
-    Phase: choice(
-      [
-        'staging',
-        'stopping',
-        'swapping',
-        'starting',
-        'loading',
-        'restarting',
-        'resuming',
-        'reverting',
-        'complete',
-        'failed',
-      ],
-      'No data changes before swapping. Only a dump has the phases from loading to reverting.',
-    ),
-    Error: Type.Optional(text('Why the restore has failed, or why its phase is being repeated.')),
-    ProgressBytes: Type.Integer({
-      description:
-        'The node receives each snapshot twice: to unpack it, and to verify it. For a dump, it counts one phase.',
-    }),
-    TotalBytes: Type.Integer(),
-    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes that have the replaced data.' }),
+    Phase: choice(OPERATION_PHASES, 'The tasks run during staging, and no data changes before swapping.'),
+    Error: Type.Optional(text('Why the operation has failed, or why its phase is being repeated.')),
+    ProgressBytes: integer('What the phase has transferred. A move can exceed TotalBytes, because files change.'),
+    TotalBytes: integer('It is 0 until it is known. A snapshot counts twice, because it is also verified.'),
+    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes on the target that have the replaced data.' }),
+    StoppedMs: Type.Optional(integer('The time from the request to stop the tasks until all of them ran again.')),
   },
-  { title: 'Restore' },
+  { title: 'VolumeOperation' },
 );
-export type RestoreInfo = Type.Static<typeof restoreSchema>;
+export type VolumeOperationInfo = Type.Static<typeof operationSchema>;
 
 const clusterVolumesSchema = Type.Object(
   {
@@ -366,28 +355,6 @@ const movePlanSchema = Type.Object(
 );
 export type MovePlanInfo = Type.Static<typeof movePlanSchema>;
 
-const moveSchema = Type.Object(
-  {
-    ID: Type.String(),
-    CreatedAt: time('When the move started.'),
-    Replica: text('The replica that the request named.'),
-    Stack: Type.Optional(Type.String()),
-    Source: Type.String(),
-    Target: Type.String(),
-    Volumes: Type.Array(Type.String()),
-    Phase: choice(MOVE_PHASES, 'The tasks run during copying. The data belongs to the target from starting on.'),
-    Error: Type.Optional(text('Why the move has failed, or why its phase is being repeated.')),
-    SentBytes: Type.Integer({ description: 'It can exceed TotalBytes, because changes and holes are sent too.' }),
-    TotalBytes: Type.Integer({ description: 'The disk usage of the volumes, or 0 until it is known.' }),
-    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes with the data that the target had before.' }),
-    StoppedMs: Type.Optional(
-      Type.Integer({ description: 'The time from the request to stop the tasks until all of them ran again.' }),
-    ),
-  },
-  { title: 'Move' },
-);
-export type MoveInfo = Type.Static<typeof moveSchema>;
-
 /** Managers upgrade a tunnel with this request in order to run an operation on a node's volumes. */
 export const volumeTransfer = { endpoint: 'POST /ruche/volume-transfer' } as const;
 
@@ -450,7 +417,7 @@ export const volumeOperations = {
     response: binary,
     contentType: 'application/x-tar',
   },
-  'GET /volume-import/plan': {
+  'GET /volume-operations/import/plan': {
     id: 'planVolumeImport',
     summary: 'Get the plan for an import into a volume',
     permission: ['volumeRecord', 'read'],
@@ -459,7 +426,7 @@ export const volumeOperations = {
     query: importQuery,
     response: transferPlanSchema,
   },
-  'PUT /volume-import': {
+  'PUT /volume-operations/import': {
     id: 'importVolume',
     summary: 'Upload an uncompressed tar archive, and start the restore that replaces the data of a volume with it',
     permission: ['volumeRecord', 'create'],
@@ -471,7 +438,7 @@ export const volumeOperations = {
       size: integer('The approximate size of the files in bytes, so that a node without enough space fails early.'),
     },
     upload: 'application/octet-stream',
-    response: restoreSchema,
+    response: operationSchema,
   },
   'GET /volumes': {
     id: 'listClusterVolumes',
@@ -488,31 +455,32 @@ export const volumeOperations = {
     permission: ['volumeRecord', 'list'],
     response: dataReplicasSchema,
   },
-  'GET /moves': {
-    id: 'listMoves',
-    summary: 'List the moves of volumes that are in progress or have ended within a day, oldest first',
-    permission: ['volumeMove', 'list'],
-    response: list(moveSchema),
+  'GET /volume-operations': {
+    id: 'listVolumeOperations',
+    summary: 'List the moves, restores and imports that are in progress or have ended within a day, oldest first',
+    permission: ['volumeOperation', 'list'],
+    response: list(operationSchema),
   },
-  'POST /moves': {
+  'POST /volume-operations/move': {
     id: 'startMove',
     summary: 'Move the volumes of a replica to another node with all tasks that use them, or get the plan for that',
-    permission: ['volumeMove', 'create'],
+    permission: ['volumeOperation', 'create'],
     deadline: 'unbounded',
     request: moveRequestSchema,
     response: movePlanSchema,
   },
-  'GET /moves/{id}': {
-    id: 'getMove',
-    summary: 'Get the progress or the result of a move',
-    permission: ['volumeMove', 'read'],
-    response: moveSchema,
+  'GET /volume-operations/{id}': {
+    id: 'getVolumeOperation',
+    summary: 'Get the progress or the result of a move, a restore or an import',
+    permission: ['volumeOperation', 'read'],
+    response: operationSchema,
   },
-  'POST /moves/{id}/cancel': {
-    id: 'cancelMove',
-    summary: 'Cancel a move whose tasks are not starting on the target yet',
-    permission: ['volumeMove', 'update'],
-    response: moveSchema,
+  'POST /volume-operations/{id}/cancel': {
+    id: 'cancelVolumeOperation',
+    summary: 'Cancel an operation whose tasks are not starting with the new data yet',
+    query: { force: flag('Also abandons a restore or an import whose node has not confirmed the swap.') },
+    permission: ['volumeOperation', 'update'],
+    response: operationSchema,
   },
   'GET /volume-records': {
     id: 'listVolumeRecords',
@@ -586,25 +554,12 @@ export const volumeOperations = {
     response: binary,
     contentType: 'application/octet-stream',
   },
-  'POST /restores': {
+  'POST /volume-operations/restore': {
     id: 'startRestore',
     summary: 'Restore the volumes of one replica, or get the plan for that',
-    permission: ['volumeRestore', 'create'],
+    permission: ['volumeOperation', 'create'],
     deadline: 'unbounded',
     request: restoreRequestSchema,
     response: restorePlanSchema,
-  },
-  'GET /restores/{id}': {
-    id: 'getRestore',
-    summary: 'Get the progress or the result of a restore',
-    permission: ['volumeRestore', 'read'],
-    response: restoreSchema,
-  },
-  'POST /restores/{id}/cancel': {
-    id: 'cancelRestore',
-    summary: 'Cancel a restore that has not replaced any data, or that is loading a dump',
-    permission: ['volumeRestore', 'update'],
-    query: { force: flag('Also abandons a restore whose node has not confirmed the swap.') },
-    response: restoreSchema,
   },
 } as const satisfies Operations;

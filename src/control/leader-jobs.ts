@@ -2,15 +2,8 @@ import { credentialRefreshJob } from './cluster/image-catalog/index.ts';
 import type { RunCredentialHelper } from './cluster/image-catalog/registry-logins.ts';
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
 import { deliveryJob, problemCheckJob, type SendDelivery } from './cluster/notifications/index.ts';
-import {
-  type BackupIo,
-  backupJob,
-  type MaintenanceIo,
-  maintenanceJob,
-  type RestoreIo,
-  restoreJob,
-} from './data/backups/index.ts';
-import { type MoveIo, moveJob } from './data/moves/index.ts';
+import { type BackupIo, backupJob, type MaintenanceIo, maintenanceJob } from './data/backups/index.ts';
+import { type VolumeOperationIo, volumeOperationJob } from './data/operations/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
@@ -34,8 +27,7 @@ export interface VolumeIo {
   /** A node can become the leader while it still opens, so the jobs wait for this. */
   readonly ready: Promise<void>;
   readonly backups: BackupIo & MaintenanceIo;
-  readonly restores: RestoreIo;
-  readonly moves: MoveIo;
+  readonly operations: VolumeOperationIo;
   readonly checks: VolumeCheckIo;
 }
 
@@ -58,12 +50,11 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   ];
 }
 
-function volumeJobs({ ready, backups, restores, moves, checks }: VolumeIo): readonly LeaderJob[] {
+function volumeJobs({ ready, backups, operations, checks }: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
     maintenanceJob(backups),
-    restoreJob(restores),
-    moveJob(moves),
+    volumeOperationJob(operations),
     volumeCheckJob(checks),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));

@@ -191,7 +191,7 @@ const operations: Record<string, Operation> = {
     start(scene) {
       scene.prepareWithData();
       scene.startRestore(scene.snapshot('app', 'files'));
-      return scene.turnIn('monitoring');
+      return scene.turnIn('starting');
     },
   },
   'a restore of a dump': {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
-import { moveCancellation, moveCreation, planMove } from '../control/index.ts';
+import { findOperation, operationCancellation, operationCreation, planMove } from '../control/index.ts';
 import type { Node } from '../model/index.ts';
 import { hasTaskWith } from './task-access.ts';
 
@@ -18,14 +18,14 @@ test('only the target of a move gets its image, and only while the move needs it
   expect(await mayFetch(target)).toBe(false);
 
   const plan = planMove(world.view, { service: world.service(ID), slot: 1, target: world.node(target.ID) });
-  world.apply([moveCreation(world.view, 'm', plan, world.clock.now())]);
+  world.apply([operationCreation(world.view, 'm', plan, world.clock.now())]);
   expect([await mayFetch(target), await mayFetch(target, 'other:1'), await mayFetch(other)]).toEqual([
     true,
     false,
     false,
   ]);
 
-  const move = world.view.get('volumeMove', 'm') ?? expect.unreachable();
-  world.apply([moveCancellation(world.view, move, world.clock.now())]);
+  const move = findOperation(world.view, 'm') ?? expect.unreachable();
+  world.apply([operationCancellation(world.view, move, false, { now: world.clock.now(), random: world.random })]);
   expect(await mayFetch(target)).toBe(false);
 });

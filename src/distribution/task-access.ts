@@ -1,4 +1,4 @@
-import { templatesOfMove } from '../control/index.ts';
+import { activeOperations, templatesOfMove } from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
 import type { NodeId, TaskTemplate } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -23,8 +23,9 @@ export async function hasTaskWith(
       const template = view.template(ServiceID, Internal.SpecVersion);
       if (template !== undefined && matches(template)) return true;
     }
-    return [...view.list('volumeMove')]
-      .filter(({ Spec, Status }) => Spec.Target.NodeID === nodeId && Status.Phase === 'copying')
+    return activeOperations(view)
+      .filter(({ Spec }) => Spec.Source.Kind === 'node')
+      .filter(({ Spec, Status }) => Spec.Target.NodeID === nodeId && Status.Phase === 'staging')
       .some((move) => templatesOfMove(view, move).some(matches));
   };
   if (check()) return true;

@@ -42,7 +42,7 @@ async function fetch(loadImages?: (archive: AsyncIterable<Uint8Array>) => Promis
     // The code under test reads only these fields.
     view: () =>
       ({
-        list: () => [],
+        count: () => 0,
         tasksOfNode: () => (hasTask ? [{ ServiceID: 's', Internal: { SpecVersion: 1 } } as Task] : []),
         template: () => ({ Spec: { ContainerSpec: { Image: image } } }) as TaskTemplate,
       }) as unknown as View,

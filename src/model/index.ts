@@ -37,21 +37,13 @@ export {
   backupRecordId,
   CLUSTER_BACKUP,
   DEFAULT_RETENTION,
-  type DumpPhase,
-  isDumpPhase,
-  isImport,
-  isReadingSnapshots,
-  isRestoreFinished,
-  nameOfRestore,
   type RepositoryCredentials,
   type RepositoryDamage,
-  type RestoredDump,
   type Retention,
   type SavedSnapshot,
   type SnapshotKind,
   shortImageId,
   type VerificationRequest,
-  type VolumeRestore,
 } from './backup/kinds.ts';
 export { type BackupLocation, parseBackupLocation } from './backup/location.ts';
 export {
@@ -763,9 +755,28 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
+export { fromLegacyMove, fromLegacyRestore, toLegacyMove, toLegacyRestore } from './volume/legacy-operations.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
-export { isMoveFinished, MOVE_PHASES, type VolumeMove } from './volume/volume-move.ts';
+export {
+  type DumpSource,
+  hasOperationEnded,
+  isChangingData,
+  isDumpPhase,
+  isReadingSnapshots,
+  locksOf,
+  nameOfOperation,
+  nodesOfOperation,
+  OPERATION_NOUNS,
+  OPERATION_PHASES,
+  type OperationPhase,
+  sourceAs,
+  subjectOfOperation,
+  type VolumeOperation,
+  type VolumeSource,
+  volumeLock,
+  volumesOfOperation,
+} from './volume/volume-operation.ts';
 export {
   bindingOf,
   claimKey,

@@ -1,6 +1,6 @@
 import { assert } from '../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
-import { backupRecordKind, backupRepositoryKind, volumeRestoreKind } from './backup/kinds.ts';
+import { backupRecordKind, backupRepositoryKind } from './backup/kinds.ts';
 import { clusterRestoreKind, recoveryKind } from './backup/recovery.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
@@ -17,9 +17,10 @@ import { stackRevisionKind } from './stack/revision.ts';
 import { stackKind } from './stack/stack.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/kind.ts';
+import { legacyMoveKind, legacyRestoreKind } from './volume/legacy-operations.ts';
 import { volumeKind } from './volume/volume.ts';
 import { volumeHoldKind } from './volume/volume-hold.ts';
-import { volumeMoveKind } from './volume/volume-move.ts';
+import { volumeOperationKind } from './volume/volume-operation.ts';
 import { volumeRecordKind } from './volume/volume-record.ts';
 
 /**
@@ -52,13 +53,14 @@ const registry = {
   registryLogin: registryLoginKind,
   backupRepository: backupRepositoryKind,
   backupRecord: backupRecordKind,
-  volumeRestore: volumeRestoreKind,
+  volumeRestore: legacyRestoreKind,
   volumeHold: volumeHoldKind,
   destination: destinationKind,
-  volumeMove: volumeMoveKind,
+  volumeMove: legacyMoveKind,
   volumeRecord: volumeRecordKind,
   clusterRestore: clusterRestoreKind,
   recovery: recoveryKind,
+  volumeOperation: volumeOperationKind,
 };
 
 type Registry = typeof registry;

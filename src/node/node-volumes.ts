@@ -8,14 +8,13 @@ import { VOLUME_NAME } from '../model/index.ts';
 import {
   BackupRunner,
   exportVolume,
-  moveRunner,
   type OpenImage,
   openFileSet,
+  operationRunner,
   ProjectVolumes,
   prepareTask,
   Restic,
   type RunOperation,
-  restoreRunner,
   Subpaths,
   serveOperation,
   TaskMounts,
@@ -112,7 +111,7 @@ export async function openNodeVolumes(
     exportImage,
     exportCluster: backupPort({ manager }, wall, random),
   };
-  const [backups, restores] = [new BackupRunner(options), restoreRunner(options)];
+  const backups = new BackupRunner(options);
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
@@ -140,7 +139,7 @@ export async function openNodeVolumes(
         listings.run(() => restic.list(access, signal, onUnreadable), signal),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
-    leaderIo: { ready: attached.promise, backups, restores, moves: moveRunner(options), checks: transport },
+    leaderIo: { ready: attached.promise, backups, operations: operationRunner(options), checks: transport },
     attach(opened) {
       swarm = opened;
       attached.resolve();

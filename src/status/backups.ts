@@ -6,6 +6,7 @@ import {
   backupSubjects,
   findRepository,
   findVolumeRecord,
+  listOperations,
   stackOf,
   untrackedDataWarnings,
   volumeRecordProblems,
@@ -14,17 +15,17 @@ import {
   type ClusterProblem,
   clockOffsetMs,
   describeVolumes,
-  isRestoreFinished,
+  hasOperationEnded,
   labelValue,
   type NodeId,
   nameOf,
-  nameOfRestore,
+  nameOfOperation,
   type Permissions,
   type SavedSnapshot,
+  subjectOfOperation,
   timestamp,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { moveWarnings } from './moves.ts';
 import { recoveryNotes, recoveryProblems } from './recovery.ts';
 
 const DAMAGE =
@@ -154,9 +155,8 @@ export function backupWarnings(
   now: Instant,
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
-  const { problems, notes } = moveWarnings(view, permissions);
-  problems.push(...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions));
-  notes.push(...untrackedDataWarnings(view, permissions), ...recoveryNotes(view, permissions));
+  const problems = [...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions)];
+  const notes: Warnings = [...untrackedDataWarnings(view, permissions), ...recoveryNotes(view, permissions)];
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
     const { shrinkage, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));
@@ -179,13 +179,14 @@ export function backupWarnings(
       Key: 'backup-repository',
       Message: `the backup repository could not be pruned and checked: ${maintenanceError}`,
     });
-  for (const restore of view.list('volumeRestore')) {
-    const { ID, Spec, Status } = restore;
-    if (isRestoreFinished(restore) || permissions?.views(Spec.Stack) === false) continue;
-    const what = `${nameOfRestore(restore)} of ${describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name))} on ${Spec.Hostname}`;
+  for (const operation of listOperations(view)) {
+    const { ID, Spec, Status } = operation;
+    if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;
+    const what = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
+    const Key = `${Spec.Source.Kind === 'node' ? 'move' : 'restore'}/${ID}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };
     if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
-    else problems.push({ Key: `restore/${ID}`, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
+    else problems.push({ Key, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
   }
   return { problems, notes };
 }

@@ -21,7 +21,6 @@ export {
   urlStatuses,
 } from './ingress.ts';
 export { certificateStatus } from './ingress-certificates.ts';
-export { subjectName, visibleMoves } from './moves.ts';
 export { describeNoLeader } from './no-leader.ts';
 export { rebalancedServices } from './rebalance.ts';
 export { describeRecoveries } from './recovery.ts';

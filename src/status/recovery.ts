@@ -30,7 +30,7 @@ function describeProgress(missing: MissingVolume): string {
     case 'restoring': {
       const { Phase, ProgressBytes, Error: error } = missing.restore.Status;
       const details = [Phase, ProgressBytes && `${formatBytes(ProgressBytes)} read`, error].filter(Boolean);
-      return `is being restored on ${missing.restore.Spec.Hostname} (${details.join(', ')})`;
+      return `is being restored on ${missing.restore.Spec.Target.Hostname} (${details.join(', ')})`;
     }
     default:
       return unreachable(missing);

@@ -114,6 +114,8 @@ export type Precondition =
     }
   /** No service but `exceptId` has an HTTP route that conflicts with this claim. */
   | ({ readonly kind: 'hostFree'; readonly table: 'service'; readonly exceptId?: string } & HostClaim)
+  /** No volume operation has one of these keys in the index `lock`. */
+  | { readonly kind: 'locksFree'; readonly table: 'volumeOperation'; readonly locks: readonly string[] }
   /** No network conflicts with this claim. The check scans all networks. */
   | ({ readonly kind: 'networkFree'; readonly table: 'network' } & NetworkClaim);
 

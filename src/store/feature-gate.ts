@@ -8,6 +8,7 @@ import {
   isFeatureLevelHeld,
   kinds,
   LEVEL_0_4,
+  LEVEL_0_5,
   nameOf,
   releaseOfLevel,
   rucheVersionOf,
@@ -28,6 +29,7 @@ const preconditionLevels: Readonly<Record<Precondition['kind'], FeatureLevel>> =
   portFree: LEVEL_0_4,
   hostFree: LEVEL_0_4,
   networkFree: LEVEL_0_4,
+  locksFree: LEVEL_0_5,
 };
 
 /**

@@ -81,6 +81,8 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
       }
       return true;
     }
+    case 'locksFree':
+      return precondition.locks.every((lock) => [...contents.indexes.volumeOperation.find('lock', lock)].length === 0);
     case 'networkFree': {
       for (const network of contents.rows.network.values())
         if (findNetworkConflict(precondition, network) !== undefined) return false;

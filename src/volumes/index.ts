@@ -2,17 +2,16 @@
  * Moves, backs up and restores the data of volumes.
  * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
  * - `project/` puts the files of Compose projects into volumes.
- * - `move-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
+ * - `operation-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
  */
 
 export { BackupRunner } from './backups/backup-runner.ts';
 export { Restic } from './backups/restic.ts';
-export { restoreRunner } from './backups/restore-runner.ts';
 export { exportVolume } from './export.ts';
 export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
-export { moveRunner } from './move-runner.ts';
+export { operationRunner } from './operation-runner.ts';
 export { type OpenImage, openFileSet } from './project/file-set.ts';
 export { ProjectVolumes } from './project/project-volumes.ts';
 export { Subpaths } from './project/subpaths.ts';

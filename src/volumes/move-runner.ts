@@ -1,6 +1,6 @@
 import { type Clock, withTimeout } from '../base/index.ts';
-import { type MoveIo, moveProgress, templatesOfMove } from '../control/index.ts';
-import type { VolumeMove, VolumeReference } from '../model/index.ts';
+import { operationProgress, type StepInput, templatesOfMove, type VolumeOperationIo } from '../control/index.ts';
+import { sourceAs, type VolumeReference, volumesOfOperation } from '../model/index.ts';
 import { withProgress } from './backups/progress.ts';
 import { failed } from './errors.ts';
 import type { ManagerPort } from './manager-port.ts';
@@ -21,11 +21,6 @@ const SLOW_DISK_BYTES_PER_MS = 20_000;
 /** This is longer than the node's own limit for a pull, which has the better error. */
 const PREPARE_TIMEOUT_MS = 70 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
-const DISCARD_TIMEOUT_MS = 30 * 60_000;
-/** A swap only renames directories. */
-const SWAP_TIMEOUT_MS = 60_000;
-
-type Move = Pick<VolumeMove, 'ID' | 'Spec'>;
 
 export interface MoveRunnerOptions {
   readonly clock: Clock;
@@ -35,12 +30,21 @@ export interface MoveRunnerOptions {
 
 const silenceLimitMs = (totalBytes: number) => MIN_STALL_MS + Math.ceil(totalBytes / SLOW_DISK_BYTES_PER_MS);
 
-/** Returns the I/O of moves on the leader. */
-export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): MoveIo {
+/** Returns the steps that stage the volumes of another node. */
+export function moveRunner({
+  clock,
+  manager,
+  transport,
+}: MoveRunnerOptions): Pick<VolumeOperationIo, 'copy' | 'finish'> {
   /** Returns a function that runs one pass over a volume of a move. */
-  function passesOf({ ID, Spec }: Move, totalBytes: number, signal: AbortSignal, onBytes?: (bytes: number) => void) {
+  function passesOf(
+    { ID, Spec }: StepInput,
+    totalBytes: number,
+    signal: AbortSignal,
+    onBytes?: (bytes: number) => void,
+  ) {
     const timeoutMs = silenceLimitMs(totalBytes);
-    const nodes = { from: Spec.Source.NodeID, to: Spec.Target.NodeID };
+    const nodes = { from: sourceAs('node', { Spec }).NodeID, to: Spec.Target.NodeID };
     return (volume: VolumeReference, pass: SyncPass, sizeBytes?: number) =>
       withStallTimeout(clock, { timeoutMs, signal }, (inner, onProgress) => {
         const request = { operationId: ID, volume, pass, ...(sizeBytes !== undefined && { sizeBytes }) };
@@ -53,7 +57,7 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
   }
 
   /** A task that cannot start is best noticed while it still runs on the source, and a pull must not lengthen the stop. */
-  async function prepareTarget(move: Move, signal: AbortSignal): Promise<void> {
+  async function prepareTarget(move: StepInput, signal: AbortSignal): Promise<void> {
     const { NodeID, Hostname } = move.Spec.Target;
     const view = manager().view();
     const tasks = templatesOfMove(view, move).map((template) => previewOf(view, template));
@@ -62,47 +66,44 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
   }
 
   /** Compares a volume with its copy. Both nodes read their files at the same time. */
-  function compare(
-    move: Move,
-    volume: VolumeReference,
-    totalBytes: number,
-    signal: AbortSignal,
-  ): Promise<SyncResponse> {
-    const { Source, Target } = move.Spec;
+  function compare(move: StepInput, volume: VolumeReference, signal: AbortSignal): Promise<SyncResponse> {
+    const { TotalBytes: totalBytes } = move;
     // If one part fails, this ends the others.
     return withStallTimeout(clock, { timeoutMs: silenceLimitMs(totalBytes), signal }, async (inner, onProgress) => {
       const [result, original, copy] = await Promise.all([
         passesOf(move, totalBytes, inner, onProgress)(volume, 'compare'),
-        transport.digest(Source.NodeID, volume, inner),
-        transport.digestStaged(Target.NodeID, { operationId: move.ID, volume }, inner),
+        transport.digest(sourceAs('node', move).NodeID, volume, inner),
+        transport.digestStaged(move.Spec.Target.NodeID, { operationId: move.ID, volume }, inner),
       ]);
       return original === copy ? result : { difference: 'the checksums of the files' };
     });
   }
 
-  function checkSource({ Spec: { Source, Volumes } }: Move, signal: AbortSignal) {
-    const names = Volumes.map(({ Name }) => Name);
-    return requireRecordedData({ clock, transport }, manager().view(), Source.NodeID, names, signal);
+  function checkSource(move: StepInput, signal: AbortSignal) {
+    const { NodeID } = sourceAs('node', move);
+    return requireRecordedData({ clock, transport }, manager().view(), NodeID, volumesOfOperation(move), signal);
   }
 
   return {
     async copy(move, signal) {
       await checkSource(move, signal);
       await prepareTarget(move, signal);
-      const { Source, Volumes } = move.Spec;
-      const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: `measuring the data on ${Source.Hostname}`, signal };
+      const source = sourceAs('node', move);
+      const volumes = move.Spec.Volumes.map(({ Volume }) => Volume);
+      const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: `measuring the data on ${source.Hostname}`, signal };
       const sizes: number[] = [];
-      for (const volume of Volumes)
-        sizes.push(await withTimeout(clock, deadline, (inner) => transport.measure(Source.NodeID, volume, inner)));
+      for (const volume of volumes)
+        sizes.push(await withTimeout(clock, deadline, (inner) => transport.measure(source.NodeID, volume, inner)));
       const totalBytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
       const local = manager();
-      const progress = (sentBytes: number) => moveProgress(local.view(), move.ID, sentBytes, totalBytes);
+      const progress = (ProgressBytes: number) =>
+        operationProgress(local.view(), move.ID, { ProgressBytes, TotalBytes: totalBytes });
       await withProgress(clock, local, progress, async (onBytes) => {
         const run = passesOf(move, totalBytes, signal, onBytes);
         let previousMs = Number.POSITIVE_INFINITY;
         for (let count = 0; count < MAX_LIVE_PASSES; count++) {
           const startedAt = clock.now();
-          for (const [at, volume] of Volumes.entries()) await run(volume, 'live', count === 0 ? sizes[at] : undefined);
+          for (const [at, volume] of volumes.entries()) await run(volume, 'live', count === 0 ? sizes[at] : undefined);
           const durationMs = clock.now() - startedAt;
           if (durationMs < SHORT_PASS_MS || durationMs > previousMs * MIN_SHRINKAGE) break;
           previousMs = durationMs;
@@ -110,14 +111,14 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
       });
       // A service may have been updated during the copy.
       await prepareTarget(move, signal);
-      return totalBytes;
+      return { TotalBytes: totalBytes };
     },
-    async finish(move, totalBytes, signal) {
-      const run = passesOf(move, totalBytes, signal);
+    async finish(move, signal) {
+      const run = passesOf(move, move.TotalBytes, signal);
       const receipts: string[] = [];
-      for (const volume of move.Spec.Volumes) {
+      for (const { Volume: volume } of move.Spec.Volumes) {
         await run(volume, 'final');
-        let result = await compare(move, volume, totalBytes, signal);
+        let result = await compare(move, volume, signal);
         // A file can change and keep its size and time, for example through a memory mapping.
         if ('difference' in result) {
           await run(volume, 'repair');
@@ -127,17 +128,7 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
         receipts.push(result.receipt);
       }
       await checkSource(move, signal);
-      return receipts;
-    },
-    swap({ ID: operationId, Spec: { Target, Volumes } }, receipts, signal) {
-      const volumes = Volumes.map((volume, at) => ({ volume, receipt: receipts[at] ?? '' }));
-      const deadline = { timeoutMs: SWAP_TIMEOUT_MS, what: `renaming the volumes on ${Target.Hostname}`, signal };
-      return withTimeout(clock, deadline, (inner) => transport.swap(Target.NodeID, { operationId, volumes }, inner));
-    },
-    async discard({ ID: operationId, Spec: { Target, Volumes } }, signal) {
-      const deadline = { timeoutMs: DISCARD_TIMEOUT_MS, what: `deleting the copy on ${Target.Hostname}`, signal };
-      for (const volume of Volumes)
-        await withTimeout(clock, deadline, (inner) => transport.discard(Target.NodeID, { operationId, volume }, inner));
+      return { Receipts: receipts };
     },
   };
 }

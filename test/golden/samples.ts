@@ -498,6 +498,20 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     },
     Internal: { Revision: 1 },
   },
+  volumeOperation: {
+    ID: 'operation1',
+    ...meta,
+    Spec: {
+      Source: { Kind: 'snapshot', Snapshots: [{ ID: '0123abcd', Path: '/data.tar', SizeBytes: 1 }] },
+      Target: { NodeID: 'node1' as NodeId, Hostname: 'host1' },
+      Stack: 'shop',
+      Volumes: [{ Volume: { Name: 'data', Labels: { a: 'b' } }, RecordID: 'record1' }],
+      HeldSlots: ['service1#1'],
+      MovedSlots: [{ ServiceID: 'service1' as ServiceId, Slot: 1 }],
+    },
+    Status: { Phase: 'swapping', PhaseStartedAt: 2, Receipts: ['1-1'], StoppedAt: 1 },
+    Internal: { Revision: 1, QuotaLock: 'quota 0 shop' },
+  },
   volumeHold: {
     ID: 'hold:restore1',
     ...meta,

@@ -11,5 +11,5 @@ test.each([
   const plan = { ...dataPlan, faultPhaseMs: 120_000, workload, faults: [], events: recoveryOfLostNode(crashAfterMs) };
   const { failure, counts } = await runScenario({ scenario: generateScenario(plan, crashAfterMs) });
   expect(failure).toBeUndefined();
-  expect(counts.get('branch volumeRestore complete')).toBe(1);
+  expect(counts.get('branch operation from snapshot complete')).toBe(1);
 });

@@ -49,17 +49,17 @@ test('a path that does not exist does not compile', () => {
 
 test('a misspelled request field does not compile', () => {
   const move = { Service: 'db', Node: 'node2' };
-  expect(v1('POST /moves', { body: { ...move, DryRun: true } }).body).toHaveProperty('DryRun');
+  expect(v1('POST /volume-operations/move', { body: { ...move, DryRun: true } }).body).toHaveProperty('DryRun');
   // @ts-expect-error: The field is in a literal.
-  v1('POST /moves', { body: { ...move, Dryrun: true } });
+  v1('POST /volume-operations/move', { body: { ...move, Dryrun: true } });
   const body = { ...move, Dryrun: true };
   // @ts-expect-error: The field is in a variable.
-  v1('POST /moves', { body });
+  v1('POST /volume-operations/move', { body });
   const nested = { Name: 'alice', Grants: [{ Role: 'viewer', Stak: 'shop' }] } as const;
   // @ts-expect-error: The field is nested.
   v1('POST /users', { body: nested });
   // @ts-expect-error: The body is missing.
-  v1('POST /moves', {});
+  v1('POST /volume-operations/move', {});
   // @ts-expect-error: The field is in the query.
   v1('DELETE /stacks/{name}', { name: 'shop', query: { plan: 'a', dryRun: true } });
   // @ts-expect-error: The handler reads the field.

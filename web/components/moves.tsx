@@ -5,52 +5,59 @@ import { useCluster } from '../data/cluster.ts';
 import { bytes, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { State } from '../data/states.ts';
-import type { DataReplica, MoveInfo, MovePlanInfo, MoveRequest, NodeSummary } from '../data/types.ts';
+import type { DataReplica, MovePlanInfo, MoveRequest, NodeSummary, VolumeOperationInfo } from '../data/types.ts';
 import { Ago, Badge, Card, Command, Failure, Notice, Table } from './basics.tsx';
 import { Select } from './fields.tsx';
 
-const MOVES = v1('GET /moves');
+const OPERATIONS = v1('GET /volume-operations');
 const ACTIVE_REFRESH_MS = 1_000;
 const REFRESH_MS = 5_000;
 
-const phases: Readonly<Record<MoveInfo['Phase'], State>> = {
-  copying: { tone: 'busy', label: 'Copying' },
+const phases: Readonly<Record<VolumeOperationInfo['Phase'], State>> = {
+  staging: { tone: 'busy', label: 'Copying' },
   stopping: { tone: 'busy', label: 'Stopping' },
   finishing: { tone: 'busy', label: 'Verifying' },
   swapping: { tone: 'busy', label: 'Renaming' },
+  initializing: { tone: 'busy', label: 'Initializing' },
+  loading: { tone: 'busy', label: 'Loading' },
+  restarting: { tone: 'busy', label: 'Restarting' },
+  resuming: { tone: 'busy', label: 'Restarting' },
+  reverting: { tone: 'warn', label: 'Reverting' },
   starting: { tone: 'busy', label: 'Starting' },
   complete: { tone: 'good', label: 'Complete' },
   failed: { tone: 'bad', label: 'Failed' },
 };
 
-const hasEnded = ({ Phase }: MoveInfo) => Phase === 'complete' || Phase === 'failed';
-const isCancelable = (move: MoveInfo) => !hasEnded(move) && move.Phase !== 'starting';
+const nouns = { node: 'move', snapshot: 'restore', dump: 'restore', upload: 'import' };
 
-function MoveTable({ moves }: { moves: MoveInfo[] }) {
+const hasEnded = ({ Phase }: VolumeOperationInfo) => Phase === 'complete' || Phase === 'failed';
+const isCancelable = (move: VolumeOperationInfo) => !hasEnded(move) && move.Phase !== 'starting';
+
+function OperationTable({ operations }: { operations: VolumeOperationInfo[] }) {
   const cancel = useMutation({
-    mutationFn: (id: string) => send(v1('POST /moves/{id}/cancel', { id })),
-    onSuccess: refresh(MOVES),
+    mutationFn: (id: string) => send(v1('POST /volume-operations/{id}/cancel', { id })),
+    onSuccess: refresh(OPERATIONS),
   });
-  const detailsOf = ({ Phase, Error: problem, SentBytes, TotalBytes }: MoveInfo) => {
+  const detailsOf = ({ Error: problem, ProgressBytes, TotalBytes }: VolumeOperationInfo) => {
     if (problem !== undefined) return sentence(problem);
-    return Phase === 'copying' && SentBytes > 0 ? `Sent ${bytes(SentBytes)} of about ${bytes(TotalBytes)}.` : '';
+    return ProgressBytes > 0 ? `Sent ${bytes(ProgressBytes)} of about ${bytes(TotalBytes)}.` : '';
   };
   return (
     <>
       <Table
-        rows={moves.toReversed()}
-        empty="No volumes have moved."
+        rows={operations.toReversed()}
+        empty="No data was moved, restored or imported."
         columns={{
-          Replica: ({ Replica }) => Replica,
-          Nodes: ({ Source, Target }) => `${Source} to ${Target}`,
+          Operation: ({ Kind, Replica, Volumes }) => `${nouns[Kind]} of ${Replica ?? Volumes.join(', ')}`,
+          Data: ({ Source, Target }) => `${Source} to ${Target}`,
           Started: ({ CreatedAt }) => <Ago time={CreatedAt} />,
           State: ({ Phase }) => <Badge {...phases[Phase]} />,
-          Details: (move) => <span className="muted">{detailsOf(move)}</span>,
-          Actions: (move) =>
-            isCancelable(move) &&
-            denial.operate(move.Stack) === undefined && (
-              <button type="button" className="quiet" onClick={() => cancel.mutate(move.ID)}>
-                Cancel the move
+          Details: (operation) => <span className="muted">{detailsOf(operation)}</span>,
+          Actions: (operation) =>
+            isCancelable(operation) &&
+            denial.operate(operation.Stack) === undefined && (
+              <button type="button" className="quiet" onClick={() => cancel.mutate(operation.ID)}>
+                Cancel the {nouns[operation.Kind]}
               </button>
             ),
         }}
@@ -60,24 +67,26 @@ function MoveTable({ moves }: { moves: MoveInfo[] }) {
   );
 }
 
-/** The moves of the last day. It renders nothing if there are none. */
-export function Moves() {
-  const { data = [] } = useApi(MOVES, { everyMs: REFRESH_MS });
+/** The moves, restores and imports of the last day. It renders nothing if there are none. */
+export function VolumeOperations() {
+  const { data = [] } = useApi(OPERATIONS, { everyMs: REFRESH_MS });
   if (data.length === 0) return null;
   return (
-    <Card title="Moves">
-      <MoveTable moves={data} />
+    <Card title="Moves, restores and imports">
+      <OperationTable operations={data} />
     </Card>
   );
 }
 
 /** Offers to move the data that a drain would leave behind. */
 export function MoveOffer({ node }: { node: NodeSummary }) {
-  const { data: all } = useApi(MOVES, { everyMs: ACTIVE_REFRESH_MS });
+  const { data: all } = useApi(OPERATIONS, { everyMs: ACTIVE_REFRESH_MS });
   // The moves that had ended before the dialog was opened are on the page of the volumes.
   const [earlier, setEarlier] = useState<readonly string[]>();
   if (all !== undefined && earlier === undefined) setEarlier(all.filter(hasEnded).map(({ ID }) => ID));
-  const moves = (all ?? []).filter(({ ID, Source }) => Source === node.Name && !earlier?.includes(ID));
+  const moves = (all ?? []).filter(
+    ({ ID, Kind, Source }) => Kind === 'node' && Source === node.Name && !earlier?.includes(ID),
+  );
   const { data: replicas = [], error } = useApi(v1('GET /nodes/{id}/data-replicas', { id: node.ID }), {
     everyMs: REFRESH_MS,
     version: moves.map(({ Phase }) => Phase).join(),
@@ -93,7 +102,7 @@ export function MoveOffer({ node }: { node: NodeSummary }) {
         </Notice>
       )}
       {remaining.length > 0 && <MoveForm source={node} replicas={remaining} />}
-      {moves.length > 0 && <MoveTable moves={moves} />}
+      {moves.length > 0 && <OperationTable operations={moves} />}
       <h3>Effect of the drain</h3>
     </div>
   );
@@ -106,8 +115,8 @@ function MoveForm({ source, replicas }: { source: NodeSummary; replicas: readonl
   const [replicaName, setReplicaName] = useState('');
   const [targetId, setTargetId] = useState('');
   const start = useMutation({
-    mutationFn: (request: MoveRequest) => send(v1('POST /moves', { body: request })),
-    onSuccess: refresh(MOVES),
+    mutationFn: (request: MoveRequest) => send(v1('POST /volume-operations/move', { body: request })),
+    onSuccess: refresh(OPERATIONS),
   });
   const replica = replicas.find(({ Name }) => Name === replicaName) ?? replicas[0];
   const target = targets.find(({ ID }) => ID === targetId) ?? targets[0];

@@ -3,7 +3,7 @@ import { Action, Confirm } from '../components/action.tsx';
 import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';
 import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, useParam } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
-import { Moves } from '../components/moves.tsx';
+import { VolumeOperations } from '../components/moves.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
 import { get, messageOf, refresh, remove, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
@@ -204,7 +204,7 @@ export function Volumes() {
           />
         </Card>
       )}
-      <Moves />
+      <VolumeOperations />
       {(backups.length > 0 || rows.length > 0) && <Backups />}
     </Page>
   );

@@ -2,7 +2,7 @@
  * The rules for snapshots, restores and moves. What a request acts on is known only once it has been planned, so the handlers call
  * these functions. `permissions` is undefined for a caller with full access.
  */
-import { type MovePlan, type RestorePlan, stackOf, visibleView } from '../../control/index.ts';
+import { type OperationPlan, stackOf, visibleView } from '../../control/index.ts';
 import {
   type BackupSnapshot,
   isHostPath,
@@ -20,14 +20,14 @@ import type { Guard } from './rule-context.ts';
 import { check, checkService, operateService, requireOperator } from './write-rules.ts';
 
 /** The gate checks the grants again after a rule, so a rule reads the body. A slow one then cannot outlast a revocation. */
-export const startRestore: Guard = async (context) => {
+export const startOperation: Guard = async (context) => {
   requireOperator(context);
   await context.exchange.readBody(MAX_SPEC_BYTES);
   return undefined;
 };
 
 export const startBackup: Guard = async (context) => {
-  await startRestore(context);
+  await startOperation(context);
   return operateService(context);
 };
 
@@ -53,20 +53,27 @@ export function authorizeSnapshot(view: View, permissions: Permissions | undefin
 }
 
 /**
- * Requires the right to change every service that a restore stops, and to mount every volume that it writes. Returns the plan with the
+ * Requires the right to change every service that an operation stops, and to mount every volume that it writes. Returns the plan with the
  * claims that the node must check, because managers do not know who owns a volume that already exists.
  */
-export function authorizeRestore(view: View, permissions: Permissions | undefined, plan: RestorePlan): RestorePlan {
+export function authorizeOperation<Plan extends OperationPlan>(
+  view: View,
+  permissions: Permissions | undefined,
+  plan: Plan,
+): Plan {
   if (permissions === undefined || permissions.isAdmin) return plan;
+  const isMove = plan.spec.Source.Kind === 'node';
   // Administrators drain the managers to keep operators off them, and a restore needs no task on its node.
   const { Availability = 'active' } = plan.node.Spec;
-  if (Availability !== 'active')
+  if (!isMove && Availability !== 'active')
     throw denied(
-      `restoring to ${plan.spec.Hostname} requires the admin role, because its availability is ${Availability}; choose another node with --node`,
+      `restoring to ${plan.spec.Target.Hostname} requires the admin role, because its availability is ${Availability}; choose another node with --node`,
     );
-  const claim = (volume: VolumeReference) => claimVolume(permissions, plan.spec.Stack, volume, 'restoring to');
-  const Volumes = plan.spec.Volumes.map((one) => ({ ...one, Volume: claim(one.Volume) }));
+  // A move takes along the volumes of other services, so this check precedes any error that names a volume.
   checkUsers(view, permissions, plan.services);
+  const action = isMove ? 'moving' : 'restoring to';
+  const claim = (volume: VolumeReference) => claimVolume(permissions, plan.spec.Stack, volume, action);
+  const Volumes = plan.spec.Volumes.map((one) => ({ ...one, Volume: claim(one.Volume) }));
   return { ...plan, spec: { ...plan.spec, Volumes } };
 }
 
@@ -94,14 +101,6 @@ export function authorizeImport(
     throw denied(
       `importing to ${name} requires the operator role for its stack; name the stack of a new volume with --stack`,
     );
-}
-
-/** Like `authorizeRestore`, for a move. */
-export function authorizeMove(view: View, permissions: Permissions | undefined, plan: MovePlan): MovePlan {
-  if (permissions === undefined || permissions.isAdmin) return plan;
-  checkUsers(view, permissions, plan.services);
-  const Volumes = plan.spec.Volumes.map((volume) => claimVolume(permissions, plan.spec.Stack, volume, 'moving'));
-  return { ...plan, spec: { ...plan.spec, Volumes } };
 }
 
 /**

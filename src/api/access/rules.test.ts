@@ -38,8 +38,8 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (resource === 'volumeRecord' || resource === 'imageUpload' || resource === 'registryLogin')
     return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'backupRecord') return 'viewer';
-  if (resource === 'snapshot' || resource === 'volumeRestore') return 'operator';
-  if (resource === 'volumeMove') return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
+  if (resource === 'snapshot') return 'operator';
+  if (resource === 'volumeOperation') return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
   const readable = [
     ...stackKinds,
     'system',

@@ -163,12 +163,12 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     dryRun: DryRun || undefined,
   }),
   'POST /nodes/{id}/recovery': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
-  'POST /restores': ({ Snapshots, DryRun }) => ({
+  'POST /volume-operations/restore': ({ Snapshots, DryRun }) => ({
     snapshots: Snapshots?.join(','),
     dryRun: DryRun || undefined,
   }),
-  'POST /restores/{id}/cancel': parameters('force'),
-  'POST /moves': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
+  'POST /volume-operations/{id}/cancel': parameters('force'),
+  'POST /volume-operations/move': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
 };
 
 const byEndpoint: Readonly<Record<string, Describe>> = {

@@ -32,7 +32,7 @@ async function runVolume(body: object, ...words: readonly string[]) {
 test('a detached move submits its plan, prints its ID and does not wait', async () => {
   const plan = { ID: 'm1', Source: 'a', Target: 'b', Volumes: [{ Name: 'data' }], Replicas: ['db.1'], Warnings: [] };
   const { requests, output } = await runVolume(plan, 'move', 'db', 'b', '--detach');
-  expect(requests).toEqual(['POST /ruche/v1/moves', 'POST /ruche/v1/moves']);
+  expect(requests).toEqual(['POST /ruche/v1/volume-operations/move', 'POST /ruche/v1/volume-operations/move']);
   expect(output).toContain('Started move m1.');
 });
 

@@ -3,7 +3,8 @@ import { withConnection } from '../connection.ts';
 import { collect, quietOption } from '../options.ts';
 import { backUp } from './backup.ts';
 import { listVolumes } from './list.ts';
-import { listMoves, move } from './move.ts';
+import { move } from './move.ts';
+import { listOperations } from './operation.ts';
 import { discardVolumes, inspectVolumes } from './records.ts';
 import { listSnapshots, restore } from './restore.ts';
 import { exportVolume, importVolume } from './transfer.ts';
@@ -50,10 +51,10 @@ export function registerVolume(program: Command): void {
     .addOption(new Option('--json').hideHelp())
     .action(move);
   withConnection(volume.command('history'))
-    .description('Show the moves of the last day, including those in progress')
+    .description('Show the moves, restores and imports of the last day, including those in progress')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
-    .action(listMoves);
+    .action(listOperations);
   withConnection(volume.command('backup [service]'))
     .description('Back up a service now')
     .option('--files', 'Copy the files, even if the service has a backup command')

@@ -15,9 +15,9 @@ export const volumeCliError = defineErrors({
     kind: 'internal',
     message: ({ advice }: { advice: string }) => `the repository is damaged, and new snapshots may be too; ${advice}`,
   },
-  'volume-restore-failed': {
+  'volume-operation-unsuccessful': {
     kind: 'internal',
-    message: ({ operation, reason }: { operation: string; reason: string }) => `the ${operation} has failed: ${reason}`,
+    message: ({ noun, reason }: { noun: string; reason: string }) => `the ${noun} has failed: ${reason}`,
   },
   'recovery-incomplete': {
     kind: 'conflict',
@@ -27,10 +27,6 @@ export const volumeCliError = defineErrors({
   'volume-transfer-failed': {
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) => `${path}: ${reason}; nothing was changed`,
-  },
-  'volume-move-failed': {
-    kind: 'internal',
-    message: ({ reason }: { reason: string }) => `the move has failed: ${reason}`,
   },
   'volume-list-incomplete': {
     kind: 'unavailable',

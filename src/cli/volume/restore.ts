@@ -1,25 +1,17 @@
 import { existsSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes, formatList } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
-import {
-  type RestoreInfo,
-  type RestorePlanInfo,
-  type RestoreRequest,
-  type VolumeRecordInfo,
-  v1,
-} from '../../contract/index.ts';
+import { type RestorePlanInfo, type RestoreRequest, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { cancelOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
-import { formatUtcTime, printable, printJson, printNote, printPlain, printTable, writeError } from '../output.ts';
-import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { formatUtcTime, printJson, printNote, printPlain, printTable, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { usersOf } from './backup.ts';
-import { usageError, volumeCliError } from './errors.ts';
-import { progressPrinter, shortId } from './output.ts';
+import { usageError } from './errors.ts';
+import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
+import { shortId } from './output.ts';
 
 interface RestoreFlags extends ConnectionOptions {
   readonly snapshot?: readonly string[];
@@ -35,7 +27,7 @@ interface RestoreFlags extends ConnectionOptions {
 
 export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  if (flags.cancel !== undefined) return printPlain(await cancel(daemon, flags.cancel, flags.yes === true));
+  if (flags.cancel !== undefined) return printPlain(await cancelOperation(daemon, flags.cancel, flags.yes === true));
   const hasRestoreOption =
     (flags.node ?? flags.as ?? flags.volume ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined;
   if (hasRestoreOption && flags.snapshot === undefined)
@@ -152,7 +144,7 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
       ...(flags.volume !== undefined && { Volumes: flags.volume }),
       ...options,
     };
-    return fetchApi(daemon, v1('POST /restores', { body }), { timeoutMs: 0 });
+    return fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
   };
   const plan = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
   printPlain(...describePlan(plan, snapshots));
@@ -160,30 +152,9 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
   if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
 
   const { ID = '' } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
-  await awaitRestore(daemon, ID, 'restore');
-}
-
-/** Follows a restore or an import to its end, and prints the result. Ctrl-C cancels it. */
-export async function awaitRestore(
-  daemon: DaemonAddress,
-  id: string,
-  operation: 'restore' | 'import',
-  print: (line: string) => void = printPlain,
-): Promise<void> {
-  printNote(`Started ${operation} ${id}`);
-  const result = await cancelOnInterrupt(
-    () => cancel(daemon, id, false),
-    () => follow(daemon, id),
+  await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target }) =>
+    printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`),
   );
-  if (result.Phase === 'failed')
-    throw volumeCliError('volume-restore-failed', { operation, reason: printable(result.Error ?? '') });
-  print(
-    `${operation === 'import' ? 'Imported' : 'Restored'} ${describeVolumes(result.Volumes)} on ${result.Hostname}.`,
-  );
-  if (result.KeptVolumes.length > 0)
-    printPlain(
-      `The replaced data is in ${describeVolumes(result.KeptVolumes)} on that node, until you delete it with "ruche volume rm".`,
-    );
 }
 
 function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[]): string[] {
@@ -208,33 +179,4 @@ function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[
     return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot)}.`;
   });
   return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
-}
-
-async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
-  const report = progressPrinter();
-  for (;;) {
-    const status = await retryDuringOutage('restore', () => fetchApi(daemon, v1('GET /restores/{id}', { id })));
-    const { Phase, ProgressBytes, TotalBytes, Error: problem } = status;
-    if (Phase === 'complete' || Phase === 'failed') return status;
-    const percent = Math.floor((100 * ProgressBytes) / Math.max(1, TotalBytes));
-    const steps = {
-      staging: `Reading and verifying: ${percent}%`,
-      stopping: 'Stopping the tasks',
-      swapping: 'Replacing the data',
-      starting: 'Waiting for the tasks to start',
-      loading: `Loading the dump: ${percent}%`,
-      restarting: 'Restarting the task',
-      resuming: 'Restarting the task',
-      reverting: 'Putting the previous data back',
-    };
-    report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
-    await sleep(POLL_MS);
-  }
-}
-
-async function cancel(daemon: DaemonAddress, id: string, isForced: boolean): Promise<string> {
-  const request = v1('POST /restores/{id}/cancel', { id, query: { force: isForced } });
-  const { Phase, Error: reason } = await fetchApi(daemon, request);
-  if (Phase === 'reverting') return `Restore ${id} is canceled. The tasks start once the previous data is back.`;
-  return `Restore ${id} has ended: ${reason}.`;
 }

@@ -1,6 +1,6 @@
 /** Implements `ruche volume import` and `ruche volume export`. */
 import { clientError, type DaemonAddress, fetchApi, openDownload, putBytes } from '../../client/index.ts';
-import { type RestoreInfo, type TransferPlan, type V1Request, v1 } from '../../contract/index.ts';
+import { type TransferPlan, type V1Request, type VolumeOperationInfo, v1 } from '../../contract/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -8,8 +8,8 @@ import { printNote, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { checkDestination, saveExport } from './export-destination.ts';
 import { type ImportSource, openDirectory, openImportSource } from './import-source.ts';
+import { awaitOperation, START_OPTIONS } from './operation.ts';
 import { withByteProgress } from './output.ts';
-import { awaitRestore } from './restore.ts';
 
 const planOptions = { timeoutMs: 0 };
 
@@ -23,13 +23,13 @@ interface TransferFlags extends ConnectionOptions {
 export async function importVolume(name: string, path: string, flags: TransferFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const volume = { name, node: flags.node, stack: flags.stack };
-  const plan = await fetchApi(daemon, v1('GET /volume-import/plan', { query: volume }), planOptions);
+  const plan = await fetchApi(daemon, v1('GET /volume-operations/import/plan', { query: volume }), START_OPTIONS);
   printNote(`Reading ${path === '-' ? 'the standard input' : path}`);
   const source = await openImportSource(path);
   if (!(await confirmPlan(plan, source.warning, flags))) return;
   const query = { ...volume, ...confirmationOf(plan), size: source.sizeBytes };
-  const { ID } = await upload(daemon, v1('PUT /volume-import', { query }), source);
-  await awaitRestore(daemon, ID, 'import');
+  const { ID } = await upload(daemon, v1('PUT /volume-operations/import', { query }), source);
+  await awaitOperation(daemon, 'import', ID, ({ Target }) => printPlain(`Imported volume ${name} on ${Target}.`));
 }
 
 /** Creates a volume from a directory of a project. The manager refuses if that would replace data. */
@@ -42,18 +42,18 @@ export async function importNewVolume(
   const source = openDirectory(path, '.git');
   const { ID } = await upload(
     daemon,
-    v1('PUT /volume-import', { query: { ...volume, size: source.sizeBytes } }),
+    v1('PUT /volume-operations/import', { query: { ...volume, size: source.sizeBytes } }),
     source,
   );
-  await awaitRestore(daemon, ID, 'import', printNote);
+  await awaitOperation(daemon, 'import', ID, ({ Target }) => printNote(`Imported volume ${volume.name} on ${Target}.`));
 }
 
 /** A source that fails cuts the request off, as Ctrl-C does, and the manager then discards what it has received. */
 async function upload(
   daemon: DaemonAddress,
-  request: V1Request<RestoreInfo>,
+  request: V1Request<VolumeOperationInfo>,
   source: ImportSource,
-): Promise<RestoreInfo> {
+): Promise<VolumeOperationInfo> {
   const ended = new AbortController();
   async function* archive() {
     try {

@@ -405,6 +405,8 @@ function preconditionKey(precondition: Precondition): string {
       return `port ${precondition.port} ${precondition.mode} ${precondition.exceptId ?? ''}`;
     case 'hostFree':
       return `host ${precondition.host}${precondition.path} ${precondition.stack} ${precondition.exceptId ?? ''}`;
+    case 'locksFree':
+      return `locks ${precondition.locks}`;
     case 'networkFree':
       return `network ${precondition.subnets} ${precondition.vxlanIds} ${precondition.isIngress}`;
     default:

@@ -1,6 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import type { BackupStatus } from '../../contract/index.ts';
-import { describeRecordProblem, findRepository } from '../../control/index.ts';
+import { describeRecordProblem, findRepository, listOperations } from '../../control/index.ts';
 import type { VolumeRecord } from '../../model/index.ts';
 import { backupStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
@@ -45,11 +45,12 @@ export function volumeBackupMetrics(view: View, now: Instant): Metric[] {
   ];
 }
 
-/** Returns the number of moves in each phase. A move that has ended counts for a day. */
-export function volumeMoveMetric(view: View): Metric {
-  const byPhase = Map.groupBy(view.list('volumeMove'), ({ Status }) => Status.Phase);
-  const samples = Array.from(byPhase, ([phase, moves]) => ({ labels: { phase }, value: moves.length }));
-  return gauge('ruche_volume_moves', 'Number of volume moves that are in progress or have ended within a day', samples);
+/** Returns the number of moves, restores and imports in each phase. One that has ended counts for a day. */
+export function volumeOperationMetric(view: View): Metric {
+  const labels = listOperations(view).map(({ Spec, Status }) => ({ source: Spec.Source.Kind, phase: Status.Phase }));
+  const groups = Map.groupBy(labels, ({ source, phase }) => `${source} ${phase}`);
+  const samples = Array.from(groups.values(), (group) => ({ labels: { ...group[0] }, value: group.length }));
+  return gauge('ruche_volume_operations', 'Number of moves, restores and imports within the last day', samples);
 }
 
 /** Returns whether the data of each volume is lost, or out of reach on a node that is down. */

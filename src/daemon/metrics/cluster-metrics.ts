@@ -2,7 +2,7 @@ import { addressUsage } from '../../control/index.ts';
 import type { ManagerStats } from '../../manager/index.ts';
 import { conditionsOf, nameOf, unreachablePeersOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { volumeBackupMetrics, volumeDataMetric, volumeMoveMetric } from './backup-metrics.ts';
+import { volumeBackupMetrics, volumeDataMetric, volumeOperationMetric } from './backup-metrics.ts';
 import { imageMetrics } from './image-metrics.ts';
 import { certificateMetrics, routeMetric } from './ingress-metrics.ts';
 import { byNodeState, byTaskState, counter, durations, gauge } from './metric.ts';
@@ -38,7 +38,7 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     ...imageMetrics(manager.view()),
     ...notificationMetrics(manager.view()),
     ...volumeBackupMetrics(manager.view(), manager.storeNow()),
-    volumeMoveMetric(manager.view()),
+    volumeOperationMetric(manager.view()),
     gauge(
       'ruche_history_gaps',
       "Number of periods that are missing from this manager's history",

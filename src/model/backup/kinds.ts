@@ -1,11 +1,9 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
-import type { NodeId, ServiceId } from '../ids.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { VolumeRecord } from '../volume/volume-record.ts';
-import type { VolumeReference } from '../volume/volume-reference.ts';
 
 export const BACKUP_REPOSITORY_ID = 'backup-repository';
 
@@ -156,113 +154,4 @@ export interface BackupSnapshot {
   /** The snapshot's only file. */
   readonly Path: string;
   readonly SizeBytes: number;
-}
-
-/**
- * `staging` unpacks and verifies the snapshots beside the volumes while the tasks still run. `stopping` waits for the held tasks.
- * `swapping` puts the new data in place. Nothing that a task can see changes before that phase.
- *
- * For a dump, that new data is an empty volume, and the phases of `DumpPhase` follow.
- *
- * In `monitoring`, the data is in place and the tasks are released. The restore only waits to see whether they become stable.
- */
-export type RestorePhase = 'staging' | 'stopping' | 'swapping' | DumpPhase | 'monitoring' | 'complete' | 'failed';
-
-/**
- * `starting` waits for the replica's task, and `loading` runs the command in it. `restarting` stops that task, because it may have cached
- * the empty state, and `resuming` waits for the next one. If any of them fails, `reverting` puts the previous data back.
- */
-const dumpPhases = ['starting', 'loading', 'restarting', 'resuming', 'reverting'] as const;
-export type DumpPhase = (typeof dumpPhases)[number];
-
-export function isDumpPhase(phase: RestorePhase): phase is DumpPhase {
-  return dumpPhases.some((each) => each === phase);
-}
-
-/** A dump, and the replica that loads it. */
-export interface RestoredDump {
-  readonly Snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
-  readonly ServiceID: ServiceId;
-  readonly Slot: number;
-  /** The command was authorized for the task template with this version, and it runs in no other. */
-  readonly SpecVersion: number;
-  readonly Command: string;
-}
-
-/** A restore of one or more volumes on one node. The leader deletes it a day after it has ended. */
-export interface VolumeRestore extends Meta {
-  readonly ID: string;
-  readonly Spec: {
-    readonly NodeID: NodeId;
-    readonly Hostname: string;
-    readonly Stack?: string;
-    readonly Volumes: ReadonlyArray<{
-      readonly Volume: VolumeReference;
-      /** The record that the snapshot was taken of, unless it is restored under another name. */
-      readonly RecordID?: string;
-      /** It is absent in an import, whose archive a client uploads, and for the empty volumes that a dump is loaded into. */
-      readonly Snapshot?: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
-    }>;
-    readonly Dump?: RestoredDump;
-    /** The keys of the slots whose tasks stop for the swap. */
-    readonly HeldSlots: readonly string[];
-    /** The slots that start on the node afterward, wherever they ran before. */
-    readonly MovedSlots: ReadonlyArray<{ readonly ServiceID: ServiceId; readonly Slot: number }>;
-  };
-  readonly Status: {
-    readonly Phase: RestorePhase;
-    /** Why the restore has failed, or why its current phase is being repeated. */
-    readonly Error?: string;
-    /** The bytes that the node has received. It receives each snapshot twice: to unpack it, and to verify the result. */
-    readonly ProgressBytes?: number;
-    /** An import fails at this store time, unless the manager that receives its archive extends it. */
-    readonly UploadDeadline?: Instant;
-    /** What the node has returned for each volume, to recognize its staged data. */
-    readonly Receipts?: readonly string[];
-    /** The volumes that have the replaced data. */
-    readonly KeptVolumes?: readonly string[];
-    /** The other services of the stack that worked before a dump stopped them. They must work again afterward. */
-    readonly Clients?: readonly ServiceId[];
-    /** When the current `DumpPhase`, or `monitoring`, began. */
-    readonly PhaseStartedAt?: Instant;
-    /** The container that loads the dump. */
-    readonly ContainerID?: string;
-    /** The command may have run. It is never repeated, because it could load rows twice. */
-    readonly HasLoadStarted?: true;
-    /** The volume records as they were before the swap, until the dump is loaded. */
-    readonly FormerRecords?: readonly VolumeRecord[];
-    /** Why the restore is reverting. */
-    readonly Failure?: string;
-    /** Whether staged data may remain on the node. */
-    readonly NeedsCleanup?: boolean;
-    readonly FinishedAt?: Instant;
-  };
-  readonly Internal: InternalMeta;
-}
-
-export const volumeRestoreKind: Kind<VolumeRestore> = {
-  level: LEVEL_0_4,
-  features: ({ Status }) =>
-    Status.Phase === 'monitoring' ? [{ name: 'the monitoring of a restore', level: LEVEL_0_5 }] : [],
-  indexes: {},
-};
-
-export function isImport({ Volumes, Dump }: VolumeRestore['Spec']): boolean {
-  return Dump === undefined && Volumes.some(({ Snapshot }) => Snapshot === undefined);
-}
-
-/** Reports whether a restore still needs the backup repository. */
-export function isReadingSnapshots({ Spec, Status }: VolumeRestore): boolean {
-  if (Spec.Dump !== undefined) return ['staging', 'stopping', 'swapping', 'starting', 'loading'].includes(Status.Phase);
-  return Status.Phase === 'staging' && !isImport(Spec);
-}
-
-/** Returns `restore ID` or `import ID`. */
-export function nameOfRestore({ ID, Spec }: VolumeRestore): string {
-  return `${isImport(Spec) ? 'import' : 'restore'} ${ID}`;
-}
-
-/** Reports whether a restore has finished with the data. One that only monitors the tasks must not hold up another attempt. */
-export function isRestoreFinished({ Status: { Phase } }: VolumeRestore): boolean {
-  return Phase === 'monitoring' || Phase === 'complete' || Phase === 'failed';
 }

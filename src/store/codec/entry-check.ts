@@ -20,6 +20,7 @@ const preconditionSchemas = byKind({
   nameFree: Type.Object({ table: anyTable, name: Type.String() }),
   portFree: Type.Object({ table: anyTable, port: Type.String() }),
   hostFree: Type.Object({ table: anyTable, host: Type.String(), path: Type.String(), stack: Type.String() }),
+  locksFree: Type.Object({ table: Type.Literal('volumeOperation'), locks: Type.Array(Type.String()) }),
   networkFree: Type.Object({
     table: Type.Literal('network'),
     subnets: Type.Array(Type.String()),

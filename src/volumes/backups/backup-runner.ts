@@ -1,5 +1,6 @@
 import { type Clock, messageOf, Semaphore, sleep } from '../../base/index.ts';
 import {
+  activeOperations,
   type BackupIo,
   type BackupResult,
   type BackupTarget,
@@ -145,7 +146,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     const isBusy = () =>
       this.#running > 0 ||
       this.#maintenance !== undefined ||
-      [...manager().view().list('volumeRestore')].some(isReadingSnapshots);
+      activeOperations(manager().view()).some(isReadingSnapshots);
     while (!signal.aborted && isBusy()) await sleep(clock, IDLE_POLL_MS, signal);
     signal.throwIfAborted();
     const work = run(repositoryAccess(manager().view()));

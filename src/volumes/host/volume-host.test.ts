@@ -9,11 +9,13 @@ import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { succeed, waitFor } from '../../../test/support/command.ts';
 import { buildArchive, inChunks, member } from '../../../test/support/images/archive.ts';
 import { skipUnless } from '../../../test/support/skip.ts';
+import type { StepInput } from '../../control/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
-import { type ContainerId, type NodeId, STACK_LABEL, VOLUME_CLAIM_LABEL, type VolumeMove } from '../../model/index.ts';
+import { type ContainerId, type NodeId, STACK_LABEL, VOLUME_CLAIM_LABEL } from '../../model/index.ts';
 import { Store } from '../../store/index.ts';
+import type { Restic } from '../backups/restic.ts';
 import type { ManagerPort } from '../manager-port.ts';
-import { moveRunner } from '../move-runner.ts';
+import { operationRunner } from '../operation-runner.ts';
 import { resultOf } from '../streams.ts';
 import { PAUSE_LEASE_MS, type SyncPass, type VolumeRequest } from '../transport/operations.ts';
 import { VolumeTransport } from '../transport/transport.ts';
@@ -291,15 +293,17 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       openTunnel: () => expect.unreachable(),
     });
     // The clock stands still, so no progress is stored.
-    const io = moveRunner({
+    const io = operationRunner({
       clock: source.clock,
       manager: () => ({ view: () => new Store() }) as unknown as ManagerPort,
       transport,
+      restic: {} as Restic,
     });
     const move = {
       ID: 'op',
-      Spec: { Source: end, Target: end, Volumes: [volume], HeldSlots: [] },
-    } as unknown as VolumeMove;
+      Spec: { Source: { Kind: 'node', ...end }, Target: end, Volumes: [{ Volume: volume }], HeldSlots: [] },
+      TotalBytes: 0,
+    } as unknown as StepInput;
     const inVolume = (host: typeof source, script: string) =>
       succeed('sh', ['-ec', `cd "$1"; ${script}`, 'sh', host.pathOf(volume.Name)]);
     return { source, target, transport, passes, io, move, inVolume };
@@ -318,10 +322,10 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       `echo two > same; touch -d 2001-02-03 same; rm b gone; echo 2 > b; cp -p c e; mv e c; rm -r dir; ln -s / dir
       truncate -s 0 zeroed; truncate -s 1M zeroed; mknod device c 1 3; chown 7:8 .`,
     );
-    await expect(io.finish(move, 0, never)).rejects.toThrow('container db still uses volume shop_data');
+    await expect(io.finish(move, never)).rejects.toThrow('container db still uses volume shop_data');
     source.State.Running = false;
-    expect(await io.swap(move, await io.finish(move, 0, never), never)).toEqual({
-      keptVolumes: ['shop_data-before-op'],
+    expect(await io.swap({ ...move, ...(await io.finish(move, never)) }, never)).toEqual({
+      KeptVolumes: ['shop_data-before-op'],
     });
     const describeFiles = "find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort; find . -type f | sort | xargs cksum";
     expect(await inVolume(target, describeFiles)).toBe(await inVolume(source, describeFiles));
@@ -340,7 +344,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
     await inVolume(source, `${name}; echo one > "$name"; touch -d 2001-02-03 "$name"; ln old hard; ln -s / link`);
     await io.copy(move, never);
     await inVolume(source, `${name}; ${change}`);
-    await io.swap(move, await io.finish(move, 0, never), never);
+    await io.swap({ ...move, ...(await io.finish(move, never)) }, never);
     expect(passes.filter((pass) => pass !== 'live')).toEqual(expected);
     expect(await inVolume(target, 'cat a*')).toBe(await inVolume(source, 'cat a*'));
   });
@@ -348,7 +352,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
   test('does not send the holes of a sparse file', async () => {
     const { source, transport, move, inVolume } = await connect();
     await inVolume(source, 'truncate -s 32M sparse');
-    const { NodeID } = move.Spec.Source;
+    const { NodeID } = move.Spec.Target;
     let sentBytes = 0;
     const count = (bytes: number) => {
       sentBytes += bytes;
@@ -362,13 +366,13 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
     const { source, target, io, move, inVolume } = await connect();
     await inVolume(source, "setfattr -n user.rsync.%stat -v '100600 0,0 7:8' old");
     await io.copy(move, never);
-    await io.swap(move, await io.finish(move, 0, never), never);
+    await io.swap({ ...move, ...(await io.finish(move, never)) }, never);
     expect(await inVolume(target, 'getfattr --only-values -n user.rsync.%stat old')).toBe('100600 0,0 7:8');
   });
 
   test('fails if the staged volume was removed, or if the source does not exist', async () => {
     const { source, io, move } = await connect();
-    await expect(io.finish(move, 0, never)).rejects.toThrow('volume shop_data-staged-op does not exist');
+    await expect(io.finish(move, never)).rejects.toThrow('volume shop_data-staged-op does not exist');
     await source.engines.volumes.remove(volume.Name);
     await expect(io.copy(move, never)).rejects.toThrow('volume shop_data does not exist');
   });

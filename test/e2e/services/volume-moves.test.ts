@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { MoveInfo, MovePlanInfo } from '../../../src/contract/index.ts';
+import type { MovePlanInfo, VolumeOperationInfo } from '../../../src/contract/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import { apiCall } from '../../support/api-call.ts';
 import { commandsOn, DESCRIBE_VOLUME, FILL_VOLUME } from '../../support/backups.ts';
@@ -17,7 +17,7 @@ import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
 import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
 import { inSoakTier, isSoak } from '../../support/tier.ts';
 
-const PHASES = ['copying', 'stopping', 'finishing', 'swapping', 'starting'] as const;
+const PHASES = ['staging', 'stopping', 'finishing', 'swapping', 'starting'] as const;
 const WAIT_MS = 180_000;
 
 describe('volume moves', () => {
@@ -65,9 +65,9 @@ describe('volume moves', () => {
     }
 
     /** Returns the state of a move, or `undefined` while there is no leader. */
-    async function readMove(id: string): Promise<MoveInfo | undefined> {
-      const { status, body } = await apiCall(swarm.socketOf(client), 'GET', `/ruche/v1/moves/${id}`);
-      return status === 200 ? (body as MoveInfo) : undefined;
+    async function readMove(id: string): Promise<VolumeOperationInfo | undefined> {
+      const { status, body } = await apiCall(swarm.socketOf(client), 'GET', `/ruche/v1/volume-operations/${id}`);
+      return status === 200 ? (body as VolumeOperationInfo) : undefined;
     }
 
     /** Runs a move, and kills a host with its containers when the move reaches a phase. Returns the phase that was seen. */
@@ -85,7 +85,7 @@ describe('volume moves', () => {
       await waitFor('a row is committed', async () => committed.length > before, WAIT_MS);
 
       const body = { Service: 'db', Node: target, Confirmed: true };
-      const started = await apiCall(swarm.socketOf(client), 'POST', '/ruche/v1/moves', body);
+      const started = await apiCall(swarm.socketOf(client), 'POST', '/ruche/v1/volume-operations/move', body);
       const { ID = expect.unreachable(JSON.stringify(started.body)) } = started.body as MovePlanInfo;
       const earlier: readonly string[] = PHASES.slice(0, PHASES.indexOf(phase));
       let seen = await readMove(ID);

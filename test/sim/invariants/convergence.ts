@@ -1,4 +1,4 @@
-import { promotionTime, WAITING_MESSAGE } from '../../../src/control/index.ts';
+import { activeOperations, promotionTime, WAITING_MESSAGE } from '../../../src/control/index.ts';
 import { subscribedNetworks } from '../../../src/manager/index.ts';
 import {
   compareStates,
@@ -49,6 +49,9 @@ export function convergence(world: World): string | undefined {
   if (level !== supportedLevel) return `the feature level is ${level}, but all nodes support ${supportedLevel}`;
   for (const { Spec, Deployment } of view.list('stack'))
     if (Deployment.Phase !== 'ended') return `stack ${Spec.Name} is still deployed: ${JSON.stringify(Deployment)}`;
+  const [operation] = activeOperations(view);
+  if (operation !== undefined) return `volume operation ${operation.ID} is still ${operation.Status.Phase}`;
+  if (view.count('volumeHold') > view.count('recovery')) return 'a hold has outlived its operation';
   for (const service of view.list('service')) {
     const problem = findServiceProblem(view, service);
     if (problem !== undefined) return `service ${service.Spec.Name}: ${problem}`;

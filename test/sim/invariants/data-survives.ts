@@ -1,5 +1,5 @@
-import { isLoadingDump } from '../../../src/control/index.ts';
-import { isRestoreFinished, taskIdOf } from '../../../src/model/index.ts';
+import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
+import { taskIdOf } from '../../../src/model/index.ts';
 import { LEDGER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
@@ -29,23 +29,17 @@ export const dataSurvives: Invariant = {
           world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
       },
       onCommit: ({ changes }) => {
-        for (const { table, before, after } of changes) {
-          if (
-            table !== 'volumeRestore' ||
-            after?.Spec.Dump === undefined ||
-            before?.Status.Phase === after.Status.Phase
-          )
-            continue;
-          world.count(`branch dump ${after.Status.Phase}`);
-          // The clients are released when the replica has resumed, whether or not the restore then monitors them.
-          if (before?.Status.Phase !== 'resuming' || !isRestoreFinished(after) || after.Status.Phase === 'failed')
-            continue;
-          const { entries = [] } = snapshots[Number(after.Spec.Dump.Snapshot.ID)] ?? {};
-          for (const { Volume } of after.Spec.Volumes) acknowledged.set(Volume.Name, entries);
+        for (const { before, after } of changes.flatMap((changed) => changedOperation(changed) ?? [])) {
+          if (after === undefined || before?.Status.Phase === after.Status.Phase) continue;
+          const { Source, Volumes } = after.Spec;
+          const { Phase } = after.Status;
+          world.count(`branch operation from ${Source.Kind} ${Phase}`);
+          // The clients of a dump are released when its replica has resumed.
+          const hasResumed = before?.Status.Phase === 'resuming' && (Phase === 'starting' || Phase === 'complete');
+          if (Source.Kind !== 'dump' || !hasResumed) continue;
+          const { entries = [] } = snapshots[Number(Source.Snapshot.ID)] ?? {};
+          for (const { Volume } of Volumes) acknowledged.set(Volume.Name, entries);
         }
-        for (const { table, after } of changes)
-          if ((table === 'volumeMove' || table === 'volumeRestore') && after?.Status.Phase === 'complete')
-            world.count(`branch ${table} complete`);
       },
       onTick: (view) => {
         if (!hasData) return;

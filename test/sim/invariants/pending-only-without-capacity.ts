@@ -1,4 +1,5 @@
 import { findHold, slotKeyOf } from '../../../src/control/index.ts';
+import { findAwaitedRestore } from '../../../src/control/volumes/records/index.ts';
 import type { Node, NodeId, Task, TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
@@ -61,6 +62,8 @@ export const pendingOnlyWithoutCapacity: Invariant = {
 function findSuitableNode(view: View, task: Task, usageByNode: Map<NodeId, NodeUsage>): Node | undefined {
   const template = templateOf(view, task);
   if (template === undefined || findHold(view, slotKeyOf(task)) !== undefined) return undefined;
+  // A new user of a volume waits for the data that is on its way. An abandoned upload ends only after a minute.
+  if (findAwaitedRestore(view, task) !== undefined) return undefined;
   const dataNode = requiredDataNode(view, task);
   for (const node of view.list('node')) {
     if (dataNode !== undefined && (dataNode !== node.ID || isStoppingOn(view, node))) continue;

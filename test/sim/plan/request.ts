@@ -137,10 +137,10 @@ export const stackActionSchema = Type.Union([
   request('remove', { stack }),
 ]);
 
-/** An operation on the data of the stack `bank`. `delete` removes the unused volumes of all hosts behind Ruche's back. */
+/** An operation on the data of the stack `bank`. `load` restores a dump. `delete` removes the unused volumes of all hosts behind Ruche's back. */
 export const dataActionSchema = Type.Object(
   {
-    kind: Type.Enum(['move', 'backup', 'restore', 'prune', 'delete', 'reset', 'recover']),
+    kind: Type.Enum(['move', 'backup', 'restore', 'load', 'import', 'prune', 'delete', 'reset', 'recover']),
     host: Type.String(),
     slot: Type.Integer(),
   },

@@ -2,21 +2,23 @@ import { RucheError } from '../../../src/base/index.ts';
 import {
   allOf,
   backupRequest,
+  findOperation,
   findRepository,
   findVolumeRecord,
-  moveCreation,
   nodeRemoval,
+  operationCreation,
+  phaseCompletion,
+  planImport,
   planMove,
   planRecoveries,
   planRestore,
   recoveryCreation,
   repositoryUpdate,
-  restoreCreation,
   servicesOfStack,
   volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { bindingOf, DEFAULT_RETENTION, type Node, newId } from '../../../src/model/index.ts';
+import { bindingOf, DEFAULT_RETENTION, type Node, newId, volumesOfOperation } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { DataAction } from '../plan/request.ts';
 import { randomStream } from '../virtual/index.ts';
@@ -35,11 +37,14 @@ export async function applyDataAction(world: World, action: DataAction): Promise
   const server = world.client.server();
   if (server === undefined) return;
   const random = randomStream(world.scenario.seed, `data ${world.timeline.now}`);
+  const id = newId(random);
   try {
     await server.process.receive(server.manager.readBarrier());
     await server.process.receive(
-      server.manager.update((view, now) => decide(world, view, action, { now, random }) ?? allOf([])),
+      server.manager.update((view, now) => decide(world, view, action, id, { now, random }) ?? allOf([])),
     );
+    if (kind === 'import')
+      await server.process.receive(server.manager.update((view, now) => upload(world, view, id, now)));
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
     world.count(`response to ${kind} of a volume: ${error.code}`);
@@ -50,9 +55,10 @@ function decide(
   world: World,
   view: View,
   { kind, host, slot }: DataAction,
+  id: string,
   context: WriteContext,
 ): Transaction | undefined {
-  const { now, random } = context;
+  const { now } = context;
   const service = [...servicesOfStack(view, DATA_STACK).values()].find(({ Spec }) => !Spec.Name?.endsWith(SHARER));
   const node = view.get('node', world.host(host)?.nodeId ?? '');
   if (findRepository(view) === undefined)
@@ -62,15 +68,25 @@ function decide(
       now,
     );
   if (kind === 'move')
-    return service && node && moveCreation(view, newId(random), planMove(view, { service, slot, target: node }), now);
-  if (kind === 'backup') return service && backupRequest(view, service, { ID: newId(random), CopiesFiles: true }, now);
-  if (kind === 'restore') {
-    const Kind = random.below(2) === 0 ? 'files' : 'dump';
+    return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
+  if (kind === 'backup') return service && backupRequest(view, service, { ID: id, CopiesFiles: true }, now);
+  if (kind === 'restore' || kind === 'load') {
+    const Kind = kind === 'restore' ? 'files' : 'dump';
     const snapshots = world.data.snapshots
       .filter(({ Slot }) => Slot === slot)
       .slice(-1)
       .map((snapshot) => ({ ...snapshot, Kind }) as const);
-    return restoreCreation(view, newId(random), planRestore(view, { snapshots, node, name: undefined }).spec, now);
+    return operationCreation(view, id, planRestore(view, { snapshots, node, name: undefined }), now);
+  }
+  if (kind === 'import') {
+    const name = `${LEDGER}${slot}`;
+    const isNew = [...view.find('volumeRecord', 'volume', name)].length === 0;
+    return operationCreation(
+      view,
+      id,
+      planImport(view, { name, node: isNew ? node : undefined, stack: DATA_STACK }),
+      now,
+    );
   }
   if (kind === 'recover') return node && nodeRecovery(world, view, node, context);
   const lost = [...view.find('volumeRecord', 'stack', DATA_STACK)].find(({ Problem }) => Problem === 'missing');
@@ -79,6 +95,16 @@ function decide(
   world.count('branch lost volume reset');
   world.data.acknowledged.delete(lost.Name);
   return reset;
+}
+
+/** Does what the manager that receives an archive does. If it cannot reach the target, the leader must end the import. */
+function upload(world: World, view: View, id: string, now: number): Transaction {
+  const operation = findOperation(view, id);
+  const host = operation && world.data.reach(operation.Spec.Target.NodeID);
+  if (operation?.Status.Phase !== 'staging' || host === undefined) return allOf([]);
+  // No task writes a negative entry, so the invariant notices a task that lacks the imported data.
+  const Receipts = volumesOfOperation(operation).map((name) => host.data.stage(id, name, [-now]));
+  return phaseCompletion(view, operation, { Receipts }, now);
 }
 
 /** Does what `ruche node rm --restore` does. */

@@ -1,6 +1,6 @@
 import type { Random } from '../../../src/base/index.ts';
 import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
-import type { ServiceParams, StackAction, StackMember } from '../plan/request.ts';
+import type { DataAction, ServiceParams, StackAction, StackMember } from '../plan/request.ts';
 import { pick, randomStream, withProbability } from '../virtual/index.ts';
 import { imageReference } from '../world/images.ts';
 
@@ -10,6 +10,7 @@ export const LEDGER = `${DATA_STACK}_ledger`;
 /** The service that shares the first volume with the database. */
 export const SHARER = 'audit';
 
+const DATA_ACTIONS = ['move', 'move', 'backup', 'backup', 'restore', 'load', 'import', 'prune', 'delete'] as const;
 const RESET_INTERVAL_MS = 20_000;
 /** A deleted volume is noticed by the next check of its node. */
 const RESET_AFTER_FAULTS_MS = 200_000;
@@ -61,6 +62,22 @@ export function recoveryOfLostNode(crashAfterMs: number): ScenarioEvent[] {
   ];
 }
 
+/** A database on `worker1` is backed up. Then an operation starts, and a fault follows `faultAfterMs` later. */
+export function operationUnderFault(
+  kind: DataAction['kind'],
+  fault: NonNullable<ScenarioEvent['fault']>,
+  faultAfterMs: number,
+): ScenarioEvent[] {
+  return [
+    { atMs: 500, stack: deployment },
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 10_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
+    { atMs: 30_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 40_000, data: { kind, host: kind === 'move' ? 'worker2' : 'worker1', slot: 1 } },
+    { atMs: 40_000 + faultAfterMs, fault },
+  ];
+}
+
 /** Generates renames, releases, scaling, rollbacks and removals of a database, and operations on its volumes. */
 export function generateDataActions(
   { workload, faultPhaseMs }: SizedPlan,
@@ -80,7 +97,7 @@ export function generateDataActions(
         stack: { kind: pick(random, ['rollback', 'cancel', 'remove'] as const) ?? 'remove', stack: DATA_STACK },
       });
     else {
-      const kind = pick(random, ['move', 'move', 'backup', 'restore', 'prune', 'delete'] as const) ?? 'move';
+      const kind = pick(random, DATA_ACTIONS) ?? 'move';
       events.push({
         atMs,
         data: { kind, host: pick(random, hosts) ?? '', slot: withProbability(random, 0.8) ? 1 : 2 },

@@ -1,11 +1,11 @@
 import { baseError, sleep } from '../../../src/base/index.ts';
 import {
-  type MoveIo,
   planBackup,
-  type RestoreIo,
-  type SwapResult,
+  type StepInput,
+  type StepResult,
   type VolumeCheckIo,
   type VolumeIo,
+  type VolumeOperationIo,
 } from '../../../src/control/index.ts';
 import {
   type BackupSnapshot,
@@ -13,7 +13,9 @@ import {
   type NodeId,
   nameOf,
   STACK_LABEL,
+  sourceAs,
   type VolumeBinding,
+  volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { requireRecordedData } from '../../../src/volumes/index.ts';
@@ -84,47 +86,49 @@ export class ClusterData {
         VolumeIDs: records.map(({ ID }) => ID),
       };
     };
-    const stage = (nodeId: NodeId, key: string, entries: readonly number[], signal: AbortSignal) =>
-      call(nodeId, signal, ({ data }) => {
-        data.staged.set(key, entries);
-        return key;
+    /** Stages the entries that `entriesOf` returns for each volume. */
+    const stage = async (
+      { ID, Spec }: StepInput,
+      signal: AbortSignal,
+      entriesOf: (name: string, at: number) => Promise<readonly number[]>,
+    ) => {
+      const Receipts = await Array.fromAsync(volumesOfOperation({ Spec }), async (name, at) => {
+        const entries = await entriesOf(name, at);
+        return await call(Spec.Target.NodeID, signal, ({ data }) => data.stage(ID, name, entries));
       });
-    const discard = async () => undefined;
-
-    const moves: MoveIo = {
-      copy: ({ Spec }, signal) => call(Spec.Source.NodeID, signal, () => 1),
-      finish: ({ ID, Spec: { Source, Target, Volumes } }, _bytes, signal) =>
-        Array.fromAsync(Volumes, async ({ Name }) => {
-          if (await call(Source.NodeID, signal, (host) => isInUse(host, Name))) throw new Error(`${Name} is in use`);
-          return await stage(Target.NodeID, `${ID}/${Name}`, (await read(Source.NodeID, Name, signal)).entries, signal);
-        }),
-      swap: ({ Spec }, receipts, signal) =>
-        call(Spec.Target.NodeID, signal, (host) => swapStaged(host, receipts, signal)),
-      discard,
+      return { Receipts };
     };
-    const restores: RestoreIo = {
-      stage: ({ ID, Spec }, signal) =>
-        Array.fromAsync(Spec.Volumes, ({ Volume, Snapshot }) =>
-          stage(Spec.NodeID, `${ID}/${Volume.Name}`, this.snapshots[Number(Snapshot?.ID)]?.entries ?? [], signal),
-        ),
-      swap: ({ ID, Spec }, receipts, signal) =>
-        call(Spec.NodeID, signal, (host) =>
-          swapStaged(host, receipts, signal, (name, entries, previous) => {
-            if (Spec.Dump === undefined) this.acknowledged.set(name, entries);
-            else host.data.kept.set(`${ID}/${name}`, previous);
+    const saved = (id: string | undefined) => this.snapshots[Number(id)]?.entries ?? [];
+
+    const operations: VolumeOperationIo = {
+      copy: (move, signal) => call(sourceAs('node', move).NodeID, signal, () => ({ TotalBytes: 1 })),
+      finish: (move, signal) =>
+        stage(move, signal, async (name) => {
+          const { NodeID } = sourceAs('node', move);
+          if (await call(NodeID, signal, (host) => isInUse(host, name))) throw new Error(`${name} is in use`);
+          return (await read(NodeID, name, signal)).entries;
+        }),
+      unpack: (restore, signal) =>
+        stage(restore, signal, async (_name, at) => saved(sourceAs('snapshot', restore).Snapshots[at]?.ID)),
+      stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
+      swap: ({ ID, Spec: { Source, Target }, Receipts }, signal) =>
+        call(Target.NodeID, signal, (host) =>
+          swapStaged(host, Receipts, signal, (name, entries, previous) => {
+            if (Source.Kind === 'dump') host.data.kept.set(`${ID}/${name}`, previous);
+            else if (Source.Kind !== 'node') this.acknowledged.set(name, entries);
           }),
         ),
-      load: ({ Spec: { NodeID, Volumes, Dump } }, _containerId, signal) =>
-        call(NodeID, signal, ({ data }) => {
+      load: (restore, signal) =>
+        call(restore.Spec.Target.NodeID, signal, ({ data }): undefined => {
           if (random.below(3) === 0) throw new Error('the restore command has failed');
-          const { entries = [] } = this.snapshots[Number(Dump?.Snapshot.ID)] ?? {};
-          for (const { Volume } of Volumes) data.open(Volume.Name).entries.push(...entries);
+          const entries = saved(sourceAs('dump', restore).Snapshot.ID);
+          for (const name of volumesOfOperation(restore)) data.open(name).entries.push(...entries);
         }),
-      revert: ({ ID, Spec }, _keptVolumes, signal) =>
-        call(Spec.NodeID, signal, async (host) => {
-          for (const { Volume } of Spec.Volumes) await revertSwap(host, ID, Volume.Name, signal);
+      revert: (restore, signal) =>
+        call(restore.Spec.Target.NodeID, signal, async (host): Promise<undefined> => {
+          for (const name of volumesOfOperation(restore)) await revertSwap(host, restore.ID, name, signal);
         }),
-      discard,
+      discard: async () => undefined,
     };
     const backups: VolumeIo['backups'] = {
       maintain: async () => ({}),
@@ -146,7 +150,7 @@ export class ClusterData {
         return { startedAt, snapshots: [], errors };
       },
     };
-    return { ready: Promise.resolve(), checks: transport, moves, restores, backups };
+    return { ready: Promise.resolve(), checks: transport, operations, backups };
   }
 }
 
@@ -159,20 +163,20 @@ async function swapStaged(
   host: Host,
   receipts: readonly string[],
   signal: AbortSignal,
-  onSwapped?: (name: string, entries: readonly number[], previous: number[] | undefined) => void,
-): Promise<SwapResult> {
+  onSwapped: (name: string, entries: readonly number[], previous: number[] | undefined) => void,
+): Promise<StepResult> {
   const { data } = host;
   const pending = [...data.staged]
     .filter(([key]) => receipts.includes(key))
     .map(([key, entries]) => ({ key, entries, name: key.slice(key.indexOf('/') + 1) }));
   if (pending.some(({ name }) => isInUse(host, name))) return { refusal: 'a container still uses the volume' };
   for (const { key, name, entries } of pending) {
-    onSwapped?.(name, entries, data.volumes.get(name)?.entries);
+    onSwapped(name, entries, data.volumes.get(name)?.entries);
     data.open(name).entries = [...entries];
     data.staged.delete(key);
     await data.marks.protect(name, signal);
   }
-  return { keptVolumes: [] };
+  return { KeptVolumes: [] };
 }
 
 async function revertSwap(host: Host, operationId: string, name: string, signal: AbortSignal): Promise<void> {

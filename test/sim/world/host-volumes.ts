@@ -25,6 +25,13 @@ export class HostVolumes {
     fingerprint: async (name) => this.volumes.get(name)?.fingerprint,
   });
 
+  /** Returns the receipt for the swap. */
+  stage(operationId: string, name: string, entries: readonly number[]): string {
+    const key = `${operationId}/${name}`;
+    this.staged.set(key, entries);
+    return key;
+  }
+
   /** Like an engine, it creates an empty volume on demand. */
   open(name: string): SimulatedVolume {
     const volume = this.volumes.get(name) ?? { fingerprint: String(++this.#created), entries: [] };

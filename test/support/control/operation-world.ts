@@ -1,17 +1,14 @@
 import { expect } from 'vitest';
-import { restoreJob } from '../../../src/control/data/backups/index.ts';
-import { moveJob } from '../../../src/control/data/moves/index.ts';
 import {
   clusterRestoreStart,
-  moveCreation,
+  findOperation,
+  operationCreation,
   planClusterRestore,
   planMove,
   planRestore,
   repositoryUpdate,
-  restoreCreation,
   restoredStateChanges,
 } from '../../../src/control/index.ts';
-import type { LeaderJob } from '../../../src/control/runtime/leader-job.ts';
 import {
   type BackupSnapshot,
   CLUSTER_RESTORE_ID,
@@ -20,14 +17,10 @@ import {
   timestamp,
 } from '../../../src/model/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
+import { operationJob } from './operation-job.ts';
 import { RouteWorld } from './route-world.ts';
 
-const noIo = () => Promise.reject(new Error('the world supplies the outcomes'));
-const DATA_JOBS: readonly LeaderJob[] = [
-  moveJob({ copy: noIo, finish: noIo, swap: noIo, discard: noIo }),
-  restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo }),
-];
-const STEP_RESULT = { totalBytes: 1, receipts: ['1-1'], swap: { keptVolumes: [] } };
+const STEP_RESULT = { TotalBytes: 1, Receipts: ['1-1'], KeptVolumes: [] };
 const Credentials = { Password: 'x' };
 
 /** A cluster that also moves and restores the volume `shop_data`. All I/O succeeds at once, and each operation has the ID `op`. */
@@ -49,7 +42,7 @@ export class OperationWorld extends RouteWorld {
 
   /** The status of the move or the restore. */
   get operation() {
-    const operation = this.view.get('volumeMove', 'op') ?? this.view.get('volumeRestore', 'op');
+    const operation = findOperation(this.view, 'op');
     return operation?.Status ?? expect.unreachable('no operation');
   }
 
@@ -60,10 +53,9 @@ export class OperationWorld extends RouteWorld {
   /** Runs the cluster for a second, and then records one step of each move and restore that is due. */
   step(): void {
     this.run(1);
-    for (const job of DATA_JOBS)
-      for (const key of job.keys(this.view))
-        if ((job.dueAt(this.view, key, undefined) ?? Number.POSITIVE_INFINITY) <= this.now)
-          this.commit(job.record(this.view, key, { kind: 'succeeded', result: STEP_RESULT }, this.context));
+    for (const key of operationJob.keys(this.view))
+      if ((operationJob.dueAt(this.view, key, undefined) ?? Number.POSITIVE_INFINITY) <= this.now)
+        this.commit(operationJob.record(this.view, key, { kind: 'succeeded', result: STEP_RESULT }, this.context));
   }
 
   work(seconds: number): void {
@@ -81,7 +73,7 @@ export class OperationWorld extends RouteWorld {
 
   startMove(key: string): void {
     const plan = planMove(this.view, { service: this.named(key), slot: undefined, target: this.addNode() });
-    this.commit(moveCreation(this.view, 'op', plan, this.now));
+    this.commit(operationCreation(this.view, 'op', plan, this.now));
   }
 
   /** Returns the warnings of the plan. */
@@ -92,7 +84,7 @@ export class OperationWorld extends RouteWorld {
       name: undefined,
       volumes: undefined,
     });
-    this.commit(restoreCreation(this.view, 'op', plan.spec, this.now));
+    this.commit(operationCreation(this.view, 'op', plan, this.now));
     return plan.warnings;
   }
 

@@ -1,21 +1,21 @@
-/** An import is a restore whose data this manager stages from a request. The leader does the rest. */
+/** An import is a volume operation whose data this manager stages from a request. The leader does the rest. */
 import { assert, formatList, type Instant, sleep, withTimeout } from '../../../base/index.ts';
-import type { RestoreInfo, TransferPlan } from '../../../contract/index.ts';
+import type { TransferPlan, VolumeOperationInfo } from '../../../contract/index.ts';
 import {
   controlError,
   describeVolumeRecord,
+  findOperation,
+  operationAbort,
+  operationCreation,
+  phaseCompletion,
   planImport,
   type RestorePlan,
-  restoreCreation,
-  stagingCompletion,
-  stagingFailure,
-  storedError,
   UPLOAD_LEASE_MS,
   uploadRenewal,
 } from '../../../control/index.ts';
-import { newId, STACK_NAME, type VolumeRestore } from '../../../model/index.ts';
+import { newId, STACK_NAME, type VolumeOperation } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { authorizeImport, authorizeRestore } from '../../access/backup-rules.ts';
+import { authorizeImport, authorizeOperation } from '../../access/backup-rules.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -27,17 +27,15 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
-import { describeRestore } from './restores.ts';
+import { describeOperation, volumesOnTarget } from './operations.ts';
 
-const NODE_TIMEOUT_MS = 30_000;
 const RENEWAL_INTERVAL_MS = UPLOAD_LEASE_MS / 6;
-/** A restore has the same limit. */
 const UPLOAD_TIMEOUT_MS = 24 * 3_600_000;
 
 export function importHandlers(ports: ApiPorts) {
   return {
-    'GET /volume-import/plan': async (exchange) => json(await describeImport(ports, exchange)),
-    'PUT /volume-import': async (exchange) => json(await importVolume(ports, exchange)),
+    'GET /volume-operations/import/plan': async (exchange) => json(await describeImport(ports, exchange)),
+    'PUT /volume-operations/import': async (exchange) => json(await importVolume(ports, exchange)),
   } satisfies Handlers;
 }
 
@@ -49,19 +47,15 @@ function decide(view: View, { queryParams: query, identity }: Exchange<'name' | 
   authorizeImport(view, identity?.permissions, name, stack);
   const reference = query.get('node');
   const node = reference ? findObject(view, 'node', reference) : undefined;
-  return authorizeRestore(view, identity?.permissions, planImport(view, { name, node, stack }));
+  return authorizeOperation(view, identity?.permissions, planImport(view, { name, node, stack }));
 }
 
 async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node' | 'stack'>): Promise<TransferPlan> {
   const view = await consistentView(ports.swarm, exchange.signal);
   const { spec, services, restarted, moved, warnings } = decide(view, exchange);
-  const { NodeID, Hostname } = spec;
+  const { NodeID, Hostname } = spec.Target;
   const name = exchange.queryParams.get('name');
-  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${Hostname}`, signal: exchange.signal };
-  const volumes = await withTimeout(ports.clock, deadline, (inner) =>
-    requireVolumes(ports).listVolumes(NodeID, false, inner),
-  );
-  const exists = volumes.some(({ Name }) => Name === name);
+  const exists = (await volumesOnTarget(ports, spec, exchange.signal)).some(({ Exists }) => Exists);
   const record = view.get('volumeRecord', spec.Volumes[0]?.RecordID ?? '');
 
   const Steps = [`${exists ? 'Replace the data in' : 'Create'} volume ${name} on ${Hostname}.`];
@@ -77,7 +71,7 @@ async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node
 async function importVolume(
   ports: ApiPorts,
   exchange: Exchange<'name' | 'node' | 'stack' | 'size' | 'confirmed'>,
-): Promise<RestoreInfo> {
+): Promise<VolumeOperationInfo> {
   const { swarm, clock } = ports;
   const { signal, queryParams: query } = exchange;
   const size = query.get('size') ?? '0';
@@ -87,25 +81,27 @@ async function importVolume(
   const id = newId(ports.random);
   exchange.subject = { id, name: `${query.get('name')} on ${plan.Hostname}` };
   await commit(swarm, signal, 'the import', (view, now) => {
-    const { spec, services } = decide(view, exchange);
-    if (!flag(query, 'confirmed') && (plan.NeedsConfirmation || services.length > 0))
+    const latest = decide(view, exchange);
+    if (!flag(query, 'confirmed') && (plan.NeedsConfirmation || latest.services.length > 0))
       throw invalid('the import replaces data or stops tasks, so it must be confirmed');
-    return restoreCreation(view, id, spec, now);
+    return operationCreation(view, id, latest, now);
   });
 
   try {
     const deadline = { timeoutMs: UPLOAD_TIMEOUT_MS, what: 'the upload', signal };
-    const receipts = await withTimeout(clock, deadline, (inner) => upload(ports, exchange, id, Number(size), inner));
-    await updateImport(ports, id, signal, (view, restore, now) => stagingCompletion(view, restore, receipts, now));
+    const Receipts = await withTimeout(clock, deadline, (inner) => upload(ports, exchange, id, Number(size), inner));
+    await updateImport(ports, id, signal, (view, operation, now) =>
+      phaseCompletion(view, operation, { Receipts }, now),
+    );
   } catch (error) {
     // The client may be gone. If this write fails too, the leader ends the import at its deadline.
-    const failure = updateImport(ports, id, AbortSignal.timeout(RENEWAL_INTERVAL_MS), (view, restore, now) =>
-      stagingFailure(view, restore, storedError(error), now),
+    const failure = updateImport(ports, id, AbortSignal.timeout(RENEWAL_INTERVAL_MS), (view, operation, now) =>
+      operationAbort(view, operation, error, now),
     );
     await Promise.allSettled([failure]);
     throw error;
   }
-  return describeRestore(findImport(requireManager(swarm).view(), id));
+  return describeOperation(findImport(requireManager(swarm).view(), id));
 }
 
 /** Streams the request's body to the node, and keeps extending the deadline of the import. Returns the receipts for the swap. */
@@ -117,7 +113,7 @@ async function upload(
   signal: AbortSignal,
 ): Promise<string[]> {
   const { swarm, clock } = ports;
-  const { NodeID, Volumes } = findImport(await consistentView(swarm, signal), id).Spec;
+  const { Target, Volumes } = findImport(await consistentView(swarm, signal), id).Spec;
   const ended = new AbortController();
   const inner = AbortSignal.any([signal, ended.signal]);
   const renew = async () => {
@@ -126,7 +122,7 @@ async function upload(
       if (inner.aborted) return;
       requireStaging(requireManager(swarm).view(), id);
       // The next renewal replaces one that fails, for example during an election.
-      await Promise.allSettled([updateImport(ports, id, inner, (_view, restore, now) => uploadRenewal(restore, now))]);
+      await Promise.allSettled([updateImport(ports, id, inner, uploadRenewal)]);
     }
   };
   const renewing = renew().catch((error: unknown) => ended.abort(error));
@@ -134,7 +130,9 @@ async function upload(
     const volume = Volumes[0]?.Volume;
     assert(volume !== undefined, 'an import has one volume');
     const archive = bodyChunks(clock, request);
-    return [await requireVolumes(ports).stageImport(NodeID, { operationId: id, volume }, sizeBytes, archive, inner)];
+    return [
+      await requireVolumes(ports).stageImport(Target.NodeID, { operationId: id, volume }, sizeBytes, archive, inner),
+    ];
   } finally {
     ended.abort();
     await renewing;
@@ -145,21 +143,21 @@ async function updateImport(
   { swarm }: ApiPorts,
   id: string,
   signal: AbortSignal,
-  change: (view: View, restore: VolumeRestore, now: Instant) => Transaction,
+  change: (view: View, operation: VolumeOperation, now: Instant) => Transaction,
 ): Promise<void> {
   await commit(swarm, signal, 'the import', (view, now) => change(view, requireStaging(view, id), now));
 }
 
-function requireStaging(view: View, id: string): VolumeRestore {
-  const restore = findImport(view, id);
-  const { Phase, Error: reason = Phase } = restore.Status;
+function requireStaging(view: View, id: string): VolumeOperation {
+  const operation = findImport(view, id);
+  const { Phase, Error: reason = Phase } = operation.Status;
   if (Phase !== 'staging')
     throw controlError('volume-refused', { reason: `the upload of import ${id} has ended: ${reason}` });
-  return restore;
+  return operation;
 }
 
-function findImport(view: View, id: string): VolumeRestore {
-  const restore = view.get('volumeRestore', id);
-  if (restore === undefined) throw controlError('object-not-found', { object: 'import', id });
-  return restore;
+function findImport(view: View, id: string): VolumeOperation {
+  const operation = findOperation(view, id);
+  if (operation === undefined) throw controlError('object-not-found', { object: 'import', id });
+  return operation;
 }

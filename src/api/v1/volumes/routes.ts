@@ -8,6 +8,7 @@ import { exportHandlers } from './exports.ts';
 import { importHandlers } from './imports.ts';
 import { volumeListHandlers } from './list.ts';
 import { moveHandlers } from './moves.ts';
+import { operationHandlers } from './operations.ts';
 import { recordHandlers } from './records.ts';
 import { recoveryHandlers } from './recovery.ts';
 import { repositoryHandlers } from './repository.ts';
@@ -24,6 +25,7 @@ export function volumeHandlers(ports: ApiPorts) {
     ...importHandlers(ports),
     ...exportHandlers(ports),
     ...moveHandlers(ports),
+    ...operationHandlers(ports),
   };
 }
 

@@ -2,6 +2,7 @@ import type { RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { activeOperations, findOperation, listOperations } from '../../../control/index.ts';
 import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
 import { backupWarnings } from '../../../status/backups.ts';
 import { invalid } from '../../http/errors.ts';
@@ -49,7 +50,8 @@ const mount = (Source: string) => ({
   VolumeOptions: { Labels: inStack('shop') },
 });
 const view = () => api.swarm.manager()?.view() ?? expect.unreachable();
-const restore = (body: object) => api.send(operator, 'POST', '/ruche/v1/restores', { Snapshots: ['own'], ...body });
+const restore = (body: object) =>
+  api.send(operator, 'POST', '/ruche/v1/volume-operations/restore', { Snapshots: ['own'], ...body });
 const exportStatus = async (id: string) =>
   (await api.send(operator, 'POST', `/ruche/v1/snapshots/${id}/export`)).status;
 
@@ -154,12 +156,12 @@ test.each([
 test('starts a restore that replaces data only with a confirmation, and makes the node check the claim', async () => {
   expect((await restore({ DryRun: true })).body).toMatchObject({ NeedsConfirmation: true, Restarted: ['shop_db.1'] });
   expect((await restore({})).status).toBe(400);
-  expect(view().count('volumeRestore')).toBe(0);
+  expect(listOperations(view()).length).toBe(0);
   const { ID } = (await restore({ Confirmed: true })).body;
-  expect(view().get('volumeRestore', ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+  expect(findOperation(view(), ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
   const stranger = await api.user('eve', { Role: 'operator', Stack: 'blog' });
-  expect((await api.send(stranger, 'POST', `/ruche/v1/restores/${ID}/cancel`)).status).toBe(404);
-  expect((await api.send(operator, 'POST', `/ruche/v1/restores/${ID}/cancel`)).body.Phase).toBe('failed');
+  expect((await api.send(stranger, 'POST', `/ruche/v1/volume-operations/${ID}/cancel`)).status).toBe(404);
+  expect((await api.send(operator, 'POST', `/ruche/v1/volume-operations/${ID}/cancel`)).body.Phase).toBe('failed');
 });
 
 test.each([
@@ -170,7 +172,7 @@ test.each([
   const body = { Snapshots: ['own'], Name: 'shop_copy', Node: state, DryRun: true };
   const { status, raw } = await restore(body);
   expect([status, raw]).toEqual([403, expect.stringContaining(`its availability is ${state}`)]);
-  expect(await api.root('POST', '/ruche/v1/restores', body)).toMatchObject({ Hostname: state });
+  expect(await api.root('POST', '/ruche/v1/volume-operations/restore', body)).toMatchObject({ Hostname: state });
 });
 
 test('lets an operator back up only the services that they could enter', async () => {
@@ -210,7 +212,7 @@ test('exports a volume only to an operator who could mount it, and only with a c
 
 describe('an import', () => {
   const upload = (query: string, body = 'archive', user = operator) =>
-    api.send(user, 'PUT', `/ruche/v1/volume-import?${query}`, body);
+    api.send(user, 'PUT', `/ruche/v1/volume-operations/import?${query}`, body);
 
   test.each([
     ['name=blog_new&stack=blog&node=vm', 403],
@@ -235,14 +237,14 @@ describe('an import', () => {
     expect((await upload(query, 'arch')).raw).toContain('unexpected EOF');
     const { ID, Phase } = (await upload(query)).body;
     expect(Phase).toBe('stopping');
-    expect(view().get('volumeRestore', ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
-    await api.root('POST', `/ruche/v1/restores/${ID}/cancel`);
+    expect(findOperation(view(), ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+    await api.root('POST', `/ruche/v1/volume-operations/${ID}/cancel`);
   });
 });
 
 describe('a move', () => {
   const move = (Service: string, body: object = {}, client = operator) =>
-    api.send(client, 'POST', '/ruche/v1/moves', { Service, Node: 'other', ...body });
+    api.send(client, 'POST', '/ruche/v1/volume-operations/move', { Service, Node: 'other', ...body });
 
   beforeAll(async () => {
     await api.deploy(stackService('shop_writer', { Mounts: [mount('shop_shared')] }));
@@ -261,16 +263,16 @@ describe('a move', () => {
   test('needs a confirmation to replace a volume, and only the operators of its stack can cancel it', async () => {
     expect((await move('shop_db', { DryRun: true }, viewer)).status).toBe(403);
     expect((await move('shop_db', { DryRun: true })).body).toMatchObject({ NeedsConfirmation: true });
-    expect([(await move('shop_db')).status, view().count('volumeMove')]).toEqual([400, 0]);
+    expect([(await move('shop_db')).status, activeOperations(view()).length]).toEqual([400, 0]);
     const { ID } = (await move('shop_db', { Confirmed: true })).body;
-    expect(view().get('volumeMove', ID)?.Spec.Volumes[0]?.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+    expect(findOperation(view(), ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
     expect(backupWarnings(view(), 0, undefined).notes).toEqual([
-      { Stack: 'shop', Message: `move ${ID} of shop_db.1 to other is copying` },
+      { Stack: 'shop', Message: `move ${ID} of shop_db.1 to other is staging` },
     ]);
     const stranger = await api.user('mallory', { Role: 'operator', Stack: 'blog' });
-    expect((await api.send(stranger, 'GET', '/ruche/v1/moves')).body).toEqual([]);
+    expect((await api.send(stranger, 'GET', '/ruche/v1/volume-operations')).body).toEqual([]);
     expect((await api.send(stranger, 'GET', '/ruche/v1/nodes/vm/data-replicas')).raw).not.toContain('shop_db');
-    const cancel = (client: RequestOptions) => api.send(client, 'POST', `/ruche/v1/moves/${ID}/cancel`);
+    const cancel = (client: RequestOptions) => api.send(client, 'POST', `/ruche/v1/volume-operations/${ID}/cancel`);
     expect([(await cancel(stranger)).status, (await cancel(viewer)).status]).toEqual([404, 403]);
     expect((await cancel(operator)).body.Phase).toBe('failed');
     expect(JSON.stringify(await api.root('GET', '/ruche/v1/audit'))).toContain('shop_db.1 to other');

@@ -14,7 +14,7 @@ import {
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { impossible } from '../../data/backups/index.ts';
+import { impossible } from '../../data/operations/index.ts';
 import { isLive } from '../../replicas/tasks/index.ts';
 import { latestRecord } from '../../stacks/deployment/index.ts';
 import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
@@ -31,7 +31,7 @@ export interface ClusterRestorePlan {
  *
  * @param snapshots They are sorted, oldest first.
  * @param clusterId An ID or its prefix. It is needed if several clusters use the repository.
- * @throws {RucheError} `restore-impossible`
+ * @throws {RucheError} `volume-operation-impossible`
  */
 export function chooseState(snapshots: readonly BackupSnapshot[], clusterId = ''): BackupSnapshot {
   const states = snapshots.filter(({ Kind, ClusterID }) => Kind === 'cluster' && ClusterID.startsWith(clusterId));
@@ -51,7 +51,7 @@ export function chooseState(snapshots: readonly BackupSnapshot[], clusterId = ''
  *
  * @param view The content of that backup.
  * @param snapshots The snapshots of its cluster, oldest first.
- * @throws {RucheError} `restore-impossible`
+ * @throws {RucheError} `volume-operation-impossible`
  */
 export function planClusterRestore(
   view: View,

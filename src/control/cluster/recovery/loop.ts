@@ -1,12 +1,13 @@
-import { isRestoreFinished, newId } from '../../../model/index.ts';
+import { newId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { restoreCreation } from '../../data/backups/index.ts';
+import { operationCreation } from '../../data/operations/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { holdRelease } from '../../volumes/holds/index.ts';
+import { activeRestores } from '../../volumes/records/index.ts';
 import { missingVolumes } from './progress.ts';
 import { attemptUpdate } from './writes.ts';
 
@@ -39,10 +40,10 @@ function decide(view: View, id: string, { now, random }: LoopContext): Decision 
     return { transactions: [{ preconditions: [unchanged('recovery', recovery)], changes }], recheckAt };
   }
   const next = missing.find((volume) => volume.state === 'ready');
-  const active = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
+  const active = activeRestores(view);
   if (next === undefined || active.length >= MAX_CONCURRENT_RESTORES) return { transactions: [], recheckAt };
   const attempt = { RestoreID: newId(random), Count: (next.volume.Attempt?.Count ?? 0) + 1 };
   // The creations of restores conflict with each other, so only one of a pass is applied.
-  const creation = restoreCreation(view, attempt.RestoreID, next.spec, now);
+  const creation = operationCreation(view, attempt.RestoreID, next.plan, now);
   return { transactions: [allOf([attemptUpdate(recovery, next.volume, attempt), creation])], recheckAt };
 }

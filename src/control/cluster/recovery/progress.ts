@@ -6,21 +6,22 @@ import {
   errorReasonOf,
   isHostPath,
   isJob,
-  isRestoreFinished,
   type LostVolume,
   type Node,
   nameOf,
   type Recovery,
+  type VolumeOperation,
   type VolumeRecord,
-  type VolumeRestore,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { checkRestoreCanStart, planRestore } from '../../data/backups/index.ts';
+import { type OperationPlan, operationCreation, planRestore } from '../../data/operations/index.ts';
 import { crashesAmong, isSettled, isUp, type ReplicaState, replicasOf } from '../../replicas/state/index.ts';
 import { newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { findHold } from '../../volumes/holds/index.ts';
 import {
+  activeRestores,
   findClaim,
+  findOperation,
   findVolumeRecord,
   isLeftBehind,
   isOfGlobalService,
@@ -34,8 +35,8 @@ import {
 export const MAX_ATTEMPTS = 3;
 
 export type VolumeProgress =
-  | { readonly state: 'restoring'; readonly restore: VolumeRestore }
-  | { readonly state: 'ready'; readonly spec: VolumeRestore['Spec'] }
+  | { readonly state: 'restoring'; readonly restore: VolumeOperation }
+  | { readonly state: 'ready'; readonly plan: OperationPlan }
   /** It waits for another restore. */
   | { readonly state: 'queued' }
   | { readonly state: 'blocked'; readonly reason: string };
@@ -46,7 +47,7 @@ const blocked = (reason: string): VolumeProgress => ({ state: 'blocked', reason 
 
 /** Returns the volumes that are neither back nor given up. It makes no difference whether the recovery or a user has restored one. */
 export function missingVolumes(view: View, recovery: Recovery): MissingVolume[] {
-  const active = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
+  const active = activeRestores(view);
   const missing = recovery.Volumes.flatMap((volume) => {
     const record = view.get('volumeRecord', volume.RecordID);
     if (record === undefined) return [];
@@ -67,7 +68,7 @@ export function missingVolumes(view: View, recovery: Recovery): MissingVolume[] 
   });
 }
 
-function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeRestore, record: VolumeRecord): boolean {
+function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeOperation, record: VolumeRecord): boolean {
   const holdsUser = record.Claims.some((claim) => HeldSlots.includes(slotOfClaim(record, claim)));
   return Volumes.some(({ Volume, RecordID }) => RecordID === record.ID || (holdsUser && Volume.Name === record.Name));
 }
@@ -76,7 +77,7 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
   const { Name, Snapshot, Attempt, FormerNodeID } = volume;
   if (Snapshot === undefined)
     return blocked(`it has no backup; to start without its data, run: ruche volume reset ${Name}`);
-  const failed = Attempt && view.get('volumeRestore', Attempt.RestoreID);
+  const failed = Attempt && findOperation(view, Attempt.RestoreID);
   if ((Attempt?.Count ?? 0) >= MAX_ATTEMPTS)
     return blocked(
       `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "ruche volume snapshot ls ${Name}", and run: ruche volume restore ${Name} --snapshot ID --node NODE`,
@@ -107,12 +108,13 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
     const volumes = Snapshot.Kind === 'dump' ? [Name] : undefined;
     // A snapshot that was matched by its name does not name the record.
     const snapshots = [{ ...Snapshot, VolumeIDs: [record.ID] }];
-    const { spec } = planRestore(view, { snapshots, node, name: undefined, volumes });
-    checkRestoreCanStart(view, spec);
-    return { state: 'ready', spec };
+    const plan = planRestore(view, { snapshots, node, name: undefined, volumes });
+    // This throws if the restore cannot start now.
+    operationCreation(view, '', plan, view.storeTime);
+    return { state: 'ready', plan };
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    const isTemporary = error.code === 'restore-too-many' || error.code === 'volume-operation-conflict';
+    const isTemporary = error.code === 'volume-operation-too-many' || error.code === 'volume-operation-conflict';
     return isTemporary ? { state: 'queued' } : blocked(error.message);
   }
 }
@@ -148,7 +150,12 @@ function obstacleToDump(
 }
 
 /** Returns the nodes that can take a volume, best first. */
-function rankNodes(view: View, { Volumes }: Recovery, record: VolumeRecord, failed: VolumeRestore | undefined): Node[] {
+function rankNodes(
+  view: View,
+  { Volumes }: Recovery,
+  record: VolumeRecord,
+  failed: VolumeOperation | undefined,
+): Node[] {
   // A service that only reads two volumes claims neither, but it needs them on one node.
   const neighbors = Volumes.filter(({ FormerNodeID }) => FormerNodeID === record.NodeID).map(
     ({ RecordID }) => view.get('volumeRecord', RecordID)?.NodeID,
@@ -156,13 +163,13 @@ function rankNodes(view: View, { Volumes }: Recovery, record: VolumeRecord, fail
   const users = servicesOfRecord(view, record);
   const preferences: ReadonlyArray<(node: Node) => boolean> = [
     ({ ID: NodeID }) => users.every(({ Spec }) => satisfiesConstraints(view, Spec, { NodeID })),
-    ({ ID }) => ID !== failed?.Spec.NodeID,
+    ({ ID }) => ID !== failed?.Spec.Target.NodeID,
     ({ ID }) => neighbors.includes(ID),
     (node) => nameOf('node', node) === record.Hostname,
   ];
-  const arriving = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
+  const arriving = activeRestores(view);
   const volumesOn = ({ ID }: Node) =>
-    [...view.find('volumeRecord', 'node', ID)].length + arriving.filter(({ Spec }) => Spec.NodeID === ID).length;
+    [...view.find('volumeRecord', 'node', ID)].length + arriving.filter(({ Spec }) => Spec.Target.NodeID === ID).length;
   return [...view.list('node')]
     .filter(({ Spec, Status }) => Status.State === 'ready' && (Spec.Availability ?? 'active') === 'active')
     .filter(({ ID }) => findVolumeRecord(view, ID, record.Name) === undefined)

@@ -1,29 +1,27 @@
 import { describe, expect, test } from 'vitest';
+import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, type RequestedService, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import {
   type BackupSnapshot,
   CLUSTER_BACKUP,
   CLUSTER_RESTORE_ID,
   DEFAULT_RETENTION,
-  isRestoreFinished,
   type NodeId,
   proxySettings,
   type ServiceSpec,
-  type VolumeRestore,
+  type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import {
   backupJob,
   backupStateOf,
   maintenanceJob,
-  planRestore,
   repositoryUpdate,
-  restoreCreation,
-  restoreJob,
   stateBackupRequest,
 } from '../../data/backups/index.ts';
+import { operationCreation, planRestore } from '../../data/operations/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
-import { volumeReset } from '../../volumes/records/index.ts';
+import { activeOperations, listOperations, volumeReset } from '../../volumes/records/index.ts';
 import {
   chooseState,
   clusterRestoreStart,
@@ -36,7 +34,6 @@ import {
 } from './index.ts';
 
 const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
-const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
 const backups = backupJob({ backUp: noIo });
 const Credentials = { Password: 'x' };
 const web = service('web', 'web:1');
@@ -131,14 +128,15 @@ class RecoveryWorld extends StackWorld {
   }
 
   /** Performs the steps of the restores, each under a new leader. */
-  work(fails: (restore: VolumeRestore) => boolean = () => false): void {
+  work(fails: (restore: VolumeOperation) => boolean = () => false): void {
     for (let round = 0; round < 60; round++) {
-      for (const restore of [...this.view.list('volumeRestore')].filter((each) => !isRestoreFinished(each))) {
-        if ((restores.dueAt(this.view, restore.ID, undefined) ?? Number.POSITIVE_INFINITY) > this.clock.now()) continue;
+      for (const restore of activeOperations(this.view)) {
+        if ((operationJob.dueAt(this.view, restore.ID, undefined) ?? Number.POSITIVE_INFINITY) > this.clock.now())
+          continue;
         const outcome = fails(restore)
           ? ({ kind: 'failed', error: new Error('broken'), failures: 3 } as const)
-          : ({ kind: 'succeeded', result: { receipts: ['1'], swap: { keptVolumes: [] } } } as const);
-        this.commit(restores.record(this.view, restore.ID, outcome, this.context));
+          : ({ kind: 'succeeded', result: { Receipts: ['1'], KeptVolumes: [] } } as const);
+        this.commit(operationJob.record(this.view, restore.ID, outcome, this.context));
       }
       this.run(3);
       this.changeLeader();
@@ -210,7 +208,7 @@ test('repeats a failed load on another node, stops after three attempts, and tri
   world.save('db', 'dump', 'data');
   world.restoreOn(2);
   world.work(({ Status }) => Status.Phase === 'loading');
-  const nodes = Array.from(world.view.list('volumeRestore'), ({ Spec }) => Spec.NodeID);
+  const nodes = Array.from(listOperations(world.view), ({ Spec }) => Spec.Target.NodeID);
   expect([nodes.length, new Set(nodes).size]).toEqual([3, 2]);
   expect(world.reasons).toEqual([expect.stringContaining('broken')]);
   expect(world.counts('db', 'web')).toEqual([0, 0]);
@@ -236,7 +234,7 @@ test('takes a volume from the service that saves its files, although a newer dum
   world.save('db', 'dump', 'data', 'uploads');
   world.restoreOn(3);
   world.work();
-  expect(Array.from(world.view.list('volumeRestore'), ({ Spec }) => Spec.Volumes[0]?.Volume.Name)).toEqual([
+  expect(Array.from(listOperations(world.view), ({ Spec }) => Spec.Volumes[0]?.Volume.Name)).toEqual([
     'uploads',
     'data',
   ]);
@@ -468,12 +466,12 @@ describe('a service with ruche.volume.rebuild', () => {
     const tasks = () => world.running(world.named('db').ID).toSorted((a, b) => a.Slot - b.Slot);
     const [first, second, third] = tasks().map(({ NodeID }) => NodeID) as [NodeId, NodeId, NodeId];
     const restore = () => {
-      const { spec } = planRestore(world.view, {
+      const planned = planRestore(world.view, {
         snapshots: world.snapshots.filter(({ Slot }) => Slot === 1),
         node: undefined,
         name: undefined,
       });
-      world.commit(restoreCreation(world.view, 'r', spec, world.clock.now()));
+      world.commit(operationCreation(world.view, 'r', planned, world.clock.now()));
     };
     const emptied = () =>
       tasks()
@@ -587,7 +585,7 @@ describe('a service with ruche.volume.rebuild', () => {
     }
     world.restoreOn(3);
     world.work();
-    expect([world.view.count('volumeRestore'), emptied()]).toEqual([1, [2, 3]]);
+    expect([listOperations(world.view).length, emptied()]).toEqual([1, [2, 3]]);
     expect(unreadyServices(world.view, world.clock.now())).toEqual([]);
   });
 });

@@ -18,13 +18,13 @@ import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { isScheduledJob, momentOf, withResult } from '../../services/cron/index.ts';
 import { stopDeployment } from '../../stacks/deployment/index.ts';
-import { findVolumeSites } from '../../volumes/records/index.ts';
+import { findVolumeSites, OPERATION_TABLES } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
 import { type ClusterRestorePlan, isBeingDeployed, writesSharedStorage } from './cluster-plan.ts';
 import { recoveryCreation, recoveryRetry } from './writes.ts';
 
 /** These objects describe operations and copies on the lost machines. */
-const OBSOLETE_TABLES = ['volumeRestore', 'volumeMove', 'volumeHold', 'recovery', 'replicatedImage'] as const;
+const OBSOLETE_TABLES = [...OPERATION_TABLES, 'volumeHold', 'recovery', 'replicatedImage'] as const;
 const INTERRUPTION = 'the cluster was restored from a backup';
 
 function* removals(table: WritableTable, objects: Iterable<{ readonly ID: string }>): Generator<Transaction> {

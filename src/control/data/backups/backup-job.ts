@@ -12,7 +12,7 @@ import type { Changed, Commit, Transaction, View } from '../../../store/index.ts
 import { needsPrimary } from '../../replicas/tasks/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
-import { activeDumpRestores, isInRecovery } from '../../volumes/records/index.ts';
+import { activeDumpRestores, changedOperation, isInRecovery } from '../../volumes/records/index.ts';
 import { storedError } from './errors.ts';
 import { backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
@@ -91,8 +91,8 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
 function* changedSubjects({ changes }: Commit, view: View): Generator<string> {
   if (findRepository(view) !== undefined && changes.some(affectsStateBackup)) yield CLUSTER_BACKUP;
   for (const changed of changes) {
-    const isNewPhase =
-      changed.table === 'volumeRestore' && changed.before?.Status.Phase !== changed.after?.Status.Phase;
+    const { before, after } = changedOperation(changed) ?? {};
+    const isNewPhase = before?.Status.Phase !== after?.Status.Phase;
     if (['backupRepository', 'clusterRestore', 'recovery'].includes(changed.table) || isNewPhase)
       yield* backupSubjects(view);
     else if (changed.table === 'backupRecord' && changed.after !== undefined) yield changed.after.Spec.Subject;

@@ -1,10 +1,12 @@
 import { describe, expect, test } from 'vitest';
+import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import {
   type BackupSnapshot,
   type ContainerId,
   DEFAULT_RETENTION,
+  LEVEL_0_5,
   type Node,
   type NodeId,
   type ServiceSpec,
@@ -12,21 +14,23 @@ import {
 import { backupStatuses, backupWarnings, lastBackupOf } from '../../../status/backups.ts';
 import type { Transaction } from '../../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
+import { findOperation } from '../../volumes/records/index.ts';
+import {
+  operationCancellation,
+  operationCreation,
+  phaseCompletion,
+  planImport,
+  planRestore,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
+} from '../operations/index.ts';
 import {
   backupJob,
   backupRequest,
   backupStateOf,
   maintenanceJob,
   planBackup,
-  planImport,
-  planRestore,
   repositoryUpdate,
-  restoreCancellation,
-  restoreCreation,
-  restoreJob,
-  stagingCompletion,
-  UPLOAD_LEASE_MS,
-  uploadRenewal,
   verificationUpdate,
 } from './index.ts';
 import { OVERDUE_GRACE_MS } from './state.ts';
@@ -34,7 +38,6 @@ import { OVERDUE_GRACE_MS } from './state.ts';
 const HOUR_MS = 3_600_000;
 const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
 const backups = backupJob({ backUp: noIo });
-const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
 
 function database(Labels: Record<string, string> = {}, replicas = 1, Source = 'data', Name = 'db'): ServiceSpec {
   const ContainerSpec = { Image: 'web:1', Mounts: [{ Type: 'volume', Source, Target: '/data' }] } as const;
@@ -47,6 +50,7 @@ function database(Labels: Record<string, string> = {}, replicas = 1, Source = 'd
 
 function start(spec: ServiceSpec) {
   const world = new World();
+  world.setFeatureLevel(LEVEL_0_5);
   const nodes = world.addNodes(2);
   const now = () => world.clock.now();
   const apply = (transaction: Transaction | undefined) => world.apply(transaction === undefined ? [] : [transaction]);
@@ -262,20 +266,20 @@ describe('a restore', () => {
 
   function begin(context: ReturnType<typeof start>, node: Node) {
     const { world, now, apply, record, home } = context;
-    const { spec } = planRestore(world.view, { snapshots: [snapshotFrom(home.ID)], node, name: undefined });
-    apply(restoreCreation(world.view, 'r', spec, now()));
-    const stored = () => world.view.get('volumeRestore', 'r') ?? expect.unreachable();
-    const succeed = (result = {}) => record(restores, 'r', { kind: 'succeeded', result });
+    const planned = planRestore(world.view, { snapshots: [snapshotFrom(home.ID)], node, name: undefined });
+    apply(operationCreation(world.view, 'r', planned, now()));
+    const stored = () => findOperation(world.view, 'r') ?? expect.unreachable();
+    const succeed = (result = {}) => record(operationJob, 'r', { kind: 'succeeded', result });
     const reachSwap = () => {
-      succeed({ receipts: ['1-1'] });
+      succeed({ Receipts: ['1-1'] });
       world.run(30);
-      expect(restores.dueAt(world.view, 'r', undefined)).toBe(0);
+      expect(operationJob.dueAt(world.view, 'r', undefined)).toBe(0);
       succeed();
     };
-    const fail = () => record(restores, 'r', { kind: 'failed', error: new Error('lost'), failures: 1 });
+    const fail = () => record(operationJob, 'r', { kind: 'failed', error: new Error('lost'), failures: 1 });
     const cancel = (isForced: boolean) =>
-      apply(restoreCancellation(world.view, stored(), isForced, { now: now(), random: world.random }));
-    return { spec, stored, succeed, reachSwap, fail, cancel };
+      apply(operationCancellation(world.view, stored(), isForced, { now: now(), random: world.random }));
+    return { stored, succeed, reachSwap, fail, cancel };
   }
   const nodesOf = ({ world, ID }: ReturnType<typeof start>) => world.running(ID).map(({ NodeID }) => NodeID);
 
@@ -285,8 +289,8 @@ describe('a restore', () => {
     const { succeed } = begin(context, home);
     world.run(30);
     expect(nodesOf(context)).toEqual([home.ID]);
-    succeed({ receipts: ['1-1'] });
-    expect(restores.dueAt(world.view, 'r', undefined)).toBeUndefined();
+    succeed({ Receipts: ['1-1'] });
+    expect(operationJob.dueAt(world.view, 'r', undefined)).toBeUndefined();
   });
 
   test('moves the replica, which stays with the restored data when its old node returns', () => {
@@ -296,7 +300,7 @@ describe('a restore', () => {
     world.run(30);
     const { reachSwap, succeed } = begin(context, other);
     reachSwap();
-    succeed({ swap: { keptVolumes: [] } });
+    succeed({ KeptVolumes: [] });
     world.agents.powerOn(home.ID);
     world.setState(home.ID, 'ready');
     world.run(90);
@@ -318,7 +322,7 @@ describe('a restore', () => {
     world.run(5);
     const { reachSwap, succeed } = early ?? begin(context, other);
     reachSwap();
-    succeed({ swap: { keptVolumes: [] } });
+    succeed({ KeptVolumes: [] });
     world.run(60);
     expect(nodesOf({ ...context, ID })).toEqual([other.ID]);
     expect([...world.view.list('volumeRecord')]).toMatchObject([{ ID: recordId, NodeID: other.ID }]);
@@ -328,7 +332,7 @@ describe('a restore', () => {
     const context = start(database());
     const { reachSwap, succeed, stored } = begin(context, context.other);
     reachSwap();
-    succeed({ swap: { refusal: 'it is busy' } });
+    succeed({ refusal: 'it is busy' });
     context.world.run(30);
     expect(nodesOf(context)).toEqual([context.home.ID]);
     expect(stored().Status).toMatchObject({
@@ -389,10 +393,10 @@ describe('an import', () => {
     const context = start(database());
     const { world, apply, now, home, record } = context;
     apply(repositoryUpdate(world.view, undefined, now()));
-    const { spec } = planImport(world.view, { name: 'shop_data', stack: 'shop', node: home });
-    apply(restoreCreation(world.view, 'i', spec, now()));
-    const stored = () => world.view.get('volumeRestore', 'i') ?? expect.unreachable();
-    const succeed = (result = {}) => record(restores, 'i', { kind: 'succeeded', result });
+    const planned = planImport(world.view, { name: 'shop_data', stack: 'shop', node: home });
+    apply(operationCreation(world.view, 'i', planned, now()));
+    const stored = () => findOperation(world.view, 'i') ?? expect.unreachable();
+    const succeed = (result = {}) => record(operationJob, 'i', { kind: 'succeeded', result });
     return { ...context, stored, succeed };
   }
 
@@ -401,9 +405,9 @@ describe('an import', () => {
     const { ID } = world.createService(database({}, 1, 'shop_data', 'shop_db'));
     world.run(10);
     expect(world.live(ID)[0]?.Status.Err).toContain('import i is in progress');
-    apply(stagingCompletion(world.view, stored(), ['1-1'], now()));
+    apply(phaseCompletion(world.view, stored(), { Receipts: ['1-1'] }, now()));
     succeed();
-    succeed({ swap: { keptVolumes: [] } });
+    succeed({ KeptVolumes: [] });
     world.run(10);
     expect(world.running(ID)).toMatchObject([{ NodeID: home.ID }]);
   });
@@ -411,8 +415,8 @@ describe('an import', () => {
   test('fails once its manager no longer extends the deadline', () => {
     const { world, apply, now, stored, succeed } = begin();
     world.run(50);
-    apply(uploadRenewal(stored(), now()));
-    expect(restores.dueAt(world.view, 'i', undefined)).toBe(now() + UPLOAD_LEASE_MS);
+    apply(uploadRenewal(world.view, stored(), now()));
+    expect(operationJob.dueAt(world.view, 'i', undefined)).toBe(now() + UPLOAD_LEASE_MS);
     world.run(50);
     succeed();
     expect(stored().Status.Phase).toBe('staging');
@@ -424,7 +428,7 @@ describe('an import', () => {
   test('goes to another node than the volume only if that node is lost', () => {
     const { world, home, other } = start(database());
     const plan = (node?: Node) => planImport(world.view, { name: 'data', stack: undefined, node });
-    expect(plan()).toMatchObject({ spec: { NodeID: home.ID }, restarted: ['db.1'] });
+    expect(plan()).toMatchObject({ node: { ID: home.ID }, restarted: ['db.1'] });
     expect(() => plan(other)).toThrow('is in use on');
     world.loseNode(home.ID);
     world.run(30);

@@ -27,18 +27,7 @@ export const backupError = defineErrors({
     kind: 'conflict',
     message: () => 'the repository is already being verified; wait for that, or run: ruche backup verify --cancel',
   },
-  'restore-impossible': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
-  'restore-too-many': {
-    kind: 'conflict',
-    message: ({ limit }: { limit: number }) => `${limit} restores are already in progress; wait for one of them`,
-  },
-  'restore-not-cancelable': {
-    kind: 'conflict',
-    message: ({ id, reason }: { id: string; reason: string }) => `restore ${id} cannot be canceled, because ${reason}`,
-  },
 });
-
-export const impossible = (reason: string) => backupError('restore-impossible', { reason });
 
 const MAX_ERROR_CHARACTERS = 800;
 

@@ -23,7 +23,7 @@ import { StagedView } from '../../runtime/staged-view.ts';
 import { eachInSteps, type Steps } from '../../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../../runtime/worklist.ts';
 import { findHold } from '../../volumes/holds/index.ts';
-import { hostnameOfData } from '../../volumes/records/index.ts';
+import { changedOperation, hostnameOfData } from '../../volumes/records/index.ts';
 import { hasAffinityRules, RuleGraph, relatedServices } from '../affinity/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
@@ -115,7 +115,7 @@ class Scheduler implements Loop {
       if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec)
         this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
       // The cluster object holds the eviction pause, which extends the wait for a down node. The end of a restore ends a wait.
-      if (changed.table === 'cluster' || changed.table === 'volumeRestore')
+      if (changed.table === 'cluster' || changedOperation(changed) !== undefined)
         for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
       if (changed.table === 'cluster') this.#markEncryption(isClusterEncrypted(changed.after?.Spec));
       if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);

@@ -8,14 +8,15 @@ import {
   msToNanos,
   type Node,
   type NodeId,
-  nameOfRestore,
+  nameOfOperation,
   type Service,
   type Task,
   unreachableTimeoutMs,
+  type VolumeOperation,
   type VolumeRecord,
-  type VolumeRestore,
   type VolumeSite,
   volumeAffinityOf,
+  volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { evictionPauseEnd } from '../../replicas/eviction-pause/index.ts';
@@ -87,10 +88,9 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   return planForRecords(view, query) ?? planForStartingSite(view, query);
 }
 
-function planForRestore(restore: VolumeRestore): VolumePlan {
-  const { NodeID, Hostname, Volumes } = restore.Spec;
-  const site = { NodeID, Hostname, Volumes: Volumes.map(({ Volume }) => Volume.Name) };
-  return { kind: 'await-node', site, reason: `${nameOfRestore(restore)} is in progress` };
+function planForRestore(restore: VolumeOperation): VolumePlan {
+  const site = { ...restore.Spec.Target, Volumes: volumesOfOperation(restore) };
+  return { kind: 'await-node', site, reason: `${nameOfOperation(restore)} is in progress` };
 }
 
 /** The label `ruche.volume.nodes` tends to stay in a file. It must not send a renamed service to the node that its data has since left. */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { database, MemberWorld } from '../../../../test/support/control/member-world.ts';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import type { ServiceSpec } from '../../../model/index.ts';
-import { planMove } from '../../data/moves/index.ts';
+import { planMove } from '../../data/operations/index.ts';
 import { budgetOverride } from '../../services/update/index.ts';
 
 const web = (version: number) => service('web', `web:${version}`, { after: { db: 'healthy' } });

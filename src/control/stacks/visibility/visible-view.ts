@@ -91,7 +91,7 @@ function anonymousMessage({ code, params, message }: RucheError, view: View, vis
     return `VXLAN ID ${params.id} is already used by a network outside your stacks: choose another ID`;
   if (code === 'route-secret-in-use' && !hasName('service', params.service))
     return `secret '${params.name}' is in use outside your stacks`;
-  if (code === 'move-impossible' || code === 'restore-impossible') {
+  if (code === 'volume-operation-impossible') {
     // Any replica that shares the volume can be the reason. The request has only names that the user may use.
     const isHidden = (word: string) => view.byName('service', word).length > 0 && !hasName('service', word);
     return message.split(/[^\w-]+/).some(isHidden) ? 'a service that you do not operate uses the volume' : undefined;

@@ -1,16 +1,19 @@
 import { compareText } from '../../../base/index.ts';
 import {
   bindingOf,
+  locksOf,
   type Node,
   type NodeId,
+  nodesOfOperation,
   type VolumeBinding,
   type VolumeCheck,
   type VolumeRecord,
+  volumeLock,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
-import { activeDumpRestores, findConflictingOperation, restoreClaims } from './operations.ts';
+import { activeDumpRestores, changedOperation, findLockHolder } from './operations.ts';
 import { isLeftBehind, RecordWrites, tasksOfRecord } from './records.ts';
 
 const CHECK_INTERVAL_MS = 60_000;
@@ -50,11 +53,12 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
     concurrency: 16,
     keys: (view) => new Set([...view.list('volumeRecord')].flatMap(nodesOf)),
     *changedKeys({ changes }, view) {
-      for (const { table, id, before, after } of changes) {
+      for (const changed of changes) {
+        const { table, id, before, after } = changed;
         if (table === 'volumeRecord') yield* [before, after].flatMap(nodesOf);
         if (table === 'node' && view.count('volumeRecord') > 0) yield id;
-        if (table === 'volumeRestore' && after !== undefined) yield after.Spec.NodeID;
-        if (table === 'volumeMove' && after !== undefined) yield* [after.Spec.Source.NodeID, after.Spec.Target.NodeID];
+        const operation = changedOperation(changed)?.after;
+        if (operation !== undefined) yield* nodesOfOperation(operation).map(({ NodeID }) => NodeID);
       }
     },
     input(view, id) {
@@ -108,9 +112,9 @@ function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
 
 /** The previous copy stays valid while a dump is loaded, because the replica returns to it after a failure. */
 function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
-  const loading = activeDumpRestores(view).flatMap(({ Spec }) => restoreClaims(Spec));
+  const loading = activeDumpRestores(view).flatMap(locksOf);
   return sortedById(view.find('volumeRecord', 'oldCopy', nodeId)).filter(
-    ({ NodeID, Name }) => !loading.includes(`${NodeID}/${Name}`),
+    ({ NodeID, Name }) => !loading.includes(volumeLock(NodeID, Name)),
   );
 }
 
@@ -118,7 +122,7 @@ function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
 function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
   return sortedById(view.find('volumeRecord', 'node', nodeId)).filter(({ Name, State, Claims, Replaces }) => {
     const isAwaited = State === 'new' && (Claims.length > 0 || Replaces !== undefined);
-    return !isAwaited && findConflictingOperation(view, [`${nodeId}/${Name}`]) === undefined;
+    return !isAwaited && findLockHolder(view, [volumeLock(nodeId, Name)]) === undefined;
   });
 }
 

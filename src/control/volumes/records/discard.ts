@@ -1,7 +1,15 @@
 /** The two ways in which a user gives data up. */
 
 import { formatList } from '../../../base/index.ts';
-import { type Node, type NodeId, nameOf, type Service, stackId, type VolumeRecord } from '../../../model/index.ts';
+import {
+  type Node,
+  type NodeId,
+  nameOf,
+  type Service,
+  stackId,
+  type VolumeRecord,
+  volumeLock,
+} from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { hasSuccessor } from '../../replicas/restart/index.ts';
@@ -19,7 +27,7 @@ import {
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
-import { findConflictingOperation } from './operations.ts';
+import { requireUnlocked } from './operations.ts';
 import { describeVolumeRecord, findVolumeRecord, placeOf, RecordWrites, tasksOfRecord } from './records.ts';
 import { namedAfter } from './uses.ts';
 
@@ -33,8 +41,7 @@ export function servicesOfRecord(view: View, record: VolumeRecord): Service[] {
 
 /** @throws {RucheError} `volume-operation-conflict` if a move or a restore is working on the volume. */
 export function requireNoOperation(view: View, nodeId: NodeId, name: string): void {
-  const conflicting = findConflictingOperation(view, [`${nodeId}/${name}`]);
-  if (conflicting !== undefined) throw controlError('volume-operation-conflict', conflicting);
+  requireUnlocked(view, [volumeLock(nodeId, name)]);
 }
 
 /**

@@ -23,11 +23,17 @@ export {
 } from './locate.ts';
 export {
   activeDumpRestores,
+  activeOperations,
+  activeRestores,
+  changedOperation,
   findAwaitedRestore,
-  findConflictingOperation,
+  findOperation,
   isLoadingDump,
-  moveClaims,
-  restoreClaims,
+  legacyOperations,
+  listOperations,
+  OPERATION_TABLES,
+  operationPut,
+  requireUnlocked,
 } from './operations.ts';
 export {
   bindVolumes,
@@ -57,11 +63,12 @@ export {
   siteOfRecords,
   slotOfClaim,
 } from './records.ts';
-export { dataRelocation, type RelocatedVolume, type Relocation } from './relocation.ts';
+export { dataRelocation, type RelocatedVolume } from './relocation.ts';
 export {
   dataMountsOn,
   nameOfReplica,
   type Replica,
+  referenceOfSlot,
   replicasOf,
   replicasWithVolumes,
   volumeMountsOn,

@@ -1,60 +1,100 @@
+/** Finds volume operations, whichever version's tables they are in. See `model/volume/legacy-operations.ts`. */
 import {
+  fromLegacyMove,
+  fromLegacyRestore,
+  hasFeatureLevel,
+  isChangingData,
   isDumpPhase,
-  isMoveFinished,
-  isRestoreFinished,
+  LEVEL_0_5,
+  locksOf,
+  type OperationPhase,
   STACK_LABEL,
   type Task,
-  type VolumeMove,
-  type VolumeRestore,
+  toLegacyMove,
+  toLegacyRestore,
+  type VolumeOperation,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import type { Changed, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
 import { slotKeyOf } from '../../replicas/tasks/index.ts';
 import { recordsOfSlot } from './records.ts';
 import { isForeign, namedAfter, volumeUses } from './uses.ts';
 
-/** An operation on the data of volumes, with the keys of the slots and of the volumes that it needs for itself. */
-export interface VolumeOperation {
-  readonly kind: 'restore' | 'move';
-  readonly id: string;
-  readonly claims: readonly string[];
+export const OPERATION_TABLES = ['volumeOperation', 'volumeMove', 'volumeRestore'] as const;
+
+export function legacyOperations(view: View): VolumeOperation[] {
+  const moves = Array.from(view.list('volumeMove'), fromLegacyMove);
+  return [...moves, ...Array.from(view.list('volumeRestore'), fromLegacyRestore)];
 }
 
-export function restoreClaims({ NodeID, Volumes, HeldSlots }: VolumeRestore['Spec']): string[] {
-  return [...HeldSlots, ...Volumes.map(({ Volume }) => `${NodeID}/${Volume.Name}`)];
+/** Returns the operations that are in progress or have ended within a day. */
+export function listOperations(view: View): VolumeOperation[] {
+  // This is called for each task, and there are usually none.
+  if (OPERATION_TABLES.every((table) => view.count(table) === 0)) return [];
+  return [...legacyOperations(view), ...view.list('volumeOperation')];
 }
 
-export function moveClaims({ Source, Target, Volumes, HeldSlots }: VolumeMove['Spec']): string[] {
-  return [...HeldSlots, ...Volumes.flatMap(({ Name }) => [`${Source.NodeID}/${Name}`, `${Target.NodeID}/${Name}`])];
+export function findOperation(view: View, id: string): VolumeOperation | undefined {
+  return view.get('volumeOperation', id) ?? legacyOperations(view).find(({ ID }) => ID === id);
 }
 
-/** Returns a restore or a move in progress that has one of the claims. */
-export function findConflictingOperation(view: View, claims: readonly string[]): VolumeOperation | undefined {
-  const restores = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
-  // A move whose tasks are starting no longer touches the data. It must not keep the user from moving them back.
-  const moves = [...view.list('volumeMove')].filter(
-    (move) => !isMoveFinished(move) && move.Status.Phase !== 'starting',
-  );
-  const active: VolumeOperation[] = [
-    ...restores.map(({ ID, Spec }) => ({ kind: 'restore' as const, id: ID, claims: restoreClaims(Spec) })),
-    ...moves.map(({ ID, Spec }) => ({ kind: 'move' as const, id: ID, claims: moveClaims(Spec) })),
-  ];
-  return active.find((operation) => operation.claims.some((claim) => claims.includes(claim)));
+/** Returns `undefined` for a change of any other object. */
+export function changedOperation({ table, before, after }: Changed) {
+  if (table === 'volumeMove')
+    return { before: before && fromLegacyMove(before), after: after && fromLegacyMove(after) };
+  if (table === 'volumeRestore')
+    return { before: before && fromLegacyRestore(before), after: after && fromLegacyRestore(after) };
+  return table === 'volumeOperation' ? { before, after } : undefined;
+}
+
+/** Returns the change that stores an operation. It stays in the table in which it was created. */
+export function operationPut(view: View, operation: VolumeOperation) {
+  const { Source } = operation.Spec;
+  const isLegacy = !hasFeatureLevel(view, LEVEL_0_5) || legacyOperations(view).some(({ ID }) => ID === operation.ID);
+  if (!isLegacy) return { kind: 'put', table: 'volumeOperation', object: operation } as const;
+  if (Source.Kind === 'node')
+    return { kind: 'put', table: 'volumeMove', object: toLegacyMove(operation, Source) } as const;
+  return { kind: 'put', table: 'volumeRestore', object: toLegacyRestore(operation) } as const;
+}
+
+/** Returns the operations that can still change data. */
+export function activeOperations(view: View): VolumeOperation[] {
+  return listOperations(view).filter(isChangingData);
+}
+
+/** Like `activeOperations`, without the moves. */
+export function activeRestores(view: View): VolumeOperation[] {
+  return activeOperations(view).filter(({ Spec }) => Spec.Source.Kind !== 'node');
+}
+
+/** Returns the operation that has one of the locks. See `locksOf`. */
+export function findLockHolder(view: View, locks: readonly string[]): VolumeOperation | undefined {
+  return activeOperations(view).find((operation) => locksOf(operation).some((lock) => locks.includes(lock)));
+}
+
+/** @throws {RucheError} `volume-operation-conflict` if an operation has one of the locks. */
+export function requireUnlocked(view: View, locks: readonly string[]): void {
+  const holder = findLockHolder(view, locks);
+  if (holder === undefined) return;
+  const kind = holder.Spec.Source.Kind === 'node' ? 'move' : 'restore';
+  throw controlError('volume-operation-conflict', { kind, id: holder.ID });
 }
 
 /**
  * Returns a restore or an import of a volume that a task would begin to use. Its plan does not cover that task, which would otherwise
  * start with the old data or an empty volume, and keep it.
  */
-export function findAwaitedRestore(view: View, task: Task): VolumeRestore | undefined {
-  if (view.count('volumeRestore') === 0) return undefined;
+export function findAwaitedRestore(view: View, task: Task): VolumeOperation | undefined {
+  const restores = activeRestores(view);
+  if (restores.length === 0) return undefined;
   const key = slotKeyOf(task);
   const claimed = recordsOfSlot(view, key).map(({ Name }) => Name);
   const newUses = volumeUses(view, task, undefined).filter(
     ({ name, isWritable }) => isWritable && !claimed.includes(name),
   );
-  return [...view.list('volumeRestore')].find((restore) => {
+  return restores.find((restore) => {
     const { HeldSlots, Volumes } = restore.Spec;
-    if (isRestoreFinished(restore) || HeldSlots.includes(key)) return false;
+    if (HeldSlots.includes(key)) return false;
     return Volumes.some(({ Volume: { Name, Labels } }) => {
       const owner = namedAfter({ name: Name, stack: Labels[STACK_LABEL] });
       return newUses.some((use) => use.name === Name && !isForeign(owner, use));
@@ -62,24 +102,25 @@ export function findAwaitedRestore(view: View, task: Task): VolumeRestore | unde
   });
 }
 
-/** Returns the restores of dumps that have not ended. */
-export function activeDumpRestores(view: View): VolumeRestore[] {
-  return [...view.list('volumeRestore')].filter(
-    (restore) => restore.Spec.Dump !== undefined && !isRestoreFinished(restore),
-  );
+export function activeDumpRestores(view: View): VolumeOperation[] {
+  return activeOperations(view).filter(({ Spec }) => Spec.Source.Kind === 'dump');
+}
+
+type InSlot = Pick<Task, 'ServiceID' | 'Slot'>;
+
+function phaseOfLoader(view: View, { ServiceID, Slot }: InSlot): OperationPhase | undefined {
+  return activeOperations(view).find(
+    ({ Spec: { Source } }) => Source.Kind === 'dump' && Source.ServiceID === ServiceID && Source.Slot === Slot,
+  )?.Status.Phase;
 }
 
 /** Reports whether a task is in a slot that is loading a dump. It gets no traffic, because its data is incomplete and may be discarded. */
-export function isLoadingDump(view: View, { ServiceID, Slot }: Pick<Task, 'ServiceID' | 'Slot'>): boolean {
-  if (view.count('volumeRestore') === 0) return false;
-  return activeDumpRestores(view).some(
-    ({ Spec: { Dump }, Status }) => Dump?.ServiceID === ServiceID && Dump.Slot === Slot && isDumpPhase(Status.Phase),
-  );
+export function isLoadingDump(view: View, task: InSlot): boolean {
+  const phase = phaseOfLoader(view, task);
+  return phase !== undefined && isDumpPhase(phase);
 }
 
 /** Reports whether a task is in a slot whose volumes have been emptied for a dump that has yet to be loaded. */
-export function isAwaitingDump(view: View, { ServiceID, Slot }: Task): boolean {
-  return activeDumpRestores(view).some(
-    ({ Spec: { Dump }, Status }) => Dump?.ServiceID === ServiceID && Dump.Slot === Slot && Status.Phase === 'starting',
-  );
+export function isAwaitingDump(view: View, task: InSlot): boolean {
+  return phaseOfLoader(view, task) === 'initializing';
 }

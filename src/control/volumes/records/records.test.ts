@@ -155,7 +155,7 @@ test('a redeployed service follows data that has left the node in its label ruch
   world.deploy([declared]);
   world.remove();
   const relocated = [{ volume: { Name: 'shop_data', Labels }, record: world.records[0] }];
-  world.apply([dataRelocation(world.view, { node: world.host('host2'), relocated, slots: [] }, world.context)]);
+  world.apply([dataRelocation(world.view, { nodeId: world.host('host2').ID, relocated, slots: [] }, world.context)]);
   world.deploy([declared]);
   expect(world.hostsOf('db')).toEqual(['host2']);
 });

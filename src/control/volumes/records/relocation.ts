@@ -1,4 +1,12 @@
-import { type Node, type Service, STACK_LABEL, type VolumeRecord, type VolumeReference } from '../../../model/index.ts';
+import { assert } from '../../../base/index.ts';
+import {
+  type Node,
+  type NodeId,
+  STACK_LABEL,
+  type VolumeOperation,
+  type VolumeRecord,
+  type VolumeReference,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
@@ -15,18 +23,26 @@ export interface RelocatedVolume {
   readonly formerId?: string | undefined;
 }
 
-export interface Relocation {
-  readonly node: Node;
+interface Relocation {
+  readonly nodeId: NodeId;
   readonly relocated: readonly RelocatedVolume[];
   /** The slots that start on the node afterward. They must be held until the transaction commits. */
-  readonly slots: ReadonlyArray<{ readonly service: Service; readonly slot: number }>;
+  readonly slots: VolumeOperation['Spec']['MovedSlots'];
 }
 
 /** Returns the transaction that records where data is after a move or a restore. A record keeps its ID, and gets the next generation. */
-export function dataRelocation(view: View, { node, relocated, slots }: Relocation, context: WriteContext): Transaction {
+export function dataRelocation(
+  view: View,
+  { nodeId, relocated, slots }: Relocation,
+  context: WriteContext,
+): Transaction {
+  const node = view.get('node', nodeId);
+  assert(node !== undefined, 'data arrives only on a node of the cluster', { nodeId });
   const writes = new RecordWrites(view, context);
   for (const one of relocated) recordRelocation(writes, one, node);
-  for (const { service, slot } of slots) {
+  for (const { ServiceID, Slot: slot } of slots) {
+    const service = view.get('service', ServiceID);
+    if (service === undefined) continue;
     const key = slotKey(service.ID, { kind: 'slot', slot });
     const isWritten = (name: string) =>
       replicaUses(service, slot, node).some((use) => use.isWritable && use.name === name);

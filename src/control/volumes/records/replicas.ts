@@ -36,6 +36,8 @@ export function nameOfReplica({ service, slot, nodeId }: Replica): string {
   return `${nameOf('service', service)}.${slot ?? nodeId}`;
 }
 
+export const referenceOfSlot = ({ service, slot = 0 }: Replica) => ({ ServiceID: service.ID, Slot: slot });
+
 /** Returns the slots that have a live task. For a service without any, it returns those that have left data on a node. */
 export function replicasOf(view: View, service: Service): Replica[] {
   const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), slotKeyOf);

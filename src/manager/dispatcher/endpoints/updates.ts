@@ -1,3 +1,4 @@
+import { changedOperation } from '../../../control/index.ts';
 import {
   allowedRanges,
   type Cluster,
@@ -12,7 +13,7 @@ import {
   type Service,
   servedRoutes,
   type TaskInNetwork,
-  type VolumeRestore,
+  type VolumeOperation,
 } from '../../../model/index.ts';
 import { digestRecords, type RecordDigest, updateDigest } from '../../../rpc/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
@@ -64,7 +65,8 @@ export class EndpointUpdates {
     if (changed.table === 'service' && allowedRanges(changed.before).join() !== allowedRanges(changed.after).join())
       this.#putIngressRecord();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
-    if (changed.table === 'volumeRestore') this.#checkDumpRestore(changed.before, changed.after);
+    const operation = changedOperation(changed);
+    if (operation !== undefined) this.#checkDumpRestore(operation.before, operation.after);
     // A network that was just created or removed has no tasks.
     const isCreatedOrRemoved = changed.before === undefined || changed.after === undefined;
     if (changed.table === 'network' && isCreatedOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
@@ -123,9 +125,10 @@ export class EndpointUpdates {
   }
 
   /** Resends the records of a service that begins or ends to load a dump. */
-  #checkDumpRestore(before: VolumeRestore | undefined, after: VolumeRestore | undefined): void {
-    const service = this.#view.get('service', after?.Spec.Dump?.ServiceID ?? '');
-    if (service !== undefined && before?.Status.Phase !== after?.Status.Phase) this.#putTaskRecords(service);
+  #checkDumpRestore(before: VolumeOperation | undefined, after: VolumeOperation | undefined): void {
+    if (after?.Spec.Source.Kind !== 'dump') return;
+    const service = this.#view.get('service', after.Spec.Source.ServiceID);
+    if (service !== undefined && before?.Status.Phase !== after.Status.Phase) this.#putTaskRecords(service);
   }
 
   #putTaskRecords({ ID }: Service): void {

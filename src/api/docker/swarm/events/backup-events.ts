@@ -1,5 +1,11 @@
-import { stackOf } from '../../../../control/index.ts';
-import { isMoveFinished, nameOf, STACK_LABEL, type VolumeMove } from '../../../../model/index.ts';
+import { changedOperation, stackOf } from '../../../../control/index.ts';
+import {
+  hasOperationEnded,
+  nameOf,
+  STACK_LABEL,
+  type VolumeOperation,
+  volumesOfOperation,
+} from '../../../../model/index.ts';
 import type { Changed, View } from '../../../../store/index.ts';
 import type { EventSubject } from './swarm-events.ts';
 
@@ -15,24 +21,22 @@ export function backupEvent(changed: Changed, view: View): EventSubject | undefi
     const bytes = String(Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0));
     return event('backup', 'complete', Subject, stack, { name, bytes });
   }
-  if (changed.table === 'volumeMove') return changed.after && moveEvent(changed.before, changed.after);
-  if (changed.table !== 'volumeRestore' || changed.after === undefined) return undefined;
-  const { ID, Spec, Status } = changed.after;
-  const details = { name: Spec.Volumes.map(({ Volume }) => Volume.Name).join(','), node: Spec.Hostname };
-  if (changed.before === undefined) return event('restore', 'start', ID, Spec.Stack, details);
-  if (Status.Phase === changed.before.Status.Phase) return undefined;
-  if (Status.Phase === 'complete') return event('restore', 'complete', ID, Spec.Stack, details);
-  if (Status.Phase !== 'failed') return undefined;
-  return event('restore', 'fail', ID, Spec.Stack, { ...details, error: Status.Error ?? '' });
+  const { before, after } = changedOperation(changed) ?? {};
+  return after && operationEvent(before, after);
 }
 
-function moveEvent(before: VolumeMove | undefined, after: VolumeMove): EventSubject | undefined {
-  const { ID, Spec, Status } = after;
-  const details = { name: Spec.Replica, source: Spec.Source.Hostname, target: Spec.Target.Hostname };
-  if (before === undefined) return event('move', 'start', ID, Spec.Stack, details);
-  if (isMoveFinished(before) || !isMoveFinished(after)) return undefined;
-  if (Status.Phase === 'complete') return event('move', 'complete', ID, Spec.Stack, details);
-  return event('move', 'fail', ID, Spec.Stack, { ...details, error: Status.Error ?? '' });
+function operationEvent(before: VolumeOperation | undefined, after: VolumeOperation): EventSubject | undefined {
+  const { ID, Status } = after;
+  const { Source, Target, Stack } = after.Spec;
+  const type = Source.Kind === 'node' ? 'move' : 'restore';
+  const details: Record<string, string> =
+    Source.Kind === 'node'
+      ? { name: Source.Replica, source: Source.Hostname, target: Target.Hostname }
+      : { name: volumesOfOperation(after).join(','), node: Target.Hostname };
+  if (before === undefined) return event(type, 'start', ID, Stack, details);
+  if (hasOperationEnded(before) || !hasOperationEnded(after)) return undefined;
+  if (Status.Phase === 'complete') return event(type, 'complete', ID, Stack, details);
+  return event(type, 'fail', ID, Stack, { ...details, error: Status.Error ?? '' });
 }
 
 function event(Type: string, Action: string, ID: string, stack: string | undefined, details: Record<string, string>) {

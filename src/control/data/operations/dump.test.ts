@@ -1,21 +1,14 @@
 import { expect, test } from 'vitest';
+import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { type BackupSnapshot, DEFAULT_RETENTION, type Node, type VolumeRestore } from '../../../model/index.ts';
+import { type BackupSnapshot, DEFAULT_RETENTION, type Node, type VolumeOperation } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import { holdCreation, START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
-import { volumeCheckJob } from '../../volumes/records/index.ts';
-import {
-  backupJob,
-  loadStart,
-  planRestore,
-  repositoryUpdate,
-  restoreCancellation,
-  restoreCreation,
-  restoreJob,
-} from './index.ts';
+import { findOperation, volumeCheckJob } from '../../volumes/records/index.ts';
+import { backupJob, repositoryUpdate } from '../backups/index.ts';
+import { loadStart, operationCancellation, operationCreation, planRestore } from './index.ts';
 
 const noIo = () => Promise.reject(new Error('these tests supply the outcomes'));
-const restores = restoreJob({ stage: noIo, swap: noIo, discard: noIo, load: noIo, revert: noIo });
 const web = service('web', 'web:1');
 
 function database(key = 'db', volumes = ['shop_data']) {
@@ -43,7 +36,7 @@ function deploy(db = database()) {
   };
   const plan = (node?: Node, volumes?: string[]) =>
     planRestore(world.view, { snapshots: [snapshot], node, name: undefined, volumes });
-  const stored = () => world.view.get('volumeRestore', 'r') ?? expect.unreachable();
+  const stored = () => findOperation(world.view, 'r') ?? expect.unreachable();
   return {
     world,
     home,
@@ -52,17 +45,19 @@ function deploy(db = database()) {
     records,
     plan,
     stored,
-    begin: (node?: Node) => apply(restoreCreation(world.view, 'r', plan(node).spec, world.clock.now())),
-    cancel: (isForced = false) => apply(restoreCancellation(world.view, stored(), isForced, context())),
+    begin: (node?: Node) => apply(operationCreation(world.view, 'r', plan(node), world.clock.now())),
+    cancel: (isForced = false) => apply(operationCancellation(world.view, stored(), isForced, context())),
     fail: () =>
-      apply(restores.record(world.view, 'r', { kind: 'failed', error: new Error('broken'), failures: 1 }, context())),
+      apply(
+        operationJob.record(world.view, 'r', { kind: 'failed', error: new Error('broken'), failures: 1 }, context()),
+      ),
     nodesOf: (key: string) => world.running(world.named(key).ID).map(({ NodeID }) => NodeID),
     /** Lets each step succeed when it is due, with a new leader each time. */
-    reach(phase: VolumeRestore['Status']['Phase']) {
-      const result = { receipts: ['1-1'], swap: { keptVolumes: ['kept'] } };
+    reach(phase: VolumeOperation['Status']['Phase']) {
+      const result = { Receipts: ['1-1'], KeptVolumes: ['kept'] };
       for (let round = 0; round < 20 && stored().Status.Phase !== phase; round++) {
-        const isDue = (restores.dueAt(world.view, 'r', undefined) ?? Number.NaN) <= world.clock.now();
-        if (isDue) apply(restores.record(world.view, 'r', { kind: 'succeeded', result }, context()));
+        const isDue = (operationJob.dueAt(world.view, 'r', undefined) ?? Number.NaN) <= world.clock.now();
+        if (isDue) apply(operationJob.record(world.view, 'r', { kind: 'succeeded', result }, context()));
         world.run(15);
         world.changeLeader();
       }
@@ -117,7 +112,7 @@ test('never runs the command twice', () => {
 });
 
 test.each([
-  'starting',
+  'initializing',
   'loading',
   'restarting',
   'resuming',
@@ -154,7 +149,7 @@ test.each<[string, (world: StackWorld) => void]>([
   const { world, begin, reach, stored } = deploy();
   if (reason.includes('ready')) world.agents.setBehavior('db:1', { startMs: 2 * START_TIMEOUT_MS });
   begin();
-  reach('starting');
+  reach('initializing');
   disturb(world);
   world.run(10);
   reach('reverting');
@@ -176,7 +171,7 @@ test('expects a mark that the node lacks if a reversal is abandoned, so that no 
 test('reaches a service that was renamed since the backup', () => {
   const { world, plan } = deploy();
   world.deploy([database('postgres'), web]);
-  expect(plan().spec.Dump?.ServiceID).toBe(world.named('postgres').ID);
+  expect(plan().spec.Source).toHaveProperty('ServiceID', world.named('postgres').ID);
 });
 
 test('empties one of several volumes only if the user names it', () => {

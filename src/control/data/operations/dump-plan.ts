@@ -1,7 +1,8 @@
-/** The parts of a restore's plan that only a dump needs. The functions throw `restore-impossible`. */
+/** The parts of a restore's plan that only a dump needs. The functions throw `volume-operation-impossible`. */
 import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  type DumpSource,
   dataMounts,
   dataNameOf,
   desiredReplicas,
@@ -9,7 +10,6 @@ import {
   labelValue,
   type Node,
   nameOf,
-  type RestoredDump,
   rebuildsVolumes,
   STACK_LABEL,
   stackId,
@@ -39,7 +39,7 @@ export function findLoader(
   replicas: readonly Replica[],
   snapshot: BackupSnapshot,
   node: Node | undefined,
-): { readonly replica: Replica; readonly Dump: RestoredDump } {
+): { readonly replica: Replica; readonly source: DumpSource } {
   const { ID, Path, SizeBytes, Stack, VolumeIDs = [] } = snapshot;
   const records = VolumeIDs.flatMap((id) => view.get('volumeRecord', id) ?? []);
   const claimants = replicas.filter(
@@ -69,7 +69,8 @@ export function findLoader(
   if (phase !== 'ended')
     throw impossible(`the stack ${Stack} is being deployed; wait for that, or run: ruche stack cancel ${Stack}`);
   const { SpecVersion } = service.Internal;
-  return { replica, Dump: { Snapshot: { ID, Path, SizeBytes }, ServiceID: service.ID, Slot, SpecVersion, Command } };
+  const Snapshot = { ID, Path, SizeBytes };
+  return { replica, source: { Kind: 'dump', Snapshot, ServiceID: service.ID, Slot, SpecVersion, Command } };
 }
 
 /** Returns the replicas that have the same data as `replica`, starting with itself. */

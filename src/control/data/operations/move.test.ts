@@ -1,10 +1,13 @@
 import { describe, expect, test } from 'vitest';
+import { noOperationIo } from '../../../../test/support/control/operation-job.ts';
 import { globalWeb, job as jobSpec, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import { baseError } from '../../../base/index.ts';
 import {
   DEFAULT_RETENTION,
-  isMoveFinished,
+  hasOperationEnded,
+  LEVEL_0_4,
+  LEVEL_0_5,
   type Mount,
   type Node,
   nameOf,
@@ -12,15 +15,17 @@ import {
   STACK_LABEL,
 } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
-import { planRestore, repositoryUpdate, restoreCreation } from '../backups/index.ts';
+import { findOperation } from '../../volumes/records/index.ts';
+import { repositoryUpdate } from '../backups/index.ts';
 import {
-  type MoveIo,
-  moveCancellation,
-  moveCreation,
-  moveJob,
+  operationCancellation,
+  operationCreation,
   planMove,
+  planRestore,
   replicasWithDataOn,
   templatesOfMove,
+  type VolumeOperationIo,
+  volumeOperationJob,
 } from './index.ts';
 
 const volume = (Source: string, ReadOnly = false): Mount => ({
@@ -46,6 +51,7 @@ const lostConnection = () => baseError('deadline-exceeded', { what: 'the transfe
  */
 function start(...specs: ServiceSpec[]) {
   const world = new World();
+  world.setFeatureLevel(LEVEL_0_5);
   const source = world.addNode();
   const [db = expect.unreachable(), ...others] = specs.map((spec) => world.createService(spec).ID);
   world.run(10);
@@ -59,35 +65,36 @@ function start(...specs: ServiceSpec[]) {
   const reach = (...nodes: Node[]) => {
     if (nodes.some(({ ID }) => poweredOff.has(ID))) throw lostConnection();
   };
-  const io: MoveIo = {
+  const io: VolumeOperationIo = {
+    ...noOperationIo,
     async copy() {
       reach(source, target);
       data.staged = rows.get(source.ID);
-      return 1;
+      return { TotalBytes: 1 };
     },
     async finish() {
       reach(source, target);
       expect(world.tasks(db).filter(({ Status }) => Status.State === 'running')).toEqual([]);
       data.staged = rows.get(source.ID);
-      return ['1-1'];
+      return { Receipts: ['1-1'] };
     },
     async swap() {
       reach(target);
       if (data.staged !== undefined) rows.set(target.ID, data.staged);
       data.staged = undefined;
-      return { keptVolumes: [] };
+      return { KeptVolumes: [] };
     },
     async discard() {
       reach(target);
       data.staged = undefined;
     },
   };
-  const job = moveJob(io);
+  const job = volumeOperationJob(io);
 
   const plan = (slot?: number, to = target) =>
     planMove(world.view, { service: world.service(db), slot, target: world.node(to.ID) });
-  const begin = () => apply(moveCreation(world.view, 'm', plan(), now()));
-  const stored = () => world.view.get('volumeMove', 'm') ?? expect.unreachable();
+  const begin = () => apply(operationCreation(world.view, 'm', plan(), now()));
+  const stored = () => findOperation(world.view, 'm') ?? expect.unreachable();
   const passSecond = () => {
     world.run(1);
     for (const { NodeID } of world.running(db)) {
@@ -123,7 +130,7 @@ function start(...specs: ServiceSpec[]) {
   };
   const reachPhase = (phase: string) => runUntil(() => stored().Status.Phase === phase);
   const finish = async () => {
-    await runUntil(() => isMoveFinished(stored()));
+    await runUntil(() => hasOperationEnded(stored()));
     await runFor(20);
   };
   const powerOff = ({ ID }: Node) => {
@@ -142,11 +149,14 @@ function start(...specs: ServiceSpec[]) {
   };
 }
 
-const phases = ['copying', 'stopping', 'finishing', 'swapping', 'starting'] as const;
+const phases = ['staging', 'stopping', 'finishing', 'swapping', 'starting'] as const;
 
-describe.each(phases)('a move that is %s', (phase) => {
+const cases = phases.flatMap((phase) => [LEVEL_0_4, LEVEL_0_5].map((level) => ({ phase, level })));
+
+describe.each(cases)('a move that is $phase at feature level $level', ({ phase, level }) => {
   async function reach() {
     const context = start(stateful('db'));
+    context.world.setFeatureLevel(level);
     context.begin();
     await context.reachPhase(phase);
     return context;
@@ -190,7 +200,13 @@ describe.each(phases)('a move that is %s', (phase) => {
 
   test(phase === 'starting' ? 'cannot be canceled' : 'returns to the source if it is canceled', async () => {
     const context = await reach();
-    const cancel = () => context.apply(moveCancellation(context.world.view, context.stored(), context.now()));
+    const cancel = () =>
+      context.apply(
+        operationCancellation(context.world.view, context.stored(), false, {
+          now: context.now(),
+          random: context.world.random,
+        }),
+      );
     if (phase === 'starting') return expect(cancel).toThrow('already starting');
     await context.attempt(false);
     cancel();
@@ -230,7 +246,7 @@ describe('a move', () => {
       stateful('unrelated', [volume('other'), volume('seed', true)]),
     );
     world.addNodes(3);
-    expect(plan().spec.Volumes.map(({ Name }) => Name)).toEqual(['data', 'queue', 'seed']);
+    expect(plan().spec.Volumes.map(({ Volume }) => Volume.Name)).toEqual(['data', 'queue', 'seed']);
     begin();
     await finish();
     expect(others.flatMap((id) => nodesOf(id))).toEqual([target.ID, target.ID, source.ID]);
@@ -244,7 +260,7 @@ describe('a move', () => {
     'the target is drained': ({ world, target }) => world.setAvailability(target.ID, 'drain'),
     'the target is removed': ({ world, target }) => world.removeNode(target.ID),
   };
-  describe.each(['copying', 'swapping'])('while %s', (phase) => {
+  describe.each(['staging', 'swapping'])('while %s', (phase) => {
     test.each(Object.entries(changes))('returns to the source if %s', async (_what, change) => {
       const context = start(stateful('db'));
       context.begin();
@@ -279,8 +295,8 @@ describe('a move', () => {
   });
 
   test.each([
-    ['copying', 4, 'complete'],
-    ['copying', 5, 'failed'],
+    ['staging', 4, 'complete'],
+    ['staging', 5, 'failed'],
     ['finishing', 1, 'complete'],
     ['finishing', 2, 'failed'],
   ])('that loses its connection while %s for %i attempts is %s', async (phase, attempts, expected) => {
@@ -312,7 +328,7 @@ describe('a move', () => {
     expect(stored().Status.Error).toMatch(
       /^the data is now on host2, but db fails there .* ruche volume move db.1 host1$/,
     );
-    expect(() => moveCreation(world.view, 'back', plan(1, source), now())).not.toThrow();
+    expect(() => operationCreation(world.view, 'back', plan(1, source), now())).not.toThrow();
   });
 
   test.each([
@@ -339,13 +355,13 @@ describe('a move', () => {
     const settings = { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } };
     apply(repositoryUpdate(world.view, settings, now()));
     begin();
-    expect(() => moveCreation(world.view, 'n', plan(1, world.addNode()), now())).toThrow('move m is changing');
+    expect(() => operationCreation(world.view, 'n', plan(1, world.addNode()), now())).toThrow('move m is changing');
     const snapshot = {
       ...({ ID: 'abc', Time: '', Kind: 'files', ClusterID: '', NodeID: source.ID, Hostname: '' } as const),
       ...{ Service: 'db', Slot: 1, Volume: 'data', Path: '/data.tar', SizeBytes: 1 },
     };
-    const { spec } = planRestore(world.view, { snapshots: [snapshot], node: undefined, name: undefined });
-    expect(() => restoreCreation(world.view, 'r', spec, now())).toThrow('ruche volume move --cancel m');
+    const planned = planRestore(world.view, { snapshots: [snapshot], node: undefined, name: undefined });
+    expect(() => operationCreation(world.view, 'r', planned, now())).toThrow('ruche volume move --cancel m');
   });
 });
 
@@ -389,7 +405,7 @@ describe('the plan of a move', () => {
     const Labels = { [STACK_LABEL]: 'shop' };
     const owner = stateful('shop_db', [{ ...volume('shop_data'), VolumeOptions: { Labels } }]);
     const { plan } = start(...arrange(owner, stateful('guest', [volume('shop_data')])));
-    expect(plan().spec.Volumes).toEqual([{ Name: 'shop_data', Labels }]);
+    expect(plan().spec.Volumes).toEqual([{ Volume: { Name: 'shop_data', Labels } }]);
   });
 
   test('needs the images of the services that have tasks', () => {

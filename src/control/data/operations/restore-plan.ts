@@ -12,7 +12,7 @@ import {
   STACK_LABEL,
   VOLUME_NAME,
   type VolumeRecord,
-  type VolumeRestore,
+  type VolumeSource,
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -23,12 +23,15 @@ import {
   findClaim,
   isLeftBehind,
   nameOfReplica,
+  placeOf,
   type Replica,
+  referenceOfSlot,
   replicasWithVolumes,
   volumeMountsOn,
 } from '../../volumes/records/index.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
 import { impossible } from './errors.ts';
+import type { OperationPlan } from './steps.ts';
 
 /** Each moved slot is one change in the last transaction of a restore. */
 const MAX_HELD_SLOTS = 100;
@@ -43,15 +46,10 @@ export interface RestoreRequest {
   readonly volumes?: readonly string[] | undefined;
 }
 
-export interface RestorePlan {
-  readonly spec: VolumeRestore['Spec'];
-  readonly node: Node;
-  /** The services that use the volumes, now or afterward. For a dump, the one that loads it is first, and its whole stack follows. */
-  readonly services: readonly Service[];
+export interface RestorePlan extends OperationPlan {
   /** The names of the replicas that restart where they are, and of those that come from another node. */
   readonly restarted: readonly string[];
   readonly moved: readonly string[];
-  readonly warnings: readonly string[];
 }
 
 const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => Source);
@@ -62,7 +60,7 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
  * Every task that mounts a volume on the node stops for the swap. The replica that a snapshot came from follows its data to the node,
  * if it mounts the restored volume, and so do the replicas that share the volume with it.
  *
- * @throws {RucheError} `restore-impossible`
+ * @throws {RucheError} `volume-operation-impossible`
  */
 export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   const plan = planSnapshots(view, request);
@@ -90,12 +88,13 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const namesake = findNamesake(replicas, first);
   const origin = original?.ID === first.VolumeIDs?.[0] ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, original ?? first);
-  const volumes = snapshots.map(({ ID, Path, SizeBytes, Volume, VolumeIDs: [RecordID] = [] }, at) => ({
+  const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [] }, at) => ({
     name: names[at] ?? '',
     ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
-    Snapshot: { ID, Path, SizeBytes },
   }));
-  return planReplacement(replicas, { node, origin, stack: first.Stack, volumes });
+  const Snapshots = snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes }));
+  const source = { Kind: 'snapshot', Snapshots } as const;
+  return planReplacement(replicas, { source, node, origin, stack: first.Stack, volumes });
 }
 
 function planDump(
@@ -106,35 +105,36 @@ function planDump(
 ): RestorePlan {
   if (request.snapshots.length > 1) throw impossible('a dump must be restored on its own');
   if (request.name !== undefined) throw impossible('--as does not work with a dump; save it to a file with --output');
-  const { replica, Dump } = findLoader(view, replicas, snapshot, request.node);
+  const { replica, source } = findLoader(view, replicas, snapshot, request.node);
   const node = request.node ?? defaultNode(view, replica, snapshot);
   const names = chooseEmptiedVolumes(replica, node, request.volumes);
   const { Stack: stack } = snapshot;
-  const plan = planSwap(replicas, { node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
+  const plan = planSwap(replicas, { source, node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
   // The task must be able to start even if it stays on its node.
   checkMove(replica, node, []);
   const ofStack = stack === undefined ? [] : [...view.find('service', 'stack', stack)];
   const HeldSlots = [...new Set([...plan.spec.HeldSlots, ...membersOf(replicas, replica).map(({ key }) => key)])];
   return {
     ...plan,
-    spec: { ...plan.spec, HeldSlots, Dump },
+    spec: { ...plan.spec, HeldSlots },
     services: [...new Set([replica.service, ...plan.services, ...ofStack])],
     warnings: [...plan.warnings, ...dumpWarnings(replica)],
   };
 }
 
 interface Replacement {
+  readonly source: VolumeSource;
   readonly node: Node;
   /** The replica that the data belongs to. */
   readonly origin: Replica | undefined;
   readonly stack: string | undefined;
-  readonly volumes: ReadonlyArray<Omit<VolumeRestore['Spec']['Volumes'][number], 'Volume'> & { readonly name: string }>;
+  readonly volumes: ReadonlyArray<{ readonly name: string; readonly RecordID?: string }>;
 }
 
 /**
  * Decides which of the cluster's replicas stop or move when a restore or an import puts data on a node.
  *
- * @throws {RucheError} `restore-impossible`
+ * @throws {RucheError} `volume-operation-impossible`
  */
 export function planReplacement(replicas: readonly Replica[], replacement: Replacement): RestorePlan {
   const plan = planSwap(replicas, replacement);
@@ -148,7 +148,7 @@ export function planReplacement(replicas: readonly Replica[], replacement: Repla
   return plan;
 }
 
-function planSwap(replicas: readonly Replica[], { node, origin, stack, volumes }: Replacement): RestorePlan {
+function planSwap(replicas: readonly Replica[], { source, node, origin, stack, volumes }: Replacement): RestorePlan {
   const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
@@ -169,15 +169,15 @@ function planSwap(replicas: readonly Replica[], { node, origin, stack, volumes }
   if (users.length > MAX_HELD_SLOTS)
     throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
   const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
-  const Volumes = volumes.map(({ name, ...source }) => ({ ...source, Volume: referenceOf(name, stack, mounts) }));
+  const Volumes = volumes.map(({ name, ...record }) => ({ ...record, Volume: referenceOf(name, stack, mounts) }));
   const spec = {
-    NodeID: node.ID,
-    Hostname: nameOf('node', node),
+    Source: source,
+    Target: placeOf(node),
     ...(stack !== undefined && { Stack: stack }),
     Volumes,
     HeldSlots: users.filter(({ service }) => !isJob(service.Spec)).map(({ key }) => key),
     // A replica that has not run yet has no record, so even one that stays needs it in order to start with the data.
-    MovedSlots: users.filter(writes).map(({ service, slot = 0 }) => ({ ServiceID: service.ID, Slot: slot })),
+    MovedSlots: users.filter(writes).map(referenceOfSlot),
   };
   return {
     spec,

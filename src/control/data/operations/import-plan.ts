@@ -23,7 +23,7 @@ export interface ImportTarget {
  * Plans an import, which is a restore from an uploaded archive. It does not authorize. It continues the record of the volume if there is
  * one, so that a later deployment never has to choose between the imported data and an older copy.
  *
- * @throws {RucheError} `restore-impossible`
+ * @throws {RucheError} `volume-operation-impossible`
  */
 export function planImport(view: View, target: ImportTarget): RestorePlan {
   const { name } = target;
@@ -46,7 +46,7 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
   const replicas = replicasWithVolumes(view);
   const origin = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
   const volumes = [{ name, ...(record && { RecordID: record.ID }) }];
-  const plan = planReplacement(replicas, { node, origin, stack, volumes });
+  const plan = planReplacement(replicas, { source: { Kind: 'upload' }, node, origin, stack, volumes });
   if (record !== undefined || stack !== undefined) return plan;
   const warning = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
   return { ...plan, warnings: [...plan.warnings, warning] };

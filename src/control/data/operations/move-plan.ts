@@ -14,7 +14,7 @@ import {
   specVersionOfSlot,
   type TaskTemplate,
   VOLUME_NAME,
-  type VolumeMove,
+  type VolumeOperation,
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -23,12 +23,15 @@ import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../
 import {
   dataMountsOn,
   nameOfReplica,
+  placeOf,
   type Replica,
+  referenceOfSlot,
   replicasOf,
   replicasWithVolumes,
 } from '../../volumes/records/index.ts';
-import { budgetRejection } from './budget.ts';
 import { impossible } from './errors.ts';
+import { budgetRejection } from './move-budget.ts';
+import type { OperationPlan } from './steps.ts';
 
 /** Each replica is one change in the transaction that ties the tasks to the target. */
 const MAX_REPLICAS = 100;
@@ -40,18 +43,12 @@ export interface MoveRequest {
   readonly slot: number | undefined;
   readonly target: Node;
   /** The move that is planned again. A replica that only reads has no node while that move holds it. */
-  readonly previous?: VolumeMove['Spec'];
+  readonly previous?: VolumeOperation['Spec'];
 }
 
-export interface MovePlan {
-  readonly spec: VolumeMove['Spec'];
+export interface MovePlan extends OperationPlan {
   /** The replicas that move. */
   readonly replicas: readonly Replica[];
-  /** The services that the move affects, or that prevent it. */
-  readonly services: readonly Service[];
-  readonly warnings: readonly string[];
-  /** Why the move cannot be done. Like the warnings, it can name any of `services`, so authorize the user before showing it. */
-  readonly rejection: string | undefined;
 }
 
 /** The replicas on one node that are connected by the volumes that they share. */
@@ -87,7 +84,7 @@ export function replicasWithDataOn(view: View, node: Node): Array<Replica & { re
 }
 
 /** Returns the templates of the tasks that a move would start on its target now. A service that is scaled to zero has none. */
-export function templatesOfMove(view: View, { Spec }: Pick<VolumeMove, 'Spec'>): TaskTemplate[] {
+export function templatesOfMove(view: View, { Spec }: Pick<VolumeOperation, 'Spec'>): TaskTemplate[] {
   const templates = new Set<TaskTemplate>();
   for (const key of Spec.HeldSlots) {
     const { serviceId, slotRef } = parseSlotKey(key as SlotKey); // `planMove` has made the keys.
@@ -102,7 +99,7 @@ export function templatesOfMove(view: View, { Spec }: Pick<VolumeMove, 'Spec'>):
 /**
  * Decides which volumes and replicas move with a service. It does not authorize.
  *
- * @throws {RucheError} `move-impossible` if the request does not name data that could move. Other problems are in `rejection`.
+ * @throws {RucheError} `volume-operation-impossible` if the request does not name data that could move. Other problems are in `rejection`.
  */
 export function planMove(view: View, request: MoveRequest): MovePlan {
   const { service, target, previous } = request;
@@ -150,15 +147,19 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   const services = [...new Map(involved.map((replica) => [replica.service.ID, replica.service])).values()];
   const Stack = service.Spec.Labels?.[STACK_LABEL];
   const held = group.replicas.filter((replica) => !isJob(replica.service.Spec));
-  const spec = {
-    ServiceID: service.ID,
-    Slot: named.slot ?? 0,
-    Replica: nameOfReplica(named),
+  const writers = group.replicas.filter((replica) => dataMountsOn(replica, target).length > 0);
+  const spec: VolumeOperation['Spec'] = {
+    Source: {
+      Kind: 'node',
+      ...placeOf(source),
+      ...referenceOfSlot(named),
+      Replica: nameOfReplica(named),
+      ServiceIDs: services.map(({ ID }) => ID).sort(),
+    },
+    Target: placeOf(target),
     ...(Stack !== undefined && { Stack }),
-    Source: { NodeID: source.ID, Hostname: nameOf('node', source) },
-    Target: { NodeID: target.ID, Hostname: nameOf('node', target) },
-    Volumes: [...mounts.keys()].sort().map((Name) => ({ Name, Labels: labelsOf(Name, allMounts) })),
-    ServiceIDs: services.map(({ ID }) => ID).sort(),
+    Volumes: [...mounts.keys()].sort().map((Name) => ({ Volume: { Name, Labels: labelsOf(Name, allMounts) } })),
+    MovedSlots: writers.map(referenceOfSlot),
     HeldSlots: held.map(({ key }) => key).sort(),
   };
   const rejection =
@@ -166,8 +167,9 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     neighborRejection(group, { globalUsers, occupants }, source, target) ??
     group.replicas.map((replica) => replicaRejection(view, replica, source, target)).find(Boolean) ??
     placementRejection(view, group, target) ??
-    budgetRejection(view, held);
-  return { spec, replicas: group.replicas, services, warnings: [...new Set(warnings)], rejection };
+    budgetRejection(view, held) ??
+    (previous === undefined ? sourceRejection(source) : undefined);
+  return { spec, node: target, replicas: group.replicas, services, warnings: [...new Set(warnings)], rejection };
 }
 
 /**
@@ -216,6 +218,11 @@ function findGroup(first: Replica, neighbors: readonly Replica[], node: Node): G
     }
   }
   return { replicas: [...replicas.values()], written };
+}
+
+function sourceRejection(source: Node): string | undefined {
+  if (source.Status.State === 'ready') return undefined;
+  return `${nameOf('node', source)} has the data, but it is not ready; if it is lost, see: ruche volume snapshot ls`;
 }
 
 function volumeRejection(mounts: ReadonlyMap<string, Mount>): string | undefined {

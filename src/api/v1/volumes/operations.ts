@@ -1,0 +1,106 @@
+/** The routes that moves, restores and imports share once they have started. */
+import { withTimeout } from '../../../base/index.ts';
+import type { VolumeOperationInfo } from '../../../contract/index.ts';
+import {
+  allOf,
+  controlError,
+  findOperation,
+  listOperations,
+  operationCancellation,
+  recoveryCancellation,
+} from '../../../control/index.ts';
+import {
+  subjectOfOperation,
+  type VolumeOperation,
+  type VolumeSource,
+  volumesOfOperation,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { denied } from '../../http/errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { flag } from '../../http/query.ts';
+import { json } from '../../http/response.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Handlers } from '../handlers.ts';
+
+const NODE_TIMEOUT_MS = 30_000;
+
+export function operationHandlers({ swarm, random }: ApiPorts) {
+  const read = async (exchange: Exchange) =>
+    json(describeOperation(findVisible(await consistentView(swarm, exchange.signal), exchange)));
+  return {
+    'GET /volume-operations': async (exchange) => {
+      const all = listOperations(await consistentView(swarm, exchange.signal));
+      const visible = all.filter((operation) => isVisible(operation, exchange));
+      return json(visible.sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt)).map(describeOperation));
+    },
+    'GET /volume-operations/{id}': read,
+    'POST /volume-operations/{id}/cancel': async (exchange) => {
+      await commit(swarm, exchange.signal, 'the operation', (view, now) => {
+        const operation = findVisible(view, exchange);
+        exchange.subject = { id: operation.ID, name: subjectOfOperation(operation) };
+        if (exchange.identity?.permissions.operates(operation.Spec.Stack) === false)
+          throw denied('canceling a volume operation requires the operator role for its stack');
+        const cancellation = operationCancellation(view, operation, flag(exchange.queryParams, 'force'), {
+          now,
+          random,
+        });
+        return allOf([cancellation, ...recoveryCancellation(view, operation.ID)]);
+      });
+      return await read(exchange);
+    },
+  } satisfies Handlers;
+}
+
+/** Viewers see only moves, because the error of a restore or an import can quote the data. */
+function isVisible({ Spec: { Source, Stack } }: VolumeOperation, { identity }: Exchange): boolean {
+  if (identity === undefined) return true;
+  return Source.Kind === 'node' ? identity.permissions.views(Stack) : identity.permissions.operates(Stack);
+}
+
+function findVisible(view: View, exchange: Exchange): VolumeOperation {
+  const id = exchange.param('id');
+  const operation = findOperation(view, id);
+  if (operation !== undefined && isVisible(operation, exchange)) return operation;
+  throw controlError('object-not-found', { object: 'volume operation', id });
+}
+
+/** Asks the target of a planned operation which of the volumes it has already. */
+export async function volumesOnTarget(ports: ApiPorts, Spec: VolumeOperation['Spec'], signal: AbortSignal) {
+  const { NodeID, Hostname } = Spec.Target;
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${Hostname}`, signal };
+  const existing = await withTimeout(ports.clock, deadline, (inner) =>
+    requireVolumes(ports).listVolumes(NodeID, false, inner),
+  );
+  return volumesOfOperation({ Spec }).map((Name) => ({ Name, Exists: existing.some((one) => one.Name === Name) }));
+}
+
+export function describeOperation({ ID, CreatedAt, Spec, Status }: VolumeOperation): VolumeOperationInfo {
+  const { Phase, ProgressBytes = 0, TotalBytes = 0, StoppedAt, FinishedAt, ResumedAt = FinishedAt } = Status;
+  const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && ResumedAt !== undefined;
+  return {
+    ID,
+    CreatedAt,
+    Kind: Spec.Source.Kind,
+    Source: nameOfSource(Spec.Source),
+    Target: Spec.Target.Hostname,
+    ...(Spec.Source.Kind === 'node' && { Replica: Spec.Source.Replica }),
+    ...(Spec.Stack !== undefined && { Stack: Spec.Stack }),
+    Volumes: volumesOfOperation({ Spec }),
+    Phase,
+    ...(Status.Error !== undefined && { Error: Status.Error }),
+    ProgressBytes,
+    TotalBytes,
+    KeptVolumes: [...(Status.KeptVolumes ?? [])],
+    ...(hasDowntime && { StoppedMs: Math.round(ResumedAt - StoppedAt) }),
+  };
+}
+
+function nameOfSource(source: VolumeSource): string {
+  if (source.Kind === 'node') return source.Hostname;
+  if (source.Kind === 'upload') return 'upload';
+  const snapshots = source.Kind === 'dump' ? [source.Snapshot] : source.Snapshots;
+  return snapshots.map(({ ID }) => ID.slice(0, 8)).join(', ');
+}

@@ -1,0 +1,97 @@
+/** The progress, the cancellation and the history of moves, restores and imports. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { formatBytes } from '../../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type VolumeOperationInfo, v1 } from '../../contract/index.ts';
+import { describeVolumes, OPERATION_NOUNS } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { cancelOnInterrupt } from '../interrupt.ts';
+import type { ListFlags } from '../options.ts';
+import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
+import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { volumeCliError } from './errors.ts';
+import { progressPrinter } from './output.ts';
+
+const since = '0.5';
+/** The options of a request that plans or starts an operation. It waits for nodes and for the repository. */
+export const START_OPTIONS = { timeoutMs: 0, since };
+
+type Noun = (typeof OPERATION_NOUNS)[VolumeOperationInfo['Kind']];
+
+/**
+ * Follows an operation until its tasks are stable. Ctrl-C cancels it.
+ *
+ * @param onSuccess Prints the result. The old copies of the data are listed after it.
+ * @throws {RucheError} `volume-operation-unsuccessful`
+ */
+export async function awaitOperation(
+  daemon: DaemonAddress,
+  noun: Noun,
+  id: string,
+  onSuccess: (result: VolumeOperationInfo) => void,
+): Promise<void> {
+  printNote(`Started ${noun} ${id}`);
+  const result = await cancelOnInterrupt(
+    () => cancelOperation(daemon, id),
+    () => follow(daemon, noun, id),
+  );
+  const { Phase, Error: reason = '', KeptVolumes, Target } = result;
+  if (Phase === 'failed') throw volumeCliError('volume-operation-unsuccessful', { noun, reason: printable(reason) });
+  onSuccess(result);
+  if (KeptVolumes.length > 0)
+    printPlain(
+      `The replaced data is in ${describeVolumes(KeptVolumes)} on ${Target}, until you delete it with "ruche volume rm".`,
+    );
+}
+
+async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<VolumeOperationInfo> {
+  const report = progressPrinter();
+  for (;;) {
+    const status = await retryDuringOutage(noun, () => fetchApi(daemon, v1('GET /volume-operations/{id}', { id })));
+    const { Phase, ProgressBytes, TotalBytes, Target, Error: problem } = status;
+    if (Phase === 'complete' || Phase === 'failed') return status;
+    const amount = ProgressBytes === 0 ? '' : `: ${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
+    const steps = {
+      staging: `Preparing the data on ${Target}${amount}`,
+      stopping: 'Stopping the tasks',
+      finishing: 'Copying the last changes and verifying',
+      swapping: 'Putting the volumes in place',
+      initializing: 'Starting the task that loads the dump',
+      loading: `Loading the dump${amount}`,
+      restarting: 'Restarting the task',
+      resuming: 'Restarting the task',
+      reverting: 'Putting the previous data back',
+      starting: `Starting the tasks on ${Target}`,
+    };
+    report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
+    await sleep(POLL_MS);
+  }
+}
+
+/** Returns the sentence that tells the user the result. */
+export async function cancelOperation(daemon: DaemonAddress, id: string, force = false): Promise<string> {
+  const request = v1('POST /volume-operations/{id}/cancel', { id, query: { force } });
+  const { Kind, Phase, Error: reason } = await fetchApi(daemon, request, { since });
+  const name = `The ${OPERATION_NOUNS[Kind]} ${id}`;
+  if (Phase === 'reverting') return `${name} is canceled. The tasks start once the previous data is back.`;
+  return `${name} has ended: ${reason}.`;
+}
+
+export async function listOperations(flags: ConnectionOptions & ListFlags): Promise<void> {
+  const operations = await fetchApi(await resolveDaemon(flags), v1('GET /volume-operations'), { since });
+  if (flags.json) return printJson(operations);
+  if (flags.quiet) return printPlain(...operations.map(({ ID }) => ID));
+  printTable(
+    ['ID', 'STARTED', 'OPERATION', 'VOLUMES', 'FROM', 'TO', 'PHASE', 'ERROR'],
+    operations.map((one) => [
+      one.ID,
+      formatUtcTime(one.CreatedAt),
+      OPERATION_NOUNS[one.Kind],
+      one.Volumes.join(', '),
+      one.Source,
+      one.Target,
+      one.Phase,
+      one.Error ?? '',
+    ]),
+  );
+}

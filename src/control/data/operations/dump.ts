@@ -1,0 +1,147 @@
+/**
+ * The decisions of an operation whose source is a dump. The swap puts empty volumes in place, and a replica then fills them.
+ *
+ * The other services stay held until the dump is loaded or the previous data is back, so none of them sees a part of it.
+ */
+
+import { formatMs, type Instant } from '../../../base/index.ts';
+import {
+  isJob,
+  rebuildsVolumes,
+  sourceAs,
+  type Task,
+  type VolumeOperation,
+  type VolumeRecord,
+  volumesOfOperation,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { describeReplica, isSettled, replicaState, replicasOf } from '../../replicas/state/index.ts';
+import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
+import { emptyOtherCopies, findVolumeRecord, RecordWrites } from '../../volumes/records/index.ts';
+import type { Verdict } from './steps.ts';
+
+type Start =
+  | { readonly state: 'ready'; readonly containerId: string }
+  | { readonly state: 'failed'; readonly reason: string }
+  | { readonly state: 'waiting'; readonly recheckAt: Instant };
+
+/** Notes the services that the restore is about to stop, and that work now. The others cannot fail it. */
+export function noteClients(view: View, { Spec: { Stack } }: VolumeOperation, { now }: WriteContext): Verdict {
+  const services = Stack === undefined ? [] : [...view.find('service', 'stack', Stack)];
+  const observation = { since: now, now, version: 'any' } as const;
+  const Clients = services
+    .filter((service) => !isJob(service.Spec) && replicasOf(view, service, observation).replicas.every(isSettled))
+    .map(({ ID }) => ID);
+  return { state: 'settled', status: { Clients } };
+}
+
+/**
+ * Describes how the replica has fared since its hold was released. It must be ready to load the dump, and stable afterward. It gets
+ * only one attempt, because a database that is interrupted while it initializes may start with incomplete files.
+ */
+function startOfReplica(view: View, restore: VolumeOperation, now: Instant): Start {
+  const { ServiceID, Slot, SpecVersion } = sourceAs('dump', restore);
+  const { NodeID, Hostname } = restore.Spec.Target;
+  const { Phase, PhaseStartedAt: since = 0 } = restore.Status;
+  const service = view.get('service', ServiceID);
+  const tasks = [...view.tasksOfSlot(ServiceID, Slot)];
+  const ended = tasks.find((task) => task.NodeID === NodeID && task.Internal.AppliedAt > since && wasInterrupted(task));
+  if (ended !== undefined)
+    return { state: 'failed', reason: `the task has ended (${ended.Status.Err ?? ended.Status.State})` };
+  const live = tasks.find(isLive);
+  if (service === undefined || live === undefined || live.Internal.SpecVersion !== SpecVersion)
+    return { state: 'failed', reason: 'the service was changed or removed' };
+  if (isAssigned(live) && live.NodeID !== NodeID)
+    return { state: 'failed', reason: `the task cannot run on ${Hostname}` };
+
+  const replica = replicaState(view, service, [live], { since, now, version: 'any' });
+  if (replica.state === 'stable' || (replica.state === 'ready' && Phase === 'initializing'))
+    return { state: 'ready', containerId: live.Status.ContainerStatus?.ContainerID ?? '' };
+  const deadline = since + START_TIMEOUT_MS;
+  const stableAt = replica.state === 'ready' ? replica.stableAt : undefined;
+  const recheckAt = stableAt ?? deadline;
+  if (now < recheckAt) return { state: 'waiting', recheckAt };
+  const { message } = describeReplica(view, replica);
+  return { state: 'failed', reason: `the task was not ready within ${formatMs(START_TIMEOUT_MS)} (${message})` };
+}
+
+/** Reports whether a task has ended without a request to stop, which includes a reboot. */
+function wasInterrupted({ Status: { State } }: Task): boolean {
+  return State === 'failed' || State === 'rejected' || State === 'complete';
+}
+
+export function loaderDueAt(view: View, restore: VolumeOperation): Instant {
+  const start = startOfReplica(view, restore, view.storeTime);
+  return start.state === 'waiting' ? start.recheckAt : 0;
+}
+
+export function concludeInitialization(view: View, restore: VolumeOperation, { now }: WriteContext): Verdict {
+  const start = startOfReplica(view, restore, now);
+  if (start.state === 'failed') return { state: 'failed', reason: `before the dump was loaded, ${start.reason}` };
+  return start.state === 'waiting' ? start : { state: 'settled', status: { ContainerID: start.containerId } };
+}
+
+/** The connection to a node that has lost power can stay open for a long time. */
+export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): string | undefined {
+  const isDown = view.get('node', Target.NodeID)?.Status.State === 'down';
+  return isDown ? `${Target.Hostname} went down while it loaded the dump` : undefined;
+}
+
+export function concludeResumption(view: View, restore: VolumeOperation, context: WriteContext): Verdict {
+  const start = startOfReplica(view, restore, context.now);
+  if (start.state === 'failed') return { state: 'failed', reason: `after the dump was loaded, ${start.reason}` };
+  return start.state === 'waiting' ? start : { state: 'settled', writes: memberResets(view, restore, context) };
+}
+
+/** The other members keep their data until the restore can no longer fail, and they lose it in the transaction that releases them. */
+function memberResets(view: View, restore: VolumeOperation, context: WriteContext): Transaction[] {
+  const service = view.get('service', sourceAs('dump', restore).ServiceID);
+  if (service === undefined || !rebuildsVolumes(service.Spec)) return [];
+  const { NodeID } = restore.Spec.Target;
+  const loaded = volumesOfOperation(restore).flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
+  const writes = new RecordWrites(view, context);
+  emptyOtherCopies(writes, service, loaded);
+  return writes.transactions();
+}
+
+export function concludeReversal(view: View, restore: VolumeOperation, context: WriteContext): Verdict {
+  const message = `${restore.Status.Failure}; the volumes are as they were before`;
+  const status = { Error: message, KeptVolumes: [], NeedsCleanup: true };
+  return { state: 'settled', status, writes: recordReversal(view, restore, true, context) };
+}
+
+/** Returns the records to their former nodes and claims. A replica whose data was lost waits for it again. */
+export function recordReversal(
+  view: View,
+  restore: VolumeOperation,
+  isReverted: boolean,
+  context: WriteContext,
+): Transaction[] {
+  const { NodeID } = restore.Spec.Target;
+  const { FormerRecords = [] } = restore.Status;
+  const writes = new RecordWrites(view, context);
+  const names = volumesOfOperation(restore);
+  const loaded = names.flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
+  // The node has no mark of this generation, so it accepts a volume only if the record is unmarked.
+  const Generation = 1 + Math.max(...[...loaded, ...FormerRecords].map((record) => record.Generation));
+  const stateOf = ({ State, Problem }: VolumeRecord): VolumeRecord['State'] => {
+    if (!isReverted || Problem !== undefined) return 'marked';
+    return State === 'new' ? 'new' : 'unmarked';
+  };
+  for (const record of loaded.filter(({ ID }) => !FormerRecords.some((former) => former.ID === ID))) {
+    if (isReverted) writes.remove(record);
+    else writes.update(record, { Generation, State: 'marked' });
+  }
+  // A record that was displaced can return only after the one in its place has left.
+  const isDisplaced = ({ ID }: VolumeRecord) => view.get('volumeRecord', ID) === undefined;
+  for (const former of FormerRecords.toSorted((a, b) => Number(isDisplaced(a)) - Number(isDisplaced(b)))) {
+    const { Internal: _internal, Version: _version, OldCopies = [], ...fields } = former;
+    const wasSwapped = former.NodeID === NodeID && names.includes(former.Name);
+    const restored = { ...fields, OldCopies, ...(wasSwapped && { Generation, State: stateOf(former) }) } as const;
+    if (isDisplaced(former)) writes.create(restored);
+    else writes.update(former, { Released: undefined, ...restored });
+  }
+  return writes.transactions();
+}

@@ -1,0 +1,47 @@
+import type { Instant } from '../../../base/index.ts';
+import {
+  isChangingData,
+  nameOfOperation,
+  type OperationPhase,
+  subjectOfOperation,
+  type VolumeHold,
+  type VolumeOperation,
+} from '../../../model/index.ts';
+import type { Change, View } from '../../../store/index.ts';
+import { slotKey } from '../../replicas/tasks/index.ts';
+import { holdCreation, holdRelease, holdStatus } from '../../volumes/holds/index.ts';
+
+const LOADER_RUNS_IN: readonly OperationPhase[] = ['initializing', 'loading', 'resuming'];
+
+/** Returns the holds that an operation has in its current phase, by their owners. */
+function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
+  const { ID, Spec, Status } = operation;
+  const { Source, HeldSlots, Stack } = Spec;
+  const holds = new Map<string, VolumeHold['Spec']>();
+  if (Status.Phase === 'staging' || !isChangingData(operation)) return holds;
+  const Reason = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
+  if (Source.Kind !== 'dump') return holds.set(ID, { Slots: HeldSlots, Reason });
+
+  // The replica that loads a dump starts and stops while its clients stay held, so they have a hold of their own.
+  const loader = slotKey(Source.ServiceID, { kind: 'slot', slot: Source.Slot });
+  if (!LOADER_RUNS_IN.includes(Status.Phase)) holds.set(ID, { Slots: [loader], Reason });
+  const Slots = HeldSlots.filter((key) => key !== loader);
+  return holds.set(`${ID}:clients`, { Slots, ...(Stack !== undefined && { Stack, ExemptSlot: loader }), Reason });
+}
+
+/** Returns the changes that hold and release tasks when an operation enters another phase. */
+export function holdChanges(view: View, before: VolumeOperation, after: VolumeOperation, now: Instant): Change[] {
+  const [current, needed] = [holdsOf(before), holdsOf(after)];
+  const added = [...needed].filter(([owner]) => !current.has(owner));
+  const released = [...current.keys()].filter((owner) => !needed.has(owner));
+  return [
+    ...added.map(([owner, spec]) => holdCreation(view, owner, spec, now)),
+    ...released.flatMap((owner) => holdRelease(view, owner)),
+  ];
+}
+
+/** Makes a phase due once the held tasks have stopped. */
+export function whenStopped(view: View, operation: VolumeOperation): Instant | undefined {
+  const isStopping = [...holdsOf(operation).keys()].some((owner) => holdStatus(view, owner)?.stopping.length);
+  return isStopping ? undefined : 0;
+}

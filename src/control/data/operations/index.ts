@@ -1,0 +1,19 @@
+/**
+ * Plans and drives moves, restores and imports. Start with `transitions.ts`. The I/O is in `src/volumes`, and the design is in
+ * docs/design/volume-operations.md.
+ */
+export { impossible } from './errors.ts';
+export { planImport } from './import-plan.ts';
+export { volumeOperationJob } from './job.ts';
+export { type MovePlan, planMove, replicasWithDataOn, templatesOfMove } from './move-plan.ts';
+export {
+  loadStart,
+  operationCancellation,
+  operationCreation,
+  operationProgress,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
+} from './requests.ts';
+export { planRestore, type RestorePlan } from './restore-plan.ts';
+export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
+export { operationAbort, phaseCompletion } from './writes.ts';

@@ -1,0 +1,142 @@
+import { type Instant, isRetryable, unreachable } from '../../../base/index.ts';
+import { hasOperationEnded, isChangingData, type OperationPhase, type VolumeOperation } from '../../../model/index.ts';
+import type { Commit, Transaction, View } from '../../../store/index.ts';
+import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { allOf } from '../../runtime/writes.ts';
+import { changedOperation, findOperation, listOperations, operationPut } from '../../volumes/records/index.ts';
+import { storedError } from '../backups/index.ts';
+import type { StepInput, StepResult, VolumeOperationIo } from './steps.ts';
+import { transitionOf } from './transitions.ts';
+import { abandonment, operationAbort, phaseCompletion, phaseFailure, statusUpdate } from './writes.ts';
+
+const HOUR_MS = 3_600_000;
+const HISTORY_MS = 24 * HOUR_MS;
+
+type Action =
+  | { readonly name: 'proceed'; readonly phase: OperationPhase; readonly io: keyof VolumeOperationIo | undefined }
+  | { readonly name: 'fail' | 'abandon'; readonly reason: string }
+  | { readonly name: 'discard' | 'expire' };
+
+/** Drives each operation through its phases. Storing the outcome of a phase changes the input, which starts the next without delay. */
+export function volumeOperationJob(
+  io: VolumeOperationIo,
+): LeaderJob<{ readonly action: Action; readonly input: StepInput }, StepResult | undefined> {
+  return {
+    name: 'volume-operations',
+    timeoutMs: 72 * HOUR_MS,
+    backoff: { initialMs: 2_000, maxMs: 60_000 },
+    // Each stack can have only a few operations.
+    concurrency: Number.POSITIVE_INFINITY,
+    keys: (view) => listOperations(view).map(({ ID }) => ID),
+    changedKeys,
+    input(view, id) {
+      const operation = findOperation(view, id);
+      return operation && { action: actionOf(view, operation), input: stepInputOf(operation) };
+    },
+    dueAt(view, id) {
+      const operation = findOperation(view, id);
+      return operation && dueAt(view, operation);
+    },
+    async perform({ action, input }, signal) {
+      if (action.name === 'discard') return await io.discard(input, signal);
+      return action.name === 'proceed' && action.io !== undefined ? await io[action.io](input, signal) : undefined;
+    },
+    record(view, id, outcome, context) {
+      const operation = findOperation(view, id);
+      if (operation === undefined) return undefined;
+      if (outcome.kind === 'failed') return recordFailure(view, operation, outcome, context.now);
+      return recordSuccess(view, operation, outcome.result ?? {}, context);
+    },
+  };
+}
+
+function changedKeys({ changes }: Commit, view: View): string[] {
+  const changed = changes.filter(changedOperation).map(({ id }) => id);
+  if (!changes.some(({ table }) => table === 'task' || table === 'node' || table === 'service')) return changed;
+  const waiting = listOperations(view).filter((one) => !hasOperationEnded(one) || one.Status.NeedsCleanup);
+  return [...changed, ...waiting.map(({ ID }) => ID)];
+}
+
+function stepInputOf({ ID, Spec, Status }: VolumeOperation): StepInput {
+  const { Phase, Receipts = [], KeptVolumes = [], ContainerID = '', TotalBytes = 0 } = Status;
+  // Other phases store the total with their progress, and a change of the input would cancel their transfer.
+  return { ID, Spec, Receipts, KeptVolumes, ContainerID, TotalBytes: Phase === 'finishing' ? TotalBytes : 0 };
+}
+
+function actionOf(view: View, operation: VolumeOperation): Action {
+  const { Spec, Status } = operation;
+  const hasTarget = view.get('node', Spec.Target.NodeID) !== undefined;
+  if (hasOperationEnded(operation)) return { name: Status.NeedsCleanup && hasTarget ? 'discard' : 'expire' };
+  const { onFailure, findLoss, io } = transitionOf(operation);
+  if (!hasTarget && isChangingData(operation))
+    return { name: onFailure === 'abort' ? 'fail' : 'abandon', reason: `${Spec.Target.Hostname} was removed` };
+  const reason = findLoss?.(view, operation);
+  return reason === undefined ? { name: 'proceed', phase: Status.Phase, io } : { name: 'fail', reason };
+}
+
+function dueAt(view: View, operation: VolumeOperation): Instant | undefined {
+  const { name } = actionOf(view, operation);
+  if (name === 'expire') return (operation.Status.FinishedAt ?? 0) + HISTORY_MS;
+  if (name === 'discard')
+    return view.get('node', operation.Spec.Target.NodeID)?.Status.State === 'ready' ? 0 : undefined;
+  const transition = transitionOf(operation);
+  return name === 'proceed' && transition.dueAt !== undefined ? transition.dueAt(view, operation) : 0;
+}
+
+function recordFailure(
+  view: View,
+  operation: VolumeOperation,
+  { error, failures }: Extract<JobOutcome<unknown>, { kind: 'failed' }>,
+  now: Instant,
+): Transaction | undefined {
+  if (hasOperationEnded(operation)) return undefined;
+  const { attempts } = transitionOf(operation);
+  const isFinal = attempts !== undefined && (!isRetryable(error) || failures >= attempts);
+  if (isFinal) return phaseFailure(view, operation, error, now);
+  const reason = storedError(error);
+  return operation.Status.Error === reason ? undefined : statusUpdate(view, operation, { Error: reason }, now);
+}
+
+function recordSuccess(
+  view: View,
+  operation: VolumeOperation,
+  result: StepResult,
+  context: WriteContext,
+): Transaction | undefined {
+  const action = actionOf(view, operation);
+  switch (action.name) {
+    case 'proceed':
+      return conclusion(view, operation, result, context);
+    case 'fail':
+      return phaseFailure(view, operation, action.reason, context.now);
+    case 'abandon':
+      return abandonment(view, operation, action.reason, context);
+    case 'discard':
+      return statusUpdate(view, operation, { ...operation.Status, NeedsCleanup: false }, context.now);
+    case 'expire': {
+      const { table } = operationPut(view, operation);
+      return { preconditions: [], changes: [{ kind: 'remove', table, id: operation.ID }] };
+    }
+    default:
+      return unreachable(action);
+  }
+}
+
+function conclusion(
+  view: View,
+  operation: VolumeOperation,
+  { refusal, ...results }: StepResult,
+  context: WriteContext,
+): Transaction | undefined {
+  const { now } = context;
+  if (refusal !== undefined) return operationAbort(view, operation, refusal, now);
+  const verdict = transitionOf(operation).conclude?.(view, operation, context) ?? { state: 'settled' };
+  if (verdict.state === 'waiting') return undefined;
+  if (verdict.state === 'failed') return phaseFailure(view, operation, verdict.reason, now);
+  const update =
+    verdict.state === 'aborted'
+      ? operationAbort(view, operation, verdict.reason, now)
+      : phaseCompletion(view, operation, { ...results, ...verdict.status }, now);
+  return allOf([update, ...(verdict.writes ?? [])]);
+}

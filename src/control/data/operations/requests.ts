@@ -1,0 +1,118 @@
+/** The transactions that users and running transfers ask for. */
+import type { Instant } from '../../../base/index.ts';
+import {
+  hasOperationEnded,
+  isReadingSnapshots,
+  locksOf,
+  nameOfOperation,
+  type VolumeOperation,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
+import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
+import { activeOperations, findOperation, operationPut, requireUnlocked } from '../../volumes/records/index.ts';
+import { findRepository, requireRepository } from '../backups/index.ts';
+import { impossible, operationError } from './errors.ts';
+import type { OperationPlan, Status } from './steps.ts';
+import { transitionOf } from './transitions.ts';
+import { abandonment, phaseFailure, statusUpdate } from './writes.ts';
+
+/** The limit for one stack, so that its operators cannot hold up the operations of others. */
+const MAX_ACTIVE_OPERATIONS = 4;
+/** An import fails this long after the last sign of the manager that receives its archive. It covers an election. */
+export const UPLOAD_LEASE_MS = 60_000;
+
+/** @throws {RucheError} `backup-repository-missing`, or `volume-operation-conflict`, `-impossible` or `-too-many` */
+export function operationCreation(
+  view: View,
+  ID: string,
+  { spec: Spec, rejection }: OperationPlan,
+  now: Instant,
+): Transaction {
+  const locks = locksOf({ Spec });
+  requireUnlocked(view, locks);
+  if (rejection !== undefined) throw impossible(rejection);
+  const QuotaLock = freeQuotaLock(view, Spec.Stack);
+  const operation: VolumeOperation = {
+    ID,
+    ...initialMeta(view, now),
+    Spec,
+    Status: { Phase: 'staging', ...(Spec.Source.Kind === 'upload' && { UploadDeadline: now + UPLOAD_LEASE_MS }) },
+    Internal: { Revision: 0, QuotaLock },
+  };
+  const put = operationPut(view, operation);
+  // Rewriting the repository makes a concurrent change of its location fail.
+  const repository = isReadingSnapshots(operation) ? requireRepository(view) : undefined;
+  if (put.table !== 'volumeOperation') return allOf([...legacyGuard(view), { preconditions: [], changes: [put] }]);
+  return allOf([
+    ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),
+    { preconditions: [{ kind: 'locksFree', table: put.table, locks: [...locks, QuotaLock] }], changes: [put] },
+  ]);
+}
+
+function freeQuotaLock(view: View, stack = ''): string {
+  const taken = activeOperations(view).map(({ Internal }) => Internal.QuotaLock);
+  const locks = Array.from({ length: MAX_ACTIVE_OPERATIONS }, (_, at) => `quota ${at} ${stack}`);
+  const free = locks.find((lock) => !taken.includes(lock));
+  if (free === undefined) throw operationError('volume-operation-too-many', { limit: MAX_ACTIVE_OPERATIONS });
+  return free;
+}
+
+/** Version 0.4 has no locks. Rewriting these objects conflicts with any other creation, and with a rise of the feature level. */
+function* legacyGuard(view: View): Generator<Transaction> {
+  const [cluster, repository] = [view.cluster(), findRepository(view)];
+  if (cluster !== undefined) yield putIfUnchanged('cluster', cluster);
+  if (repository !== undefined) yield putIfUnchanged('backupRepository', repository);
+}
+
+/**
+ * Cancels an operation. A phase that can only be retried is abandoned only after it has failed, and only by force.
+ *
+ * @throws {RucheError} `volume-operation-not-cancelable`
+ */
+export function operationCancellation(
+  view: View,
+  operation: VolumeOperation,
+  isForced: boolean,
+  context: WriteContext,
+): Transaction {
+  const { Hostname } = operation.Spec.Target;
+  const name = nameOfOperation(operation);
+  const refuse = (reason: string) => operationError('volume-operation-not-cancelable', { name, reason });
+  if (hasOperationEnded(operation)) throw refuse('it has ended');
+  const { onFailure } = transitionOf(operation);
+  if (onFailure === 'report') throw refuse(`the tasks are already starting on ${Hostname}`);
+  if (onFailure !== 'retry') return phaseFailure(view, operation, 'it was canceled', context.now);
+  if (operation.Status.Error === undefined) throw refuse('it is already replacing the data');
+  if (!isForced) throw refuse(`${Hostname} may have replaced some of the data; add --yes to abandon it anyway`);
+  const reason = `it was abandoned while it replaced the data, so check the volumes on ${Hostname}`;
+  return abandonment(view, operation, reason, context);
+}
+
+/** Stores the progress of an operation, if it is still transferring data. */
+export function operationProgress(
+  view: View,
+  id: string,
+  progress: Pick<Status, 'ProgressBytes' | 'TotalBytes'>,
+): Transaction | undefined {
+  const operation = findOperation(view, id);
+  if (operation?.Status.Phase !== 'staging' && operation?.Status.Phase !== 'loading') return undefined;
+  return statusUpdate(view, operation, progress, view.storeTime);
+}
+
+/** Extends the deadline of an import. */
+export function uploadRenewal(view: View, operation: VolumeOperation, now: Instant): Transaction {
+  return statusUpdate(view, operation, { UploadDeadline: now + UPLOAD_LEASE_MS }, now);
+}
+
+/**
+ * Returns the transaction that must commit before the restore command runs.
+ *
+ * @throws {RucheError} `volume-operation-impossible` if the command may have run before.
+ */
+export function loadStart(view: View, id: string): Transaction {
+  const operation = findOperation(view, id);
+  if (operation?.Status.Phase !== 'loading' || operation.Status.HasLoadStarted)
+    throw impossible('a change of leader has interrupted the restore command, so repeat the restore');
+  return statusUpdate(view, operation, { HasLoadStarted: true }, view.storeTime);
+}

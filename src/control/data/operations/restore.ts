@@ -1,0 +1,63 @@
+/** The decisions of operations whose data comes from outside the cluster. */
+import type { Instant } from '../../../base/index.ts';
+import type { VolumeOperation, VolumeRecord } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { type SlotKey, slotKey } from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { dataRelocation, findVolumeRecord, isOfGlobalService, recordsOfSlot } from '../../volumes/records/index.ts';
+import { findOriginal } from './restore-plan.ts';
+import type { Verdict } from './steps.ts';
+
+export const uploadDeadline = (_view: View, { Status }: VolumeOperation): Instant => Status.UploadDeadline ?? 0;
+
+export function expireUpload(view: View, operation: VolumeOperation, { now }: WriteContext): Verdict {
+  if (now < uploadDeadline(view, operation)) return { state: 'waiting' };
+  return { state: 'failed', reason: 'the upload was interrupted' };
+}
+
+export function movedSlotKeys({ MovedSlots }: VolumeOperation['Spec']): SlotKey[] {
+  return MovedSlots.map(({ ServiceID, Slot }) => slotKey(ServiceID, { kind: 'slot', slot: Slot }));
+}
+
+/** Ties the tasks to the target in the transaction that releases them, so that none starts anywhere else. */
+export function handOver(view: View, { Spec }: VolumeOperation, context: WriteContext): Verdict {
+  const relocated = Spec.Volumes.map(({ Volume, RecordID }) => ({
+    volume: Volume,
+    record: continuedRecord(view, Spec, Volume.Name, RecordID),
+    formerId: RecordID,
+  }));
+  const relocation = dataRelocation(view, { nodeId: Spec.Target.NodeID, relocated, slots: Spec.MovedSlots }, context);
+  const ids = relocation.changes.flatMap((change) => {
+    if (change.kind === 'put') return change.object.ID;
+    return change.kind === 'remove' ? change.id : [];
+  });
+  const FormerRecords = [...new Set(ids)].flatMap((id) => view.get('volumeRecord', id) ?? []);
+  return { state: 'settled', status: { FormerRecords }, writes: [relocation] };
+}
+
+/** Returns the record whose data a restored volume replaces: that of its replicas, or else the one that a later deployment would use. */
+function continuedRecord(
+  view: View,
+  spec: VolumeOperation['Spec'],
+  name: string,
+  id: string | undefined,
+): VolumeRecord | undefined {
+  const { NodeID } = spec.Target;
+  const keys = movedSlotKeys(spec);
+  const hasName = ({ Name }: VolumeRecord) => Name === name;
+  const confirmed = keys.flatMap((key) => recordsOfSlot(view, key)).filter(hasName);
+  // A replica that has not run yet, as after a rename, has only a pending claim on its data.
+  const pending = keys.flatMap((key) => [...view.find('volumeRecord', 'slot', key)]).filter(hasName);
+  const claimed = confirmed.length > 0 ? confirmed : pending;
+  const original = findOriginal(view, name, id, spec.Stack);
+  // A global service has no slot that could move with its data.
+  if (original !== undefined && isOfGlobalService(original) && view.get('node', original.NodeID) === undefined)
+    return original;
+  const unclaimed = original?.Claims.length === 0 ? original : undefined;
+  return (
+    claimed.find((record) => record.NodeID !== NodeID) ??
+    claimed[0] ??
+    unclaimed ??
+    findVolumeRecord(view, NodeID, name)
+  );
+}

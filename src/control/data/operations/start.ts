@@ -1,0 +1,53 @@
+/** The last phase of every operation, in which the replicas must become stable with the new data. */
+import type { Instant } from '../../../base/index.ts';
+import { nameOf, readySince, type Task, type VolumeOperation } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isAssigned, isLive, parseSlotKey, type SlotKey, slotKeyOf, tasksInSlot } from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { findHold, type Resumption, resumptionOf } from '../../volumes/holds/index.ts';
+import { movedSlotKeys } from './restore.ts';
+import type { Verdict } from './steps.ts';
+
+/** Reports whether a task was created after the operation had started to stop its tasks. */
+export const isSinceStop = (task: Task, { Version }: VolumeOperation): boolean => task.Version.Index > Version.Index;
+
+export function dueAt(view: View, operation: VolumeOperation): Instant {
+  const start = startOf(view, operation, view.storeTime);
+  return start.state === 'waiting' ? start.recheckAt : 0;
+}
+
+export function conclude(view: View, operation: VolumeOperation, { now }: WriteContext): Verdict {
+  const start = startOf(view, operation, now);
+  if (start.state !== 'settled') return start;
+  const { Spec, Status } = operation;
+  const tasks = [...view.tasksOfNode(Spec.Target.NodeID)].filter((task) => Spec.HeldSlots.includes(slotKeyOf(task)));
+  const ResumedAt = Math.max(Status.PhaseStartedAt ?? now, ...tasks.flatMap((task) => readySince(task) ?? []));
+  return { state: 'settled', status: { ResumedAt } };
+}
+
+function startOf(view: View, operation: VolumeOperation, now: Instant): Resumption {
+  const { Spec, Status } = operation;
+  const held = Spec.HeldSlots as readonly SlotKey[]; // The plan has made the keys.
+  // A move also takes along the replicas that only read.
+  for (const key of Spec.Source.Kind === 'node' ? held : movedSlotKeys(Spec)) {
+    const reason = findDiversion(view, operation, key);
+    if (reason !== undefined) return { state: 'failed', reason };
+  }
+  const ofClients = (Status.Clients ?? []).flatMap((id) => Array.from(view.tasksOfService(id), slotKeyOf));
+  // Whoever else holds a slot, such as a recovery with more volumes to restore, waits for it.
+  const released = [...new Set([...held, ...ofClients])].filter((key) => findHold(view, key) === undefined);
+  return resumptionOf(view, released, Status.PhaseStartedAt ?? 0, now);
+}
+
+/** Returns why a slot will not run on the target, whatever its tasks do. */
+function findDiversion(view: View, operation: VolumeOperation, key: SlotKey): string | undefined {
+  const { Source, Target } = operation.Spec;
+  const { serviceId, slotRef } = parseSlotKey(key);
+  const service = view.get('service', serviceId);
+  if (service === undefined) return undefined;
+  const name = nameOf('service', service);
+  if (Source.Kind === 'node' && findHold(view, key) !== undefined) return `another operation has stopped ${name}`;
+  const live = tasksInSlot(view, serviceId, slotRef).filter((task) => isLive(task) && isSinceStop(task, operation));
+  const isElsewhere = live.some((task) => isAssigned(task) && task.NodeID !== Target.NodeID);
+  return isElsewhere ? `a task of ${name} was placed on another node` : undefined;
+}

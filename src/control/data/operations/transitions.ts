@@ -1,0 +1,90 @@
+/** The phases of a volume operation, for each source. Both the job and cancellations follow this table. */
+import { assert, type Instant } from '../../../base/index.ts';
+import type { OperationPhase, VolumeOperation, VolumeSource } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import * as dump from './dump.ts';
+import { whenStopped } from './holds.ts';
+import * as move from './move.ts';
+import * as restore from './restore.ts';
+import * as start from './start.ts';
+import type { Verdict, VolumeOperationIo } from './steps.ts';
+
+export interface Transition {
+  readonly next: OperationPhase;
+  /**
+   * What a failure or a cancellation leads to.
+   *
+   * - `abort`: the previous data is untouched, so the tasks start with it again.
+   * - `revert`: the previous data is put back first.
+   * - `retry`: the target may have replaced half of the volumes, so the tasks stay held until it responds, however long that takes.
+   * - `report`: tasks may have written to the new data, so it stays.
+   */
+  readonly onFailure: 'abort' | 'revert' | 'retry' | 'report';
+  /** Returns the store time from which the phase can proceed, or `undefined` to wait for a change. By default, it does so at once. */
+  readonly dueAt?: (view: View, operation: VolumeOperation) => Instant | undefined;
+  readonly io?: keyof VolumeOperationIo;
+  /** How often the I/O is tried after temporary errors. Without a limit, it is repeated after any error. */
+  readonly attempts?: number;
+  /** Returns why the phase must fail now, even in the middle of its I/O. */
+  readonly findLoss?: (view: View, operation: VolumeOperation) => string | undefined;
+  /** Decides how the phase ends once it is due and its I/O has succeeded. By default, the next one follows. */
+  readonly conclude?: (view: View, operation: VolumeOperation, context: WriteContext) => Verdict;
+}
+
+const stopping: Transition = { dueAt: whenStopped, next: 'swapping', onFailure: 'abort' };
+const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'starting', onFailure: 'retry' };
+const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
+/** A move never changes its source, so it can return there until the tasks are released. */
+const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
+const awaitingLoader = { dueAt: dump.loaderDueAt, onFailure: 'revert' } as const;
+
+const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, Transition>>> = {
+  node: {
+    // An attempt continues with what the previous one has copied.
+    staging: { ...onSource, io: 'copy', attempts: 5, conclude: move.checkStop, next: 'stopping' },
+    stopping: { ...onSource, dueAt: whenStopped, next: 'finishing' },
+    // While the tasks are stopped, returning to the source is better than waiting for a node.
+    finishing: { ...onSource, io: 'finish', attempts: 2, next: 'swapping' },
+    swapping: { ...onSource, io: 'swap', attempts: 2, conclude: move.handOver, next: 'starting' },
+    starting: { ...starting, dueAt: move.startDueAt, conclude: move.concludeStart },
+  },
+  snapshot: {
+    staging: { io: 'unpack', attempts: 3, next: 'stopping', onFailure: 'abort' },
+    stopping,
+    swapping,
+    starting,
+  },
+  upload: {
+    // The manager that receives the archive completes this phase. The leader only notices if that manager is gone.
+    staging: { dueAt: restore.uploadDeadline, conclude: restore.expireUpload, next: 'stopping', onFailure: 'abort' },
+    stopping,
+    swapping,
+    starting,
+  },
+  dump: {
+    staging: { io: 'stageEmpty', attempts: 3, conclude: dump.noteClients, next: 'stopping', onFailure: 'abort' },
+    stopping,
+    swapping: { ...swapping, next: 'initializing' },
+    initializing: { ...awaitingLoader, conclude: dump.concludeInitialization, next: 'loading' },
+    loading: { io: 'load', attempts: 1, findLoss: dump.findLoss, next: 'restarting', onFailure: 'revert' },
+    // The task may have cached the empty state.
+    restarting: { dueAt: whenStopped, next: 'resuming', onFailure: 'revert' },
+    resuming: { ...awaitingLoader, conclude: dump.concludeResumption, next: 'starting' },
+    starting,
+    reverting: {
+      dueAt: whenStopped,
+      io: 'revert',
+      conclude: dump.concludeReversal,
+      next: 'failed',
+      onFailure: 'retry',
+    },
+  },
+};
+
+/** Returns the rules for the current phase of an operation that has not ended. */
+export function transitionOf({ ID, Spec, Status: { Phase } }: VolumeOperation): Transition {
+  const transition = TRANSITIONS[Spec.Source.Kind][Phase];
+  assert(transition !== undefined, 'the source of an operation has its phase', { id: ID, phase: Phase });
+  return transition;
+}

@@ -1,0 +1,112 @@
+/** The transactions that take an operation from one phase to another. */
+import { type Instant, unreachable } from '../../../base/index.ts';
+import {
+  describeVolumes,
+  hasOperationEnded,
+  isChangingData,
+  isDumpPhase,
+  type VolumeOperation,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
+import { operationPut } from '../../volumes/records/index.ts';
+import { storedError } from '../backups/index.ts';
+import { recordReversal } from './dump.ts';
+import { holdChanges } from './holds.ts';
+import type { Status } from './steps.ts';
+import { transitionOf } from './transitions.ts';
+
+/** Changes some fields of the status, and the holds with the phase. An error stays only if the change repeats it. */
+export function statusUpdate(
+  view: View,
+  operation: VolumeOperation,
+  change: Partial<Status>,
+  now: Instant,
+): Transaction {
+  const { Error: _repeated, ...kept } = operation.Status;
+  const changed = { ...operation, Status: { ...kept, ...change } };
+  const isNewPhase = changed.Status.Phase !== kept.Phase;
+  const put = operationPut(view, isNewPhase ? { ...changed, Status: statusOnEntry(changed, now) } : changed);
+  // The new version separates the tasks that are created from now on from the earlier ones.
+  const isStop = isNewPhase && change.Phase === 'stopping';
+  return {
+    preconditions: [unchanged(put.table, put.object)],
+    changes: [isStop ? { ...put, newVersion: true } : put, ...holdChanges(view, operation, changed, now)],
+  };
+}
+
+function statusOnEntry(operation: VolumeOperation, now: Instant): Status {
+  const { FormerRecords, ProgressBytes: _progress, ...status } = operation.Status;
+  return {
+    ...status,
+    PhaseStartedAt: now,
+    ...(status.Phase === 'stopping' && { StoppedAt: now }),
+    ...(FormerRecords && isChangingData(operation) && { FormerRecords }),
+    ...(hasOperationEnded(operation) && { FinishedAt: now }),
+  };
+}
+
+/** Enters the next phase, and stores the results of the current one. */
+export function phaseCompletion(
+  view: View,
+  operation: VolumeOperation,
+  results: Partial<Status>,
+  now: Instant,
+): Transaction {
+  return statusUpdate(view, operation, { ...results, Phase: transitionOf(operation).next }, now);
+}
+
+/** Does what the table of transitions says for a failure in the current phase. */
+export function phaseFailure(view: View, operation: VolumeOperation, cause: unknown, now: Instant): Transaction {
+  const { Source, Target } = operation.Spec;
+  const { onFailure } = transitionOf(operation);
+  const reason = storedError(cause);
+  switch (onFailure) {
+    case 'abort':
+      return operationAbort(view, operation, reason, now);
+    case 'revert':
+      return statusUpdate(view, operation, { Phase: 'reverting', Failure: reason }, now);
+    case 'retry':
+      return statusUpdate(view, operation, { Error: reason }, now);
+    case 'report': {
+      const wayBack =
+        Source.Kind === 'node' ? `; to return, run: ruche volume move ${Source.Replica} ${Source.Hostname}` : '';
+      const message = `the data is now on ${Target.Hostname}, but ${reason}${keptDataNote(operation)}${wayBack}`;
+      return statusUpdate(view, operation, { Phase: 'failed', Error: message }, now);
+    }
+    default:
+      return unreachable(onFailure);
+  }
+}
+
+/** Ends an operation whose new data is unused, and lets the tasks start again. The leader then deletes the staged data. */
+export function operationAbort(view: View, operation: VolumeOperation, cause: unknown, now: Instant): Transaction {
+  const { Source, Target } = operation.Spec;
+  const mayHaveSwapped = ['swapping', 'starting'].includes(operation.Status.Phase);
+  const leftover = mayHaveSwapped ? `, and ${Target.Hostname} may have an unused copy` : '';
+  const result = Source.Kind === 'node' ? `the data stays on ${Source.Hostname}${leftover}` : 'no data was changed';
+  const message = `${storedError(cause)}; ${result}`;
+  return statusUpdate(view, operation, { Phase: 'failed', Error: message, NeedsCleanup: true }, now);
+}
+
+/** Ends an operation whose target can neither finish nor undo a swap. No task accepts a part of a dump that may be there. */
+export function abandonment(
+  view: View,
+  operation: VolumeOperation,
+  reason: string,
+  context: WriteContext,
+): Transaction {
+  const failure = statusUpdate(
+    view,
+    operation,
+    { Phase: 'failed', Error: reason + keptDataNote(operation) },
+    context.now,
+  );
+  if (!isDumpPhase(operation.Status.Phase)) return failure;
+  return allOf([failure, ...recordReversal(view, operation, false, context)]);
+}
+
+function keptDataNote({ Status: { KeptVolumes = [] } }: VolumeOperation): string {
+  return KeptVolumes.length === 0 ? '' : `; the replaced data is in ${describeVolumes(KeptVolumes)}`;
+}

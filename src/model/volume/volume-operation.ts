@@ -1,0 +1,194 @@
+/** Moves, restores and imports. All times are store times. See docs/design/volume-operations.md. */
+import * as Type from 'typebox';
+import { assert, type Instant } from '../../base/index.ts';
+import type { BackupSnapshot } from '../backup/kinds.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import type { NodeId, ServiceId } from '../ids.ts';
+import { distinctKeys, type Kind } from '../kind.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import { describeVolumes } from '../service/local-volumes.ts';
+import type { VolumeRecord } from './volume-record.ts';
+import type { VolumeReference } from './volume-reference.ts';
+
+/** In these phases, a replica has data that may still be discarded, so it gets no traffic. */
+const DUMP_PHASES = ['initializing', 'loading', 'restarting', 'resuming', 'reverting'] as const;
+
+/** The table in `control/data/operations/transitions.ts` says what each phase does, and which sources have it. */
+export const OPERATION_PHASES = [
+  'staging',
+  'stopping',
+  'finishing',
+  'swapping',
+  ...DUMP_PHASES,
+  'starting',
+  'complete',
+  'failed',
+] as const;
+export type OperationPhase = (typeof OPERATION_PHASES)[number];
+
+export type SnapshotFile = Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
+
+export interface OperationNode {
+  readonly NodeID: NodeId;
+  readonly Hostname: string;
+}
+
+interface SlotReference {
+  readonly ServiceID: ServiceId;
+  readonly Slot: number;
+}
+
+/** The node that has the volumes, and the replica that the user has named. Other replicas move because they share its volumes. */
+export interface NodeSource extends OperationNode, SlotReference {
+  readonly Kind: 'node';
+  /** The name of that replica, such as `db.1`. */
+  readonly Replica: string;
+  /** The services for which the user was authorized, sorted. */
+  readonly ServiceIDs: readonly ServiceId[];
+}
+
+/** A dump, and the replica that loads it into empty volumes. */
+export interface DumpSource extends SlotReference {
+  readonly Kind: 'dump';
+  readonly Snapshot: SnapshotFile;
+  /** The command was authorized for the task template with this version, and it runs in no other. */
+  readonly SpecVersion: number;
+  readonly Command: string;
+}
+
+export type VolumeSource =
+  | NodeSource
+  | DumpSource
+  /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
+  | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
+  /** An archive that a client sends to any manager. */
+  | { readonly Kind: 'upload' };
+
+/** What users call an operation with each source. */
+export const OPERATION_NOUNS = { node: 'move', snapshot: 'restore', dump: 'restore', upload: 'import' } as const;
+
+/** Puts data into volumes on one node, and starts their users there. The leader deletes it a day after it has ended. */
+export interface VolumeOperation extends Meta {
+  readonly ID: string;
+  readonly Spec: {
+    readonly Source: VolumeSource;
+    readonly Target: OperationNode;
+    readonly Stack?: string;
+    readonly Volumes: ReadonlyArray<{
+      readonly Volume: VolumeReference;
+      /** The record that a restore or an import continues, if the plan knows it. */
+      readonly RecordID?: string;
+    }>;
+    /** The keys of the slots whose tasks stop for the swap. */
+    readonly HeldSlots: readonly string[];
+    /** The slots that write to the volumes. They start on the target afterward, wherever they ran before. */
+    readonly MovedSlots: readonly SlotReference[];
+  };
+  readonly Status: {
+    readonly Phase: OperationPhase;
+    readonly PhaseStartedAt?: Instant;
+    /** Why the operation has failed, or why its current phase is being repeated. */
+    readonly Error?: string;
+    /** What the current attempt has transferred, and about how much it will. */
+    readonly ProgressBytes?: number;
+    readonly TotalBytes?: number;
+    /** An upload fails at this time, unless the manager that receives it extends the deadline. */
+    readonly UploadDeadline?: Instant;
+    /** What the target has returned for each volume, to recognize its staged data. */
+    readonly Receipts?: readonly string[];
+    /** The volumes on the target that have the replaced data. */
+    readonly KeptVolumes?: readonly string[];
+    /** The other services of the stack that worked before a dump stopped them. They must work again afterward. */
+    readonly Clients?: readonly ServiceId[];
+    /** The container that loads a dump. */
+    readonly ContainerID?: string;
+    /** The restore command may have run. It is never repeated, because it could load rows twice. */
+    readonly HasLoadStarted?: true;
+    /** The volume records as they were before the swap, for as long as it can be reverted. */
+    readonly FormerRecords?: readonly VolumeRecord[];
+    /** Why the operation is reverting. */
+    readonly Failure?: string;
+    /** Whether staged data may remain on the target. */
+    readonly NeedsCleanup?: boolean;
+    /** When the tasks were held, when they were ready again, and when the operation ended. */
+    readonly StoppedAt?: Instant;
+    readonly ResumedAt?: Instant;
+    readonly FinishedAt?: Instant;
+  };
+  /** `QuotaLock` is one of the few locks that limit the operations of a stack. */
+  readonly Internal: InternalMeta & { readonly QuotaLock?: string };
+}
+
+type Specified = Pick<VolumeOperation, 'Spec'>;
+
+export const volumeOperationKind: Kind<VolumeOperation, 'lock'> = {
+  level: LEVEL_0_5,
+  // The precondition `locksFree` keeps this index unique.
+  indexes: {
+    lock: (operation) =>
+      isChangingData(operation) ? distinctKeys([...locksOf(operation), operation.Internal.QuotaLock]) : undefined,
+  },
+  requiredFields: Type.Object({
+    Spec: Type.Object({
+      Source: Type.Object({}),
+      Target: Type.Object({}),
+      Volumes: Type.Array(Type.Object({ Volume: Type.Object({}) })),
+      HeldSlots: Type.Array(Type.String()),
+    }),
+    Status: Type.Object({}),
+  }),
+};
+
+export const volumeLock = (nodeId: string, name: string): string => `${nodeId}/${name}`;
+
+/** Returns the keys of the slots and of the volumes that an operation needs for itself. */
+export function locksOf(operation: Specified): string[] {
+  const names = volumesOfOperation(operation);
+  const ofVolumes = nodesOfOperation(operation).flatMap(({ NodeID }) => names.map((name) => volumeLock(NodeID, name)));
+  return [...operation.Spec.HeldSlots, ...ofVolumes];
+}
+
+export function nodesOfOperation({ Spec: { Source, Target } }: Specified): OperationNode[] {
+  return Source.Kind === 'node' ? [Source, Target] : [Target];
+}
+
+export function volumesOfOperation({ Spec }: Specified): string[] {
+  return Spec.Volumes.map(({ Volume }) => Volume.Name);
+}
+
+/** Returns the source of an operation, in code that only one kind of source can reach. */
+export function sourceAs<K extends VolumeSource['Kind']>(kind: K, { Spec: { Source } }: Specified) {
+  assert(Source.Kind === kind, 'the operation has the expected source', { kind, actual: Source.Kind });
+  return Source as Extract<VolumeSource, { Kind: K }>;
+}
+
+/** Returns `move ID`, `restore ID` or `import ID`. */
+export function nameOfOperation({ ID, Spec }: VolumeOperation): string {
+  return `${OPERATION_NOUNS[Spec.Source.Kind]} ${ID}`;
+}
+
+/** Returns a phrase such as `db.1 to node2` or `volume data on node2`. */
+export function subjectOfOperation(operation: Specified): string {
+  const { Source, Target } = operation.Spec;
+  if (Source.Kind === 'node') return `${Source.Replica} to ${Target.Hostname}`;
+  return `${describeVolumes(volumesOfOperation(operation))} on ${Target.Hostname}`;
+}
+
+export function hasOperationEnded({ Status: { Phase } }: VolumeOperation): boolean {
+  return Phase === 'complete' || Phase === 'failed';
+}
+
+/** An operation that only waits for its tasks has no locks, so that the user can move them back or try another snapshot. */
+export function isChangingData(operation: VolumeOperation): boolean {
+  return !hasOperationEnded(operation) && operation.Status.Phase !== 'starting';
+}
+
+export function isDumpPhase(phase: OperationPhase): boolean {
+  return DUMP_PHASES.some((each) => each === phase);
+}
+
+/** Reports whether an operation still needs the backup repository. */
+export function isReadingSnapshots({ Spec: { Source }, Status: { Phase } }: VolumeOperation): boolean {
+  if (Source.Kind === 'dump') return ['staging', 'stopping', 'swapping', 'initializing', 'loading'].includes(Phase);
+  return Source.Kind === 'snapshot' && Phase === 'staging';
+}

@@ -1,0 +1,31 @@
+import { describe, expect, test } from 'vitest';
+import { generateScenario } from './plan/index.ts';
+import { dataPlan } from './plan/named-plans.ts';
+import { runScenario } from './run.ts';
+import { searchSeeds } from './seed-search.ts';
+import { operationUnderFault } from './workload/data.ts';
+
+const faults = [
+  { kind: 'crash', node: 'leader', forMs: 2_000 },
+  { kind: 'powerLoss', node: 'worker1', forMs: 2_000 },
+] as const;
+
+// The plan `data` mixes the same operations with random faults, but a given seed may not complete each of them.
+describe.each([
+  ['node', 'move'],
+  ['snapshot', 'restore'],
+  ['dump', 'load'],
+  ['upload', 'import'],
+] as const)('an operation whose source is a %s', (source, action) => {
+  test.each(faults)('keeps all invariants, and can complete after a $kind of $node', async (fault) => {
+    await searchSeeds('the operation completes', async (seed) => {
+      const events = operationUnderFault(action, fault, 700 * seed);
+      const workload = { everyMs: 1_000_000, services: 0 };
+      const plan = { ...dataPlan, faultPhaseMs: 70_000, workload, faults: [], events };
+      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+      expect(failure).toBeUndefined();
+      const started = counts.get(`branch operation from ${source} staging`) ?? 0;
+      return started > 0 && counts.get(`branch operation from ${source} complete`) === started;
+    });
+  });
+});

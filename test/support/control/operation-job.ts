@@ -1,0 +1,17 @@
+import { type VolumeOperationIo, volumeOperationJob } from '../../../src/control/data/operations/index.ts';
+
+const noIo = () => Promise.reject(new Error('the test supplies the outcomes'));
+
+export const noOperationIo: VolumeOperationIo = {
+  copy: noIo,
+  finish: noIo,
+  unpack: noIo,
+  stageEmpty: noIo,
+  swap: noIo,
+  load: noIo,
+  revert: noIo,
+  discard: noIo,
+};
+
+/** The job of volume operations, for tests that record the outcomes of its steps themselves. */
+export const operationJob = volumeOperationJob(noOperationIo);
