@@ -42,6 +42,7 @@ const planSchema = named('RecoveryPlan', {
       ),
     }),
   ),
+  Services: Type.Optional(list(text(), 'For a node, the services that may depend on its data.')),
   Warnings: list(text()),
 });
 export type RecoveryPlan = Type.Static<typeof planSchema>;

@@ -230,7 +230,7 @@ const operationSchema = Type.Object(
     Error: Type.Optional(text('Why the operation has failed, or why its phase is being repeated.')),
     ProgressBytes: integer('What the phase has transferred. A move can exceed TotalBytes, because files change.'),
     TotalBytes: integer('It is 0 until it is known. A snapshot counts twice, because it is also verified.'),
-    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes on the target that have the replaced data.' }),
+    OldCopies: list(Type.Object({ Name: text(), Hostname: text() }), 'The volumes that have the previous data.'),
     StoppedMs: Type.Optional(integer('The time from the request to stop the tasks until all of them ran again.')),
   },
   { title: 'VolumeOperation' },
@@ -273,6 +273,7 @@ const volumeRecordsSchema = Type.Array(
       Generation: Type.Integer({ description: 'Each move or restore raises it.' }),
       IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
       Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
+      IsReplicated: Type.Optional(flag('Whether its service keeps the same data in each replica.')),
       CanRebuild: Type.Optional(
         Type.Boolean({ description: 'Whether a ready replica on another node has the same data.' }),
       ),

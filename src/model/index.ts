@@ -760,6 +760,7 @@ export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export {
   type DumpSource,
+  derivedVolumeName,
   hasOperationEnded,
   isChangingData,
   isDumpPhase,
@@ -770,6 +771,7 @@ export {
   OPERATION_NOUNS,
   OPERATION_PHASES,
   type OperationPhase,
+  oldCopiesOf,
   sourceAs,
   subjectOfOperation,
   type VolumeOperation,

@@ -15,6 +15,7 @@ import {
   prepareTask,
   Restic,
   type RunOperation,
+  resultOf,
   Subpaths,
   serveOperation,
   TaskMounts,
@@ -82,6 +83,10 @@ export async function openNodeVolumes(
   const users = new TaskUsers(node.engine, node.volumes);
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
+    if (request.operation === 'read' && request.snapshot !== undefined)
+      yield* projects.archivePrefix(request.volume, request.snapshot.hasUntracked, signal);
+    if (request.operation === 'verify')
+      return await projects.noteSnapshot(request.volume.Name, input, (all) => resultOf(host.run(request, all, signal)));
     if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
     const task = { ...request.task, bindSources: request.task.bindSources.map(locatePath) };
     return await prepareTask(task, (image) => requireSwarm().pullAhead(image, signal));

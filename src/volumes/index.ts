@@ -18,6 +18,7 @@ export { Subpaths } from './project/subpaths.ts';
 export { TaskMounts } from './project/task-mounts.ts';
 export { TaskUsers } from './project/task-users.ts';
 export { requireRecordedData } from './recorded-data.ts';
+export { resultOf } from './streams.ts';
 export { prepareTask } from './task-preview.ts';
 export type { RunOperation } from './transport/operations.ts';
 export { VolumeTransport } from './transport/transport.ts';

@@ -71,6 +71,7 @@ export function authorizeOperation<Plan extends OperationPlan>(
     );
   // A move takes along the volumes of other services, so this check precedes any error that names a volume.
   checkUsers(view, permissions, plan.services);
+  if (!permissions.operates(plan.spec.Stack)) throw denied('the volume belongs to a stack that you do not operate');
   const action = isMove ? 'moving' : 'restoring to';
   const claim = (volume: VolumeReference) => claimVolume(permissions, plan.spec.Stack, volume, action);
   const Volumes = plan.spec.Volumes.map((one) => ({ ...one, Volume: claim(one.Volume) }));

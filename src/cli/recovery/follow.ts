@@ -41,15 +41,24 @@ export class StallDetector {
   }
 }
 
-/** Waits until the data is back and the services are ready, or until nothing more happens without the user. Returns what is still wrong. */
-export async function followRecovery(daemon: DaemonAddress, report: (line: string) => void): Promise<string[]> {
+/**
+ * Waits until the data is back and the services are ready, or until nothing more happens without the user. Returns what is still wrong.
+ *
+ * @param awaited The names of the services to wait for. The default is all of them.
+ */
+export async function followRecovery(
+  daemon: DaemonAddress,
+  report: (line: string) => void,
+  awaited?: readonly string[],
+): Promise<string[]> {
   let reported: readonly string[] = [];
   const detector = new StallDetector();
   for (;;) {
     const progress = await retryDuringOutage('recovery', () => fetchApi(daemon, v1('GET /recovery')));
-    const { IsWorking, Volumes, Services } = progress;
+    const { IsWorking, Volumes } = progress;
+    const Services = progress.Services.filter(({ Name }) => awaited?.includes(Name) ?? true);
     const unready = Services.map(({ Name, Reason }) => `${Name}: ${Reason}`);
-    if ((!IsWorking && Services.length === 0) || detector.isStalled(progress, performance.now()))
+    if ((!IsWorking && Services.length === 0) || detector.isStalled({ ...progress, Services }, performance.now()))
       return [...Volumes.map(({ Message }) => Message), ...unready].map(printable);
     const lines = [...Volumes.map(({ Message }) => Message), ...(IsWorking ? [] : unready)];
     for (const line of lines) if (!reported.includes(line)) report(line);

@@ -18,10 +18,10 @@ export async function recoverNode(
   printRecoveryPlan(`Plan: remove ${name}, and restore its data on other nodes`, await request(true));
   if (!yes) await confirm(`The services lose what they wrote on ${name} after these backups. Continue?`);
   await demoteNode(daemon, name);
-  await request(false);
+  const { Services } = await request(false);
   printPlain(`Removed ${name}.`);
   const stopDetaching = detachOnInterrupt(() => 'The recovery continues. To see its progress, run: ruche status');
-  const problems = await followRecovery(daemon, printNote).finally(stopDetaching);
+  const problems = await followRecovery(daemon, printNote, Services).finally(stopDetaching);
   if (problems.length > 0) throw volumeCliError('recovery-incomplete', { problems });
-  printPlain('The data is restored, and all services are running.');
+  printPlain('The data is restored, and the services that depend on it are running.');
 }

@@ -48,12 +48,9 @@ export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, o
 
   const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
   if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume history`);
-  await awaitOperation(daemon, 'move', ID, ({ Source, Target, Volumes, StoppedMs = 0 }) => {
+  await awaitOperation(daemon, 'move', ID, ({ Target, StoppedMs = 0 }) => {
     const seconds = (StoppedMs / 1000).toFixed(1);
     printPlain(`Moved ${formatList(plan.Replicas)} to ${Target}. The stop lasted ${seconds} seconds.`);
-    printPlain(
-      `${Source} keeps the old copy. To remove it, run: ruche volume rm ${Volumes.join(' ')} --node ${Source}`,
-    );
   });
 }
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type VolumeOperationInfo, v1 } from '../../contract/index.ts';
-import { describeVolumes, OPERATION_NOUNS } from '../../model/index.ts';
+import { OPERATION_NOUNS } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -35,13 +35,13 @@ export async function awaitOperation(
     () => cancelOperation(daemon, id),
     () => follow(daemon, noun, id),
   );
-  const { Phase, Error: reason = '', KeptVolumes, Target } = result;
+  const { Phase, Error: reason = '', OldCopies } = result;
   if (Phase === 'failed') throw volumeCliError('volume-operation-unsuccessful', { noun, reason: printable(reason) });
   onSuccess(result);
-  if (KeptVolumes.length > 0)
-    printPlain(
-      `The replaced data is in ${describeVolumes(KeptVolumes)} on ${Target}, until you delete it with "ruche volume rm".`,
-    );
+  for (const [node, copies] of Map.groupBy(OldCopies, ({ Hostname }) => Hostname)) {
+    const names = copies.map(({ Name }) => Name).join(' ');
+    printPlain(`${node} keeps the old copy. To remove it, run: ruche volume rm ${names} --node ${node}`);
+  }
 }
 
 async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<VolumeOperationInfo> {
@@ -82,12 +82,12 @@ export async function listOperations(flags: ConnectionOptions & ListFlags): Prom
   if (flags.json) return printJson(operations);
   if (flags.quiet) return printPlain(...operations.map(({ ID }) => ID));
   printTable(
-    ['ID', 'STARTED', 'OPERATION', 'VOLUMES', 'FROM', 'TO', 'PHASE', 'ERROR'],
+    ['ID', 'STARTED', 'OPERATION', 'SUBJECT', 'FROM', 'TO', 'PHASE', 'ERROR'],
     operations.map((one) => [
       one.ID,
       formatUtcTime(one.CreatedAt),
       OPERATION_NOUNS[one.Kind],
-      one.Volumes.join(', '),
+      one.Replica ?? one.Volumes.join(', '),
       one.Source,
       one.Target,
       one.Phase,

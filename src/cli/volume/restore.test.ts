@@ -49,3 +49,12 @@ test('a prefix must match exactly one snapshot', () => {
   expect(() => selectSnapshots(series, 'a', undefined)).toThrow('several');
   expect(() => selectSnapshots(series, 'c', 'db')).toThrow('there is no snapshot c of db');
 });
+
+test('"latest" follows a replicated database through rebuilt members, but not to an empty or another one', () => {
+  const before = { ...snapshot('a', '1', 'data'), Kind: 'dump', VolumeIDs: ['one'], SizeBytes: 100 } as const;
+  const after = { ...before, ID: 'b', Time: '2', NodeID: 'node2', Slot: 2, Path: '/db.2.dump', VolumeIDs: ['two'] };
+  expect(selectSnapshots([before, after], 'latest', 'db', true)).toEqual([after]);
+  expect(() => selectSnapshots([before, after], 'latest', 'db', false)).toThrow('choose one by its ID');
+  for (const change of [{ SizeBytes: 10 }, { ServiceID: 'new' }])
+    expect(() => selectSnapshots([before, { ...after, ...change }], 'latest', 'db', true)).toThrow('choose one');
+});

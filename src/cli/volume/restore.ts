@@ -37,8 +37,8 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
-  const matching = await snapshotsOf(daemon, name);
-  const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name));
+  const { matching, isReplicated } = await snapshotsOf(daemon, name);
+  const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name, isReplicated));
   if (flags.output === undefined) return await restoreVolumes(daemon, snapshots, flags);
 
   const [snapshot, other] = snapshots;
@@ -49,7 +49,7 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
 }
 
 export async function listSnapshots(name: string | undefined, flags: ConnectionOptions & ListFlags): Promise<void> {
-  const snapshots = await snapshotsOf(await resolveDaemon(flags), name);
+  const { matching: snapshots } = await snapshotsOf(await resolveDaemon(flags), name);
   if (flags.json) return printJson(snapshots);
   if (flags.quiet) return printPlain(...snapshots.map(({ ID }) => shortId(ID)));
   printSnapshots(snapshots);
@@ -58,28 +58,35 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
 }
 
 /** Returns all snapshots, or those of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
-async function snapshotsOf(daemon: DaemonAddress, name: string | undefined): Promise<readonly BackupSnapshot[]> {
+async function snapshotsOf(daemon: DaemonAddress, name: string | undefined) {
   const all = await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
-  if (name === undefined) return all;
+  if (name === undefined) return { matching: all, isReplicated: false };
   const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
-  return all.filter(({ Volume, Service = '', VolumeIDs = [] }) => {
+  const replicating = records
+    .filter((record) => record.IsReplicated && (record.Name === name || usersOf(record).includes(name)))
+    .flatMap(usersOf);
+  const matching = all.filter(({ Kind, Volume, Service = '', VolumeIDs = [] }) => {
+    if (Kind === 'dump' && replicating.includes(Service)) return true;
     // A service that still shares the volume has snapshots of its own.
     const isInherited = (record: VolumeRecordInfo) =>
       usersOf(record).includes(name) && !usersOf(record).includes(Service);
     const saved = records.filter(({ ID }) => VolumeIDs.includes(ID));
     return Volume === name || Service === name || saved.some((record) => record.Name === name || isInherited(record));
   });
+  return { matching, isReplicated: replicating.length > 0 };
 }
 
 /**
  * Returns the snapshot with an ID prefix, or those of the newest backup for `latest`.
  *
  * @param snapshots The snapshots of `name`, oldest first.
+ * @param isReplicated Whether all replicas of the service have the same data.
  */
 export function selectSnapshots(
   snapshots: readonly BackupSnapshot[],
   id: string,
   name: string | undefined,
+  isReplicated = false,
 ): BackupSnapshot[] {
   const scope = name === undefined ? '' : ` of ${name}`;
   if (id !== 'latest') {
@@ -99,7 +106,12 @@ export function selectSnapshots(
   const hasSameData = (older: BackupSnapshot) =>
     older.VolumeIDs?.every((volumeId) => ids.has(volumeId)) ??
     (seriesOf(older) === seriesOf(newest) && !ofReplica.some(({ IsAfterReset }) => IsAfterReset));
-  if (!snapshots.every(hasSameData))
+  // A member that is rebuilt after a failover has a new volume. Only the size tells that from members that all started empty.
+  const others = snapshots.filter((older) => !hasSameData(older));
+  const formerBytes = others.findLast(({ Kind }) => Kind === 'dump')?.SizeBytes ?? 0;
+  const isOfSameService = others.every(({ ServiceID }) => ServiceID === newest.ServiceID);
+  if (isReplicated && newest.Kind === 'dump' && isOfSameService && newest.SizeBytes >= formerBytes / 2) return [newest];
+  if (others.length > 0)
     throw usageError(
       `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume snapshot ls ${name}`,
     );

@@ -56,10 +56,18 @@ function encodeWithRecords(header: TarHeader, records: Map<string, string>): Buf
   if (header.modifiedAt !== String(ustarTime(header))) records.set('mtime', header.modifiedAt);
   for (const [name, value] of header.xattrs) records.set(XATTR_PREFIX + name, value);
   const block = encodeUstar(header, TYPE_FLAGS[header.kind]);
-  if (records.size === 0) return block;
+  return records.size === 0 ? block : Buffer.concat([encodeExtended(records, 'x'), block]);
+}
+
+/** Encodes a global header with a comment, which programs skip when they unpack the archive. */
+export function encodeComment(text: string): Buffer {
+  return encodeExtended(new Map([['comment', text]]), 'g');
+}
+
+function encodeExtended(records: ReadonlyMap<string, string>, type: 'x' | 'g'): Buffer {
   const body = encodePax(records);
   const paxHeader: TarHeader = { ...BARE_HEADER, name: 'PaxHeader', sizeBytes: body.length };
-  return Buffer.concat([encodeUstar(paxHeader, 'x'), body, padding(body.length), block]);
+  return Buffer.concat([encodeUstar(paxHeader, type), body, padding(body.length)]);
 }
 
 /** Returns the zeros that pad a body of this size to a block boundary. */

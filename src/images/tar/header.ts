@@ -177,3 +177,13 @@ function encodeRecord(key: string, value: string): string {
   if (String(length).length > String(rest.length).length) length = rest.length + String(length).length;
   return length + rest;
 }
+
+/** The size limit of a global header. A comment can list the files of a project. */
+export const MAX_COMMENT_BYTES = 8 * 1024 * 1024;
+
+/** Returns the comment with which an archive starts, if there is one. See `encodeComment`. */
+export function decodeComment(start: Buffer): string | undefined {
+  const raw = start.length < BLOCK_BYTES ? undefined : decodeHeader(start.subarray(0, BLOCK_BYTES));
+  if (raw?.type !== 'g') return undefined;
+  return decodePax(start.subarray(BLOCK_BYTES, BLOCK_BYTES + raw.sizeBytes)).get('comment');
+}

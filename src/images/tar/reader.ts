@@ -7,6 +7,7 @@ import {
   decodeHeader,
   decodePax,
   hasValidChecksum,
+  MAX_COMMENT_BYTES,
   type RawHeader,
   type TarHeader,
   type TarKind,
@@ -185,9 +186,8 @@ async function requireOnlyZeros(bytes: ByteReader): Promise<void> {
 /** Reads an extended header into `extended`. Returns false if the block is a regular header. */
 async function readExtendedHeader(bytes: ByteReader, raw: RawHeader, extended: ExtendedHeaders): Promise<boolean> {
   if (!'xgLK'.includes(raw.type)) return false;
-  if (raw.sizeBytes > MAX_EXTENDED_HEADER_BYTES) {
-    throw invalidArchive(`an extended header is larger than ${formatBytes(MAX_EXTENDED_HEADER_BYTES)}`);
-  }
+  const maxBytes = raw.type === 'g' ? MAX_COMMENT_BYTES : MAX_EXTENDED_HEADER_BYTES;
+  if (raw.sizeBytes > maxBytes) throw invalidArchive(`an extended header is larger than ${formatBytes(maxBytes)}`);
   const body = await readExactly(bytes, raw.sizeBytes);
   await readExactly(bytes, (BLOCK_BYTES - (raw.sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);
   if (raw.type === 'x') for (const [key, value] of decodePax(body)) extended.records.set(key, value);

@@ -33,6 +33,8 @@ export interface OperationNode {
   readonly Hostname: string;
 }
 
+type VolumeCopy = Pick<VolumeRecord, 'Name' | 'Hostname'>;
+
 interface SlotReference {
   readonly ServiceID: ServiceId;
   readonly Slot: number;
@@ -98,7 +100,9 @@ export interface VolumeOperation extends Meta {
     readonly Receipts?: readonly string[];
     /** The volumes on the target that have the replaced data. */
     readonly KeptVolumes?: readonly string[];
-    /** The other services of the stack that worked before a dump stopped them. They must work again afterward. */
+    /** The volumes on other nodes that the new data has made obsolete. */
+    readonly OldCopies?: readonly VolumeCopy[];
+    /** The services of the stack that worked before the stop. They must work again afterward. */
     readonly Clients?: readonly ServiceId[];
     /** The container that loads a dump. */
     readonly ContainerID?: string;
@@ -154,6 +158,16 @@ export function nodesOfOperation({ Spec: { Source, Target } }: Specified): Opera
 
 export function volumesOfOperation({ Spec }: Specified): string[] {
   return Spec.Volumes.map(({ Volume }) => Volume.Name);
+}
+
+/** Returns the name of a volume that an operation creates for the new or the replaced data of another. */
+export function derivedVolumeName(name: string, role: 'staged' | 'before', operationId: string): string {
+  return `${name.slice(0, 230)}-${role}-${operationId.slice(0, 8)}`;
+}
+
+/** Returns every volume with previous data that an operation has left. Only users delete them. */
+export function oldCopiesOf({ Spec, Status: { KeptVolumes = [], OldCopies = [] } }: VolumeOperation): VolumeCopy[] {
+  return [...KeptVolumes.map((Name) => ({ Name, Hostname: Spec.Target.Hostname })), ...OldCopies];
 }
 
 /** Returns the source of an operation, in code that only one kind of source can reach. */

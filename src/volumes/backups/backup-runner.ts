@@ -238,7 +238,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     return errors;
   }
 
-  async #backUpReplica({ node, slot, volumes, dump, owners }: BackupTarget, run: Run): Promise<void> {
+  async #backUpReplica({ node, slot, volumes, dump, owners, untracked = [] }: BackupTarget, run: Run): Promise<void> {
     const { clock, transport } = this.#options;
     const replica = { NodeID: node.ID, Hostname: nameOf('node', node), Slot: slot };
     const names = volumes.map(({ Name }) => Name);
@@ -265,7 +265,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       };
       for (const volume of volumes) {
         async function* source(inner: AbortSignal) {
-          yield* transport.read(node.ID, volume, inner);
+          yield* transport.read(node.ID, volume, inner, { hasUntracked: untracked.includes(volume.Name) });
           // The task need not wait while restic uploads the rest.
           if (volume !== volumes.at(-1)) return;
           await resume();

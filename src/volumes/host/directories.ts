@@ -71,6 +71,9 @@ export async function requireDirectory(
   return directory;
 }
 
+/** Operators see these errors, and the name of a container would reveal a service of another stack. */
+export const describeContainer = ({ Id }: ContainerInspect): string => `container ${Id.slice(0, 12)}`;
+
 /** Returns the containers that mount a volume, whether or not they run. */
 export async function inspectUsers(
   { engine, volumes }: HostEngines,
@@ -93,7 +96,7 @@ export async function inspectUsers(
 export async function removeEndedTasks(engines: HostEngines, name: string, signal: AbortSignal): Promise<void> {
   const users = await inspectUsers(engines, name, 'all', signal);
   const user = users.find(({ State, Config }) => State.Running || taskIdOf(Config.Labels) === undefined);
-  if (user !== undefined) throw refused(`container ${user.Name.slice(1)} uses volume ${name}`);
+  if (user !== undefined) throw refused(`${describeContainer(user)} uses volume ${name}`);
   for (const { Id } of users) await engines.engine.removeContainer(Id, signal);
 }
 

@@ -32,8 +32,7 @@ export async function* dump(
   log: Pick<Log, 'warn'>,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, typeof UNCHECKED_PIPELINE | undefined> {
-  const container = await engines.engine.inspectContainer(containerId, signal);
-  if (!container?.State.Running) throw refused("the task's container is not running");
+  const container = await requireRunning(engines, containerId, signal);
   const marker = Buffer.from(randomUUID());
   const frames = engines.volumes.exec(container.Id, { Cmd: wrapped('dump', command, `${marker}`) }, signal);
   let tail = Buffer.alloc(0);
@@ -94,8 +93,7 @@ export async function load(
   input: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<void> {
-  const container = await engines.engine.inspectContainer(containerId, signal);
-  if (!container?.State.Running) throw refused("the task's container is not running");
+  const container = await requireRunning(engines, containerId, signal);
   // The swap has made sure that all volumes are on one file system.
   const [directory] = await Array.fromAsync(volumes, (volume) => requireDirectory(engines, volume, signal));
   if (directory === undefined) throw refused('a dump needs a volume');
@@ -117,6 +115,13 @@ export async function load(
   if (code !== 0) throw failed(commandFailure('restore', [String(code)], stderr.trim()));
   if (!hasInputEnded) throw failed('the restore command has ended before the end of the dump');
   await syncFileSystem(directory, signal);
+}
+
+/** An engine also looks up names and prefixes, which could select another container once that of the task is gone. */
+async function requireRunning({ engine }: HostEngines, id: string, signal: AbortSignal) {
+  const container = await engine.inspectContainer(id, signal);
+  if (container?.Id !== id || !container.State.Running) throw refused("the task's container is not running");
+  return container;
 }
 
 async function awaitExit(frames: AsyncGenerator<OutputFrame, number>): Promise<{ code: number; stderr: string }> {

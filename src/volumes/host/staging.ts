@@ -4,11 +4,12 @@
  * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into the volume
  * `NAME-before-ID`, and the staged one into its place. Nothing deletes the old data. Both steps can be repeated after a crash.
  */
+
 import { chmod, chown, mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { normalizeTar } from '../../images/tar/index.ts';
-import { normalPath, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
+import { derivedVolumeName, normalPath, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
   isEmptyHostDirectory,
@@ -30,15 +31,22 @@ import {
   type SyncResponse,
 } from '../transport/operations.ts';
 import { compare, unpack } from './archive.ts';
-import { findDirectory, type HostEngines, inspectUsers, removeEndedTasks, requireDirectory } from './directories.ts';
+import {
+  describeContainer,
+  findDirectory,
+  type HostEngines,
+  inspectUsers,
+  removeEndedTasks,
+  requireDirectory,
+} from './directories.ts';
 import type { VolumeMarks } from './marks.ts';
 import { digest, measure, receive } from './rsync.ts';
 import { requireSpace, type SpaceLimits, watchSpace } from './space.ts';
 
 type Input = AsyncIterable<Uint8Array>;
 
-const derivedName = ({ volume, operationId }: Staging, role: string) =>
-  `${volume.Name.slice(0, 230)}-${role}-${operationId.slice(0, 8)}`;
+const derivedName = ({ volume, operationId }: Staging, role: 'staged' | 'before') =>
+  derivedVolumeName(volume.Name, role, operationId);
 /** It has no stack label, so no operator can mount it. */
 const stagedVolume = (staging: Staging): VolumeReference => ({ Name: derivedName(staging, 'staged'), Labels: {} });
 const keptVolume = (staging: Staging): VolumeReference => ({ ...staging.volume, Name: derivedName(staging, 'before') });
@@ -197,7 +205,7 @@ export async function revert(
 
 async function requireUnused(engines: HostEngines, name: string, signal: AbortSignal): Promise<void> {
   const running = (await inspectUsers(engines, name, 'all', signal)).find(({ State }) => State.Running);
-  if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${name}`);
+  if (running !== undefined) throw refused(`${describeContainer(running)} still uses volume ${name}`);
 }
 
 /** One volume of a swap, as it was found. */

@@ -322,7 +322,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       `echo two > same; touch -d 2001-02-03 same; rm b gone; echo 2 > b; cp -p c e; mv e c; rm -r dir; ln -s / dir
       truncate -s 0 zeroed; truncate -s 1M zeroed; mknod device c 1 3; chown 7:8 .`,
     );
-    await expect(io.finish(move, never)).rejects.toThrow('container db still uses volume shop_data');
+    await expect(io.finish(move, never)).rejects.toThrow('container c still uses volume shop_data');
     source.State.Running = false;
     expect(await io.swap({ ...move, ...(await io.finish(move, never)) }, never)).toEqual({
       KeptVolumes: ['shop_data-before-op'],
@@ -407,3 +407,13 @@ test(
     expect(await readdir(pathOf('shop_data-before-next'))).toEqual(['old']);
   },
 );
+
+test.each([
+  'dump',
+  'load',
+] as const)('a %s runs in no container that merely has the ID as its name', async (operation) => {
+  const { State, run } = await open();
+  State.Running = true;
+  const request = { operation, operationId: 'op', containerId: 'db', command: 'true', volumes: [volume] };
+  await expect(run(request)).rejects.toThrow("the task's container is not running");
+});

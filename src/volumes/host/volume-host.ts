@@ -23,6 +23,7 @@ import {
 } from '../transport/operations.ts';
 import { pack } from './archive.ts';
 import {
+  describeContainer,
   type HostEngines,
   inspectUsers,
   probeHostPath,
@@ -271,13 +272,12 @@ export class VolumeHost {
     const directory = await requireDirectory(this.#engines, volume, signal);
     const before = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
     const running = before.find(({ State }) => State.Running && !State.Paused);
-    if (running !== undefined) throw refused(`container ${running.Name.slice(1)} is writing to volume ${volume.Name}`);
+    if (running !== undefined) throw refused(`${describeContainer(running)} is writing to volume ${volume.Name}`);
     const reading = read(directory);
     const result = reading instanceof Promise ? await reading : yield* reading;
     // A reader may notice a file that changes while it reads that file, but not one that changes before or afterward.
     const writer = findWriter(before, await inspectUsers(this.#engines, volume.Name, 'writers', signal));
-    if (writer !== undefined)
-      throw failed(`container ${writer.Name.slice(1)} ran while volume ${volume.Name} was copied`);
+    if (writer !== undefined) throw failed(`${describeContainer(writer)} ran while volume ${volume.Name} was copied`);
     return result;
   }
 
@@ -290,7 +290,7 @@ export class VolumeHost {
   async *#readStopped<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
     const writers = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
     const running = writers.find(({ State }) => State.Running);
-    if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${volume.Name}`);
+    if (running !== undefined) throw refused(`${describeContainer(running)} still uses volume ${volume.Name}`);
     return yield* this.#readUnused(volume, signal, read);
   }
 }

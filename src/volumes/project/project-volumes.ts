@@ -3,6 +3,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { type Log, Semaphore } from '../../base/index.ts';
+import { MAX_COMMENT_BYTES } from '../../images/tar/index.ts';
 import type {
   ConflictResolution,
   FileComparison,
@@ -19,6 +20,7 @@ import { findDirectory, type HostEngines } from '../host/directories.ts';
 import { requireSpace, type SpaceLimits } from '../host/space.ts';
 import { createVolume, identityOf, syncFileSystem } from '../host/staging.ts';
 import { MAX_LISTED_CONFLICTS } from '../transport/operations.ts';
+import { type ArchivedState, decodeArchivedState, encodeArchivedState } from './archived-state.ts';
 import { type FileChange, findChanges } from './changes.ts';
 import { type FileListing, type OpenImage, openFileSet, versionOf } from './file-set.ts';
 import { runHelper } from './helper-client.ts';
@@ -36,6 +38,8 @@ interface VolumeState {
   readonly earlierVersions: readonly string[];
   /** What the user has chosen for the conflicts of a version that is about to be deployed. */
   readonly choice?: { readonly version: string; readonly resolution: ConflictResolution };
+  /** The bases are those of a snapshot, and no task has started since its restore. */
+  readonly restored?: Pick<ArchivedState, 'hasUntracked'>;
 }
 
 export interface ProjectVolumesOptions {
@@ -83,7 +87,7 @@ export class ProjectVolumes {
         files.directory.Kind === 'data' ? open : async () => NO_FILES,
       );
       const [applied = NO_FILES, interrupted] = state.bases;
-      if (applied.version === versionOf(files) && interrupted === undefined)
+      if (applied.version === versionOf(files) && interrupted === undefined && state.restored === undefined)
         return { directory, entries: applied.entries };
 
       const { read, ...next } = await open();
@@ -100,6 +104,7 @@ export class ProjectVolumes {
       }
       const earlierVersions = [...new Set([next.version, ...state.earlierVersions])].slice(0, MAX_EARLIER_VERSIONS);
       await this.#save(volume.Name, { identity: state.identity, bases: [next], earlierVersions });
+      await rm(this.#fileOf(stagedKey(volume.Name, state.identity)), { force: true });
       return { directory, entries: next.entries };
     });
   }
@@ -139,6 +144,43 @@ export class ProjectVolumes {
     });
   }
 
+  /** Yields what precedes the archive in a snapshot of a volume. That is nothing if no task has used it as a project directory. */
+  async *archivePrefix(volume: VolumeReference, hasUntracked: boolean, signal: AbortSignal): AsyncGenerator<Buffer> {
+    const identity = await identityOf(await findDirectory(this.#options.engines, volume, signal));
+    const state = await this.#find(volume.Name, identity);
+    if (state === undefined) return;
+    const blocks = encodeArchivedState({ bases: state.bases, hasUntracked, ...state.restored });
+    if (blocks !== undefined) yield blocks;
+    else this.#options.log.warn({ volume: volume.Name }, "the list of the project's files is too large for a snapshot");
+  }
+
+  /**
+   * Notes which of the project's files a staged snapshot has, so that the first task applies the later releases again.
+   *
+   * @param verify Reads the archive, and returns the identity of the staged directory, which the swap keeps.
+   */
+  async noteSnapshot(
+    name: string,
+    archive: AsyncIterable<Uint8Array>,
+    verify: (archive: AsyncIterable<Uint8Array>) => Promise<unknown>,
+  ): Promise<string> {
+    const start: Uint8Array[] = [];
+    async function* observed() {
+      let offset = 0;
+      for await (const chunk of archive) {
+        if (offset < MAX_COMMENT_BYTES) start.push(Buffer.from(chunk));
+        offset += chunk.length;
+        yield chunk;
+      }
+    }
+    const identity = String(await verify(observed()));
+    const archived = decodeArchivedState(Buffer.concat(start));
+    if (archived === undefined) return identity;
+    const { bases, hasUntracked } = archived;
+    await this.#save(stagedKey(name, identity), { identity, bases, earlierVersions: [], restored: { hasUntracked } });
+    return identity;
+  }
+
   /** Deletes a volume, unless `isUsed` returns true. No update runs in between. */
   removeUnless(name: string, isUsed: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     return this.#exclusively(name, signal, async () => {
@@ -162,8 +204,8 @@ export class ProjectVolumes {
     const conflicts = await runHelper({ operation: 'compare', directory, changes }, signal);
     if (conflicts.length === 0) return [];
     const listed = conflicts.slice(0, MAX_LISTED_CONFLICTS).join(', ');
-    // A rollback cannot prompt, and it must bring the service back.
-    if (resolution === undefined && !state.earlierVersions.includes(version))
+    // A rollback or a restore cannot prompt, and it must bring the service back.
+    if (resolution === undefined && state.restored === undefined && !state.earlierVersions.includes(version))
       throw refused(
         `both the project and the application have changed ${listed} in ${Path}; deploy with --file-conflicts keep or --file-conflicts overwrite`,
       );
@@ -174,13 +216,21 @@ export class ProjectVolumes {
   /** @param assumed Returns the version of a volume that has arrived with its files, as after a move. */
   async #load(name: string, directory: string, assumed: () => Promise<FileListing>): Promise<VolumeState> {
     const identity = await identityOf(directory);
-    const text = await readIfExists(this.#fileOf(name));
-    const stored = text === undefined ? undefined : (JSON.parse(text) as VolumeState); // Only `#save` writes these files.
-    if (stored !== undefined && stored.identity === identity) return stored;
+    const stored = await this.#find(name, identity);
+    if (stored !== undefined) return stored;
     const { version, entries } = (await isEmptyHostDirectory(directory)) ? NO_FILES : await assumed();
     const state = { identity, bases: [{ version, entries }], earlierVersions: [version] };
     await this.#save(name, state);
     return state;
+  }
+
+  async #find(name: string, identity: string | undefined): Promise<VolumeState | undefined> {
+    for (const key of [name, stagedKey(name, identity)]) {
+      const text = await readIfExists(this.#fileOf(key));
+      const stored = text === undefined ? undefined : (JSON.parse(text) as VolumeState); // Only `#save` writes these files.
+      if (stored !== undefined && stored.identity === identity) return stored;
+    }
+    return undefined;
   }
 
   async #save(name: string, state: VolumeState): Promise<void> {
@@ -205,13 +255,19 @@ export class ProjectVolumes {
   }
 }
 
+/** The state of staged data must not replace that of the volume, because the restore can still fail. */
+const stagedKey = (name: string, identity: string | undefined) => `${name} ${identity}`;
+
 function withoutPaths({ version, entries }: FileListing, paths: ReadonlySet<string>): FileListing {
   return { version, entries: entries.filter(({ path }) => !paths.has(path)) };
 }
 
-function changesSince({ bases }: VolumeState, next: FileListing): FileChange[] {
-  return findChanges(
-    bases.map(({ entries }) => entries),
-    next.entries,
-  );
+function changesSince({ bases, restored }: VolumeState, next: FileListing): FileChange[] {
+  const before = bases.map(({ entries }) => entries);
+  if (restored === undefined || (!restored.hasUntracked && next.entries.length > 0))
+    return findChanges(before, next.entries);
+  // A deployment asks before it deletes such files, and a restore does not know the answer. So they count as those of the application.
+  const remaining = new Set(next.entries.map(({ path }) => path));
+  const ofProject = before.map((entries) => entries.filter(({ path }) => remaining.has(path)));
+  return findChanges(ofProject, next.entries);
 }

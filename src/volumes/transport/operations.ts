@@ -66,6 +66,11 @@ export interface AdoptionRequest {
   readonly isDryRun: boolean;
 }
 
+/** Asks for an archive that lists the project's files. Version 0.4 ignores it. See `project/archived-state.ts`. */
+export interface SnapshotOptions {
+  readonly hasUntracked: boolean;
+}
+
 export type VolumeRequest =
   | ({ readonly operation: 'adopt' } & AdoptionRequest)
   | { readonly operation: 'probe'; readonly path: string }
@@ -76,7 +81,7 @@ export type VolumeRequest =
   | { readonly operation: 'forget'; readonly volume: VolumeReference; readonly deletesData: boolean }
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
-  | { readonly operation: 'read'; readonly volume: VolumeReference }
+  | { readonly operation: 'read'; readonly volume: VolumeReference; readonly snapshot?: SnapshotOptions }
   | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
   | ({ readonly operation: 'stage' | 'stage-empty' | 'import'; readonly sizeBytes: number } & Staging)
   | ({ readonly operation: 'verify' | 'digest-staged' | 'discard' } & Staging)

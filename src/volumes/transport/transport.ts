@@ -41,6 +41,7 @@ import {
   type RevertRequest,
   type RunOperation,
   resultSchemas,
+  type SnapshotOptions,
   type Staging,
   type SwapRequest,
   type SwapResponse,
@@ -167,8 +168,8 @@ export class VolumeTransport {
   }
 
   /** Streams a tar archive of a volume. It throws unless every container that can write to it is paused or stopped throughout. */
-  read(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Bytes {
-    return this.#call(nodeId, { operation: 'read', volume }, signal);
+  read(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal, snapshot?: SnapshotOptions): Bytes {
+    return this.#call(nodeId, { operation: 'read', volume, ...(snapshot && { snapshot }) }, signal);
   }
 
   /** Streams the output of a shell command in a container. It throws at the end unless there was output and the exit code is 0. */

@@ -1,10 +1,12 @@
 // Relative bind mounts, deployed over HTTPS by an operator without privileges. The tests of one engine share a stack, and build on each other.
+
 import { hash, randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/plan/names.ts';
+import { requiresRestic } from '../../support/backups.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { advice, projectWith } from '../../support/compose-advice.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -229,6 +231,30 @@ test(
     expect(await inside(to, 'plain_app', 'ls /data; cat /data/a')).toBe('a 2');
   },
 );
+
+test("a restore applies later releases again, and keeps what may be the application's", {
+  ...LONG,
+  ...requiresRestic,
+}, async () => {
+  async function deploy(...flags: string[]) {
+    for (const args of [['init'], ['add', 'site']]) await succeed('git', ['-C', join(root, 'saved'), ...args]);
+    await exitsWith(0, deployStack('saved', { app: service('node2', ['./site:/site', './seed:/seed']) }, ...flags));
+  }
+  for (const path of ['site/changed', 'site/deleted', 'site/edited', 'seed/a', 'seed/b']) write(`saved/${path}`, '1');
+  await deploy('--yes');
+  await inside('node2', 'saved_app', 'echo mine > /site/edited; echo saved > /site/row');
+  await exitsWith(0, ruche(`backup repository set ${root}/backups --password-file ${root}/password`, 'root'));
+  await exitsWith(0, ruche('volume backup saved_app'));
+
+  for (const name of ['added', 'changed', 'edited']) write(`saved/site/${name}`, '2');
+  for (const path of ['site/deleted', 'seed/b']) fs.rmSync(join(root, 'saved', path));
+  await deploy('--yes --file-conflicts keep');
+  await inside('node2', 'saved_app', 'echo later > /site/row');
+  await exitsWith(0, ruche('volume restore saved_app --snapshot latest --yes'));
+  expect(await inside('node2', 'saved_app', 'cd /site; grep . *; ls /seed')).toBe(
+    'added:2 changed:2 edited:mine row:saved a b',
+  );
+});
 
 test('services with different users can write to a directory that they share', LONG, async () => {
   const services = { a: service('node1', ['./data:/data']), b: service('node1', ['./data:/data'], { user: '2000' }) };

@@ -92,7 +92,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       expect(await runningTask(name)).toEqual(first);
 
       await ruche(`exec -n ${name} sh -c`, ['rm /data/random; touch /data/newer']);
-      const kept = /is in volume (\S+)/.exec(await ruche(restore, '--yes'))?.[1] ?? '';
+      const kept = /ruche volume rm (\S+)/.exec(await ruche(restore, '--yes'))?.[1] ?? '';
       const second = await runningTask(name, first.id);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(node, name))).toBe(original);
       expect(await ruche(`exec -n ${name} ls /data`)).not.toContain('newer');
@@ -139,9 +139,11 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       const first = await createService(service, node);
       await ruche(`volume backup ${service}`);
       await ruche(`exec -n ${service} touch /data/newer`);
-      await dockerOn(node)(`run -d --name ${service} --network none -v ${service}:/data busybox sleep 86400`);
+      const id = await dockerOn(node)(
+        `run -d --name ${service} --network none -v ${service}:/data busybox sleep 86400`,
+      );
       const { stderr } = await tryRuche(`volume restore ${service} --snapshot latest --yes`);
-      expect(stderr).toContain(`container ${service} still uses volume ${service}; no data was changed`);
+      expect(stderr).toContain(`container ${id.slice(0, 12)} still uses volume ${service}; no data was changed`);
       await runningTask(service, first.id);
       expect(await ruche(`exec -n ${service} ls /data`)).toBe('newer');
       await waitFor('the staged data is deleted', async () => !(await volumesOn(node)).join().includes('-staged-'));

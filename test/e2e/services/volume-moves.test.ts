@@ -151,7 +151,7 @@ describe('volume moves', () => {
     for (const node of ['node5', await swarm.leader(), 'node4']) {
       const output = await ruche(`volume move files.1 ${node} --yes`);
       expect(output).toContain(`Moved files.1, reader.1 to ${node}.`);
-      expect(output.includes('is now in volume files-before-')).toBe(node === 'node4');
+      expect(output.includes('ruche volume rm files-before-')).toBe(node === 'node4');
       expect([(await runningTask('files')).node, (await runningTask('reader')).node]).toEqual([node, node]);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(node, 'files'))).toBe(original);
     }
@@ -168,7 +168,7 @@ describe('volume moves', () => {
     const { status, stderr } = await tryRuche('volume move busy node2');
     expect([status, stderr]).toEqual([
       1,
-      expect.stringContaining('intruder still uses volume busy; the data stays on node4'),
+      expect.stringMatching(/container [0-9a-f]{12} still uses volume busy; the data stays on node4/),
     ]);
     expect((await runningTask('busy')).node).toBe('node4');
     await waitForCleanup('node2');

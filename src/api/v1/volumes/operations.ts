@@ -1,4 +1,5 @@
 /** The routes that moves, restores and imports share once they have started. */
+
 import { withTimeout } from '../../../base/index.ts';
 import type { VolumeOperationInfo } from '../../../contract/index.ts';
 import {
@@ -10,6 +11,7 @@ import {
   recoveryCancellation,
 } from '../../../control/index.ts';
 import {
+  oldCopiesOf,
   subjectOfOperation,
   type VolumeOperation,
   type VolumeSource,
@@ -77,7 +79,8 @@ export async function volumesOnTarget(ports: ApiPorts, Spec: VolumeOperation['Sp
   return volumesOfOperation({ Spec }).map((Name) => ({ Name, Exists: existing.some((one) => one.Name === Name) }));
 }
 
-export function describeOperation({ ID, CreatedAt, Spec, Status }: VolumeOperation): VolumeOperationInfo {
+export function describeOperation(operation: VolumeOperation): VolumeOperationInfo {
+  const { ID, CreatedAt, Spec, Status } = operation;
   const { Phase, ProgressBytes = 0, TotalBytes = 0, StoppedAt, FinishedAt, ResumedAt = FinishedAt } = Status;
   const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && ResumedAt !== undefined;
   return {
@@ -93,7 +96,7 @@ export function describeOperation({ ID, CreatedAt, Spec, Status }: VolumeOperati
     ...(Status.Error !== undefined && { Error: Status.Error }),
     ProgressBytes,
     TotalBytes,
-    KeptVolumes: [...(Status.KeptVolumes ?? [])],
+    OldCopies: oldCopiesOf(operation),
     ...(hasDowntime && { StoppedMs: Math.round(ResumedAt - StoppedAt) }),
   };
 }

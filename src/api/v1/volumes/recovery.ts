@@ -6,6 +6,7 @@ import {
   clusterRestoreStart,
   controlError,
   type DataPlan,
+  dependentServices,
   imagesToReplicate,
   nodeRemoval,
   planClusterRestore,
@@ -199,12 +200,13 @@ async function recoverNode(ports: ApiPorts, exchange: Exchange, isDryRun: boolea
   const ClusterID = initial.cluster()?.ID ?? '';
   const { all, warnings } = await listForRecovery(ports, repositoryAccess(initial), signal);
   const snapshots = all.filter((snapshot) => snapshot.ClusterID === ClusterID);
-  const planFor = (view: View) =>
-    planRecoveries(view, [...view.find('volumeRecord', 'node', findLostNode(view).ID)], snapshots);
+  const recordsIn = (view: View) => [...view.find('volumeRecord', 'node', findLostNode(view).ID)];
+  const planFor = (view: View) => planRecoveries(view, recordsIn(view), snapshots);
 
   const view = await consistentView(swarm, signal);
   const plan = planFor(view);
   const Items = volumeItems(view, plan);
+  const Services = dependentServices(view, recordsIn(view)).map((service) => nameOf('service', service));
   if (!isDryRun)
     await commit(swarm, signal, 'the node', (latest, now) => {
       const creations = planFor(latest).recoveries.map((recovery) =>
@@ -212,5 +214,5 @@ async function recoverNode(ports: ApiPorts, exchange: Exchange, isDryRun: boolea
       );
       return allOf([nodeRemoval(latest, findLostNode(latest), false, now), ...creations]);
     });
-  return { ClusterID, Items, Warnings: [...warnings, ...plan.warnings] };
+  return { ClusterID, Items, Services, Warnings: [...warnings, ...plan.warnings] };
 }

@@ -116,13 +116,16 @@ function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[
 }
 
 /** Data from before a release lacks the effects of its migrations. */
-function laterJobWarnings(view: View, { Stack, Volumes }: PlannedRecovery): string[] {
+function laterJobWarnings(view: View, { Volumes }: PlannedRecovery): string[] {
   const times = Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []);
   const records = Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? []);
-  const users = [
-    ...records.flatMap((record) => servicesOfRecord(view, record)),
-    ...view.find('service', 'stack', Stack ?? ''),
-  ];
   // The reset of a volume without a backup names the jobs itself.
-  return times.length === 0 ? [] : jobWarnings(view, users, times);
+  return times.length === 0 ? [] : jobWarnings(view, dependentServices(view, records), times);
+}
+
+/** Returns the services that may fail without some records: their users, and the rest of those users' stacks. */
+export function dependentServices(view: View, records: readonly VolumeRecord[]): Service[] {
+  const users = records.flatMap((record) => servicesOfRecord(view, record));
+  const stacks = [...records.map(({ Stack }) => Stack), ...users.map(({ Spec }) => Spec.Labels?.[STACK_LABEL])];
+  return [...new Set([...users, ...stacks.flatMap((stack = '') => [...view.find('service', 'stack', stack)])])];
 }

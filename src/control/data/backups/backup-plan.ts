@@ -3,6 +3,7 @@ import {
   type Node,
   nameOf,
   type Service,
+  UNTRACKED_FILES_LABEL,
   type VolumeRecord,
   type VolumeReference,
 } from '../../../model/index.ts';
@@ -16,6 +17,8 @@ export interface BackupTarget {
   /** It is 0 for a global service. */
   readonly slot: number;
   readonly volumes: readonly VolumeReference[];
+  /** The names of the project directories that got files which Git does not track. */
+  readonly untracked?: readonly string[] | undefined;
   /** If it is set, the command's output is saved instead of the volumes. */
   readonly dump?: { readonly containerId: string; readonly command: string };
   /** The volumes to which the dump belongs, if they are not those of the dumped task. */
@@ -90,7 +93,8 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
     Name: Source,
     Labels: VolumeOptions?.Labels ?? {},
   }));
-  if (command === undefined) return { node, slot, volumes };
+  const untracked = labelValue(service.Spec, UNTRACKED_FILES_LABEL)?.split(',');
+  if (command === undefined) return { node, slot, volumes, untracked };
 
   const containerId = runningTask?.Status.ContainerStatus?.ContainerID;
   if (runningTask === undefined || !containerId) return 'is not running, so the backup command cannot run';

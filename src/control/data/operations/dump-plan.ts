@@ -50,7 +50,16 @@ export function findLoader(
   );
   const owner =
     findNamesake(claimants, snapshot) ?? claimants.find(commandOf) ?? findNamesake(replicas, snapshot) ?? claimants[0];
-  const replica = owner && chooseMember(view, replicas, owner, node);
+  // The member that was dumped may have been scaled away.
+  const member =
+    owner ??
+    replicas.find(
+      ({ service }) =>
+        service.ID === snapshot.ServiceID &&
+        service.Spec.Labels?.[STACK_LABEL] === Stack &&
+        rebuildsVolumes(service.Spec),
+    );
+  const replica = member && chooseMember(view, replicas, member, node);
   if (replica?.slot === undefined || isJob(replica.service.Spec))
     throw impossible(
       `the dump needs ${snapshot.Service} as a replicated service with a local volume; deploy that first, ${ALTERNATIVE}`,

@@ -6,7 +6,7 @@
 
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
-  isJob,
+  derivedVolumeName,
   rebuildsVolumes,
   sourceAs,
   type Task,
@@ -15,7 +15,7 @@ import {
   volumesOfOperation,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { describeReplica, isSettled, replicaState, replicasOf } from '../../replicas/state/index.ts';
+import { describeReplica, replicaState } from '../../replicas/state/index.ts';
 import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
@@ -26,16 +26,6 @@ type Start =
   | { readonly state: 'ready'; readonly containerId: string }
   | { readonly state: 'failed'; readonly reason: string }
   | { readonly state: 'waiting'; readonly recheckAt: Instant };
-
-/** Notes the services that the restore is about to stop, and that work now. The others cannot fail it. */
-export function noteClients(view: View, { Spec: { Stack } }: VolumeOperation, { now }: WriteContext): Verdict {
-  const services = Stack === undefined ? [] : [...view.find('service', 'stack', Stack)];
-  const observation = { since: now, now, version: 'any' } as const;
-  const Clients = services
-    .filter((service) => !isJob(service.Spec) && replicasOf(view, service, observation).replicas.every(isSettled))
-    .map(({ ID }) => ID);
-  return { state: 'settled', status: { Clients } };
-}
 
 /**
  * Describes how the replica has fared since its hold was released. It must be ready to load the dump, and stable afterward. It gets
@@ -92,23 +82,28 @@ export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): str
 export function concludeResumption(view: View, restore: VolumeOperation, context: WriteContext): Verdict {
   const start = startOfReplica(view, restore, context.now);
   if (start.state === 'failed') return { state: 'failed', reason: `after the dump was loaded, ${start.reason}` };
-  return start.state === 'waiting' ? start : { state: 'settled', writes: memberResets(view, restore, context) };
+  return start.state === 'waiting' ? start : resetMembers(view, restore, context);
 }
 
 /** The other members keep their data until the restore can no longer fail, and they lose it in the transaction that releases them. */
-function memberResets(view: View, restore: VolumeOperation, context: WriteContext): Transaction[] {
+function resetMembers(view: View, restore: VolumeOperation, context: WriteContext): Verdict {
   const service = view.get('service', sourceAs('dump', restore).ServiceID);
-  if (service === undefined || !rebuildsVolumes(service.Spec)) return [];
+  if (service === undefined || !rebuildsVolumes(service.Spec)) return { state: 'settled' };
   const { NodeID } = restore.Spec.Target;
   const loaded = volumesOfOperation(restore).flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
   const writes = new RecordWrites(view, context);
-  emptyOtherCopies(writes, service, loaded);
-  return writes.transactions();
+  // A node sets its data aside when a member starts there.
+  const setAside = emptyOtherCopies(writes, service, loaded).map(({ ID, Name, Hostname, Claims }) => ({
+    Name: Claims.length > 0 ? derivedVolumeName(Name, 'before', ID) : Name,
+    Hostname,
+  }));
+  const OldCopies = [...(restore.Status.OldCopies ?? []), ...setAside];
+  return { state: 'settled', status: { OldCopies }, writes: writes.transactions() };
 }
 
 export function concludeReversal(view: View, restore: VolumeOperation, context: WriteContext): Verdict {
   const message = `${restore.Status.Failure}; the volumes are as they were before`;
-  const status = { Error: message, KeptVolumes: [], NeedsCleanup: true };
+  const status = { Error: message, KeptVolumes: [], OldCopies: [], NeedsCleanup: true };
   return { state: 'settled', status, writes: recordReversal(view, restore, true, context) };
 }
 

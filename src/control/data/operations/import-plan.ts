@@ -1,15 +1,8 @@
-import { formatList } from '../../../base/index.ts';
 import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import {
-  findClaim,
-  hasVolumeHost,
-  hostnameOfData,
-  isLeftBehind,
-  replicasWithVolumes,
-} from '../../volumes/records/index.ts';
+import { findClaim, hasVolumeHost, replicasWithVolumes } from '../../volumes/records/index.ts';
 import { impossible } from './errors.ts';
-import { planReplacement, type RestorePlan } from './restore-plan.ts';
+import { chooseRecord, planReplacement, type RestorePlan } from './restore-plan.ts';
 
 export interface ImportTarget {
   readonly name: string;
@@ -31,7 +24,7 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
     throw impossible(
       'a volume name must match [a-zA-Z0-9][a-zA-Z0-9_.-]+; to fill a host path, copy the files to its node',
     );
-  const record = chooseRecord(view, target);
+  const record = chooseRecord(view, name, target.node);
   const stack = record === undefined ? target.stack : record.Stack;
   if (target.stack !== undefined && target.stack !== stack)
     throw impossible(
@@ -50,15 +43,6 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
   if (record !== undefined || stack !== undefined) return plan;
   const warning = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
   return { ...plan, warnings: [...plan.warnings, warning] };
-}
-
-function chooseRecord(view: View, { name, node }: ImportTarget): VolumeRecord | undefined {
-  const copies = [...view.find('volumeRecord', 'volume', name)].filter((record) => !isLeftBehind(record));
-  if (copies.length <= 1) return copies[0];
-  const chosen = copies.find(({ NodeID }) => NodeID === node?.ID);
-  if (chosen !== undefined) return chosen;
-  const hostnames = copies.map((copy) => hostnameOfData(view, copy)).sort();
-  throw impossible(`${name} is on ${formatList(hostnames)}; choose one of them with --node`);
 }
 
 function chooseNode(view: View, { name, node }: ImportTarget, record: VolumeRecord | undefined): Node {

@@ -105,7 +105,8 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
   }
   const relocated = arrivalsFrom(view, source.NodeID, move);
   writes.push(dataRelocation(view, { nodeId: target.ID, relocated, slots: spec.MovedSlots }, context));
-  return { state: 'settled', writes };
+  const OldCopies = volumesOfOperation(move).map((Name) => ({ Name, Hostname: source.Hostname }));
+  return { state: 'settled', status: { OldCopies }, writes };
 }
 
 /** Returns the records that a move takes from a node. A volume that its tasks only read is copied, so the original stays valid. */

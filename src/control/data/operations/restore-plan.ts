@@ -1,3 +1,4 @@
+import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   describeVolumes,
@@ -21,12 +22,14 @@ import { constraintsOf } from '../../replicas/tasks/index.ts';
 import {
   dataMountsOn,
   findClaim,
+  hostnameOfData,
   isLeftBehind,
   nameOfReplica,
   placeOf,
   type Replica,
   referenceOfSlot,
   replicasWithVolumes,
+  replicaUses,
   volumeMountsOn,
 } from '../../volumes/records/index.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
@@ -38,7 +41,7 @@ const MAX_HELD_SLOTS = 100;
 
 export interface RestoreRequest {
   readonly snapshots: readonly BackupSnapshot[];
-  /** By default, the node on which the snapshot's replica has its data now, or else the one that the snapshot came from. */
+  /** By default, the node on which the restored volume is now, or else the one that the snapshot came from. */
   readonly node: Node | undefined;
   /** Another name for the volume of a single snapshot. */
   readonly name: string | undefined;
@@ -57,8 +60,8 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
 /**
  * Decides where snapshots are restored, and which tasks that affects. It does not authorize.
  *
- * Every task that mounts a volume on the node stops for the swap. The replica that a snapshot came from follows its data to the node,
- * if it mounts the restored volume, and so do the replicas that share the volume with it.
+ * Every task that mounts a volume on the node stops for the swap. The replica that writes to the restored volume follows its data to the node,
+ * and so do the replicas that share the volume with it.
  *
  * @throws {RucheError} `volume-operation-impossible`
  */
@@ -82,19 +85,32 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const replicas = replicasWithVolumes(view);
   if (first.Kind === 'dump') return planDump(view, replicas, first, request);
   const names = targetNames(request);
+  const [name = ''] = names;
+  const isRenamed = name !== first.Volume;
   const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
+  const record = isRenamed ? chooseRecord(view, name, request.node) : original;
+  const users = replicas.filter(({ service, slot, nodeId }) =>
+    replicaUses(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
+  );
   // The service may have been renamed since the backup.
-  const claimant = original && replicas.find(({ key, slot }) => slot !== undefined && findClaim(original, key));
-  const namesake = findNamesake(replicas, first);
-  const origin = original?.ID === first.VolumeIDs?.[0] ? (claimant ?? namesake) : (namesake ?? claimant);
-  const node = request.node ?? defaultNode(view, origin, original ?? first);
+  const claimant = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
+  const namesake = findNamesake(users, first);
+  const origin = record?.ID === first.VolumeIDs?.[0] || isRenamed ? (claimant ?? namesake) : (namesake ?? claimant);
+  const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
   const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [] }, at) => ({
     name: names[at] ?? '',
     ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
   }));
   const Snapshots = snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes }));
   const source = { Kind: 'snapshot', Snapshots } as const;
-  return planReplacement(replicas, { source, node, origin, stack: first.Stack, volumes });
+  const plan = planReplacement(replicas, { source, node, origin, stack: record?.Stack ?? first.Stack, volumes });
+
+  const nodesOfUsers = new Set(users.flatMap(({ nodeId }) => view.get('node', nodeId ?? '') ?? []));
+  if (plan.services.length > 0 || nodesOfUsers.size === 0) return plan;
+  const hostnames = formatList(Array.from(nodesOfUsers, (other) => nameOf('node', other)).sort());
+  const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
+  if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
+  return { ...plan, warnings: [...plan.warnings, miss] };
 }
 
 function planDump(
@@ -185,7 +201,7 @@ function planSwap(replicas: readonly Replica[], { source, node, origin, stack, v
     services: [...new Set(users.map(({ service }) => service))],
     restarted: local.filter(({ service }) => !isJob(service.Spec)).map(nameOfReplica),
     moved: moved.map(nameOfReplica),
-    warnings: users.filter(writes).flatMap((replica) => warningsFor(replica, node, names)),
+    warnings: users.filter(writes).flatMap((replica) => warningsFor(replica, node, names, source)),
   };
 }
 
@@ -199,6 +215,16 @@ export function findOriginal(
   const isCurrent = (record: VolumeRecord) => !isLeftBehind(record) && (record.Stack ?? stack) === stack;
   const copies = [...view.find('volumeRecord', 'volume', name)].filter(isCurrent);
   return copies.length === 1 ? copies[0] : copies.find(({ ID }) => ID === id);
+}
+
+/** Finds the record that data from elsewhere replaces. Only the user can choose between several copies. */
+export function chooseRecord(view: View, name: string, node: Node | undefined): VolumeRecord | undefined {
+  const copies = [...view.find('volumeRecord', 'volume', name)].filter((record) => !isLeftBehind(record));
+  if (copies.length <= 1) return copies[0];
+  const chosen = copies.find(({ NodeID }) => NodeID === node?.ID);
+  if (chosen !== undefined) return chosen;
+  const hostnames = copies.map((copy) => hostnameOfData(view, copy)).sort();
+  throw impossible(`${name} is on ${formatList(hostnames)}; choose one of them with --node`);
 }
 
 function targetNames({ snapshots, name, volumes }: RestoreRequest): string[] {
@@ -255,7 +281,7 @@ function referenceOf(Name: string, stack: string | undefined, mounts: readonly M
   return { Name, Labels: ofStack === undefined ? byName : (ofStack.VolumeOptions?.Labels ?? {}) };
 }
 
-function warningsFor(replica: Replica, node: Node, names: readonly string[]): string[] {
+function warningsFor(replica: Replica, node: Node, names: readonly string[], { Kind }: VolumeSource): string[] {
   const name = nameOfReplica(replica);
   const others = sourcesOf(dataMountsOn(replica, node)).filter((source) => !names.includes(source));
   const warnings: string[] = [];
@@ -263,11 +289,13 @@ function warningsFor(replica: Replica, node: Node, names: readonly string[]): st
     const effect = replica.nodeId === node.ID ? 'keeps the current data in' : 'moves without the data in';
     warnings.push(`${name} ${effect} ${describeVolumes(others)}`);
   }
+  const afterward =
+    Kind === 'snapshot'
+      ? 'later releases are applied again, except to files that the application had changed, and to snapshots of Ruche 0.4'
+      : 'a deployment sends such a file again only after you change it';
   for (const { Path, Volume, Image } of projectDirectories(replica.service.Spec.TaskTemplate))
-    if (Image !== undefined && names.includes(Volume))
-      warnings.push(
-        `this also replaces the project's files in ${Path} of ${name}, and a deployment sends such a file again only after you change it`,
-      );
+    if (Kind !== 'dump' && Image !== undefined && names.includes(Volume))
+      warnings.push(`this also replaces the project's files in ${Path} of ${name}; ${afterward}`);
   if (volumeAffinityOf(replica.service.Spec) === 'none')
     warnings.push(`${name} has the label ruche.volume.affinity=none, so it may restart on another node`);
   return warnings;

@@ -1,10 +1,17 @@
 /** The decisions of operations whose data comes from outside the cluster. */
+
 import type { Instant } from '../../../base/index.ts';
 import type { VolumeOperation, VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type SlotKey, slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { dataRelocation, findVolumeRecord, isOfGlobalService, recordsOfSlot } from '../../volumes/records/index.ts';
+import {
+  dataRelocation,
+  findVolumeRecord,
+  hostnameOfData,
+  isOfGlobalService,
+  recordsOfSlot,
+} from '../../volumes/records/index.ts';
 import { findOriginal } from './restore-plan.ts';
 import type { Verdict } from './steps.ts';
 
@@ -32,7 +39,11 @@ export function handOver(view: View, { Spec }: VolumeOperation, context: WriteCo
     return change.kind === 'remove' ? change.id : [];
   });
   const FormerRecords = [...new Set(ids)].flatMap((id) => view.get('volumeRecord', id) ?? []);
-  return { state: 'settled', status: { FormerRecords }, writes: [relocation] };
+  const OldCopies = relocated
+    .flatMap(({ record }) => record ?? [])
+    .filter(({ NodeID }) => NodeID !== Spec.Target.NodeID && view.get('node', NodeID) !== undefined)
+    .map((record) => ({ Name: record.Name, Hostname: hostnameOfData(view, record) }));
+  return { state: 'settled', status: { FormerRecords, OldCopies }, writes: [relocation] };
 }
 
 /** Returns the record whose data a restored volume replaces: that of its replicas, or else the one that a later deployment would use. */

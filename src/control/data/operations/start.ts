@@ -1,7 +1,9 @@
 /** The last phase of every operation, in which the replicas must become stable with the new data. */
+
 import type { Instant } from '../../../base/index.ts';
-import { nameOf, readySince, type Task, type VolumeOperation } from '../../../model/index.ts';
+import { isJob, nameOf, readySince, type ServiceId, type Task, type VolumeOperation } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isSettled, replicasOf } from '../../replicas/state/index.ts';
 import { isAssigned, isLive, parseSlotKey, type SlotKey, slotKeyOf, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { findHold, type Resumption, resumptionOf } from '../../volumes/holds/index.ts';
@@ -11,6 +13,19 @@ import type { Verdict } from './steps.ts';
 /** Reports whether a task was created after the operation had started to stop its tasks. */
 export const isSinceStop = (task: Task, { Version }: VolumeOperation): boolean => task.Version.Index > Version.Index;
 
+/** Returns the services of the stack that must work with the new data, because they work now. A move does not change the data. */
+export function workingClients(
+  view: View,
+  { Spec: { Source, Stack, HeldSlots } }: VolumeOperation,
+  now: Instant,
+): ServiceId[] {
+  if (Source.Kind === 'node' || Stack === undefined || HeldSlots.length === 0) return [];
+  const observation = { since: now, now, version: 'any' } as const;
+  return [...view.find('service', 'stack', Stack)]
+    .filter((service) => !isJob(service.Spec) && replicasOf(view, service, observation).replicas.every(isSettled))
+    .map(({ ID }) => ID);
+}
+
 export function dueAt(view: View, operation: VolumeOperation): Instant {
   const start = startOf(view, operation, view.storeTime);
   return start.state === 'waiting' ? start.recheckAt : 0;
@@ -18,11 +33,13 @@ export function dueAt(view: View, operation: VolumeOperation): Instant {
 
 export function conclude(view: View, operation: VolumeOperation, { now }: WriteContext): Verdict {
   const start = startOf(view, operation, now);
-  if (start.state !== 'settled') return start;
-  const { Spec, Status } = operation;
+  return start.state === 'settled' ? { ...start, status: { ResumedAt: resumedAt(view, operation) } } : start;
+}
+
+/** Returns the store time at which the last of the held tasks became ready on the target. */
+function resumedAt(view: View, { Spec, Status }: VolumeOperation): Instant {
   const tasks = [...view.tasksOfNode(Spec.Target.NodeID)].filter((task) => Spec.HeldSlots.includes(slotKeyOf(task)));
-  const ResumedAt = Math.max(Status.PhaseStartedAt ?? now, ...tasks.flatMap((task) => readySince(task) ?? []));
-  return { state: 'settled', status: { ResumedAt } };
+  return Math.max(Status.PhaseStartedAt ?? 0, ...tasks.flatMap((task) => readySince(task) ?? []));
 }
 
 function startOf(view: View, operation: VolumeOperation, now: Instant): Resumption {
@@ -33,10 +50,13 @@ function startOf(view: View, operation: VolumeOperation, now: Instant): Resumpti
     const reason = findDiversion(view, operation, key);
     if (reason !== undefined) return { state: 'failed', reason };
   }
-  const ofClients = (Status.Clients ?? []).flatMap((id) => Array.from(view.tasksOfService(id), slotKeyOf));
   // Whoever else holds a slot, such as a recovery with more volumes to restore, waits for it.
-  const released = [...new Set([...held, ...ofClients])].filter((key) => findHold(view, key) === undefined);
-  return resumptionOf(view, released, Status.PhaseStartedAt ?? 0, now);
+  const isReleased = (key: SlotKey) => findHold(view, key) === undefined;
+  const own = resumptionOf(view, held.filter(isReleased), Status.PhaseStartedAt ?? 0, now);
+  if (own.state !== 'settled' || !held.every(isReleased)) return own;
+  // A client may crash for as long as its database is starting.
+  const ofClients = new Set((Status.Clients ?? []).flatMap((id) => Array.from(view.tasksOfService(id), slotKeyOf)));
+  return resumptionOf(view, [...ofClients].filter(isReleased), resumedAt(view, operation), now);
 }
 
 /** Returns why a slot will not run on the target, whatever its tasks do. */

@@ -63,7 +63,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     starting,
   },
   dump: {
-    staging: { io: 'stageEmpty', attempts: 3, conclude: dump.noteClients, next: 'stopping', onFailure: 'abort' },
+    staging: { io: 'stageEmpty', attempts: 3, next: 'stopping', onFailure: 'abort' },
     stopping,
     swapping: { ...swapping, next: 'initializing' },
     initializing: { ...awaitingLoader, conclude: dump.concludeInitialization, next: 'loading' },

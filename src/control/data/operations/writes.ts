@@ -1,10 +1,11 @@
 /** The transactions that take an operation from one phase to another. */
+
 import { type Instant, unreachable } from '../../../base/index.ts';
 import {
-  describeVolumes,
   hasOperationEnded,
   isChangingData,
   isDumpPhase,
+  oldCopiesOf,
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -14,6 +15,7 @@ import { operationPut } from '../../volumes/records/index.ts';
 import { storedError } from '../backups/index.ts';
 import { recordReversal } from './dump.ts';
 import { holdChanges } from './holds.ts';
+import { workingClients } from './start.ts';
 import type { Status } from './steps.ts';
 import { transitionOf } from './transitions.ts';
 
@@ -27,7 +29,7 @@ export function statusUpdate(
   const { Error: _repeated, ...kept } = operation.Status;
   const changed = { ...operation, Status: { ...kept, ...change } };
   const isNewPhase = changed.Status.Phase !== kept.Phase;
-  const put = operationPut(view, isNewPhase ? { ...changed, Status: statusOnEntry(changed, now) } : changed);
+  const put = operationPut(view, isNewPhase ? { ...changed, Status: statusOnEntry(view, changed, now) } : changed);
   // The new version separates the tasks that are created from now on from the earlier ones.
   const isStop = isNewPhase && change.Phase === 'stopping';
   return {
@@ -36,12 +38,12 @@ export function statusUpdate(
   };
 }
 
-function statusOnEntry(operation: VolumeOperation, now: Instant): Status {
+function statusOnEntry(view: View, operation: VolumeOperation, now: Instant): Status {
   const { FormerRecords, ProgressBytes: _progress, ...status } = operation.Status;
   return {
     ...status,
     PhaseStartedAt: now,
-    ...(status.Phase === 'stopping' && { StoppedAt: now }),
+    ...(status.Phase === 'stopping' && { StoppedAt: now, Clients: workingClients(view, operation, now) }),
     ...(FormerRecords && isChangingData(operation) && { FormerRecords }),
     ...(hasOperationEnded(operation) && { FinishedAt: now }),
   };
@@ -87,7 +89,7 @@ export function operationAbort(view: View, operation: VolumeOperation, cause: un
   const leftover = mayHaveSwapped ? `, and ${Target.Hostname} may have an unused copy` : '';
   const result = Source.Kind === 'node' ? `the data stays on ${Source.Hostname}${leftover}` : 'no data was changed';
   const message = `${storedError(cause)}; ${result}`;
-  return statusUpdate(view, operation, { Phase: 'failed', Error: message, NeedsCleanup: true }, now);
+  return statusUpdate(view, operation, { Phase: 'failed', Error: message, OldCopies: [], NeedsCleanup: true }, now);
 }
 
 /** Ends an operation whose target can neither finish nor undo a swap. No task accepts a part of a dump that may be there. */
@@ -107,6 +109,7 @@ export function abandonment(
   return allOf([failure, ...recordReversal(view, operation, false, context)]);
 }
 
-function keptDataNote({ Status: { KeptVolumes = [] } }: VolumeOperation): string {
-  return KeptVolumes.length === 0 ? '' : `; the replaced data is in ${describeVolumes(KeptVolumes)}`;
+function keptDataNote(operation: VolumeOperation): string {
+  const copies = oldCopiesOf(operation).map(({ Name, Hostname }) => `volume ${Name} on ${Hostname}`);
+  return copies.length === 0 ? '' : `; the previous data is in ${copies.join(', ')}`;
 }

@@ -5,7 +5,7 @@ import type { LoopContext } from '../../runtime/loop.ts';
 import { OffsetSet } from '../../runtime/offset-set.ts';
 import { type Decision, MAX_CHANGES_PER_PASS } from '../../runtime/worklist.ts';
 import { type SlotIndex, SlotReader } from './occupied-slots.ts';
-import { chooseSurplus } from './scale-down.ts';
+import { chooseSurplus, slotsToResume } from './scale-down.ts';
 
 /** Maximum number of slots to empty per pass. The slots of a recomputed plan may have no task left to stop. */
 const MAX_EMPTIED_PER_PASS = 4 * MAX_CHANGES_PER_PASS;
@@ -32,10 +32,11 @@ function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): 
   const obsolete = yield* index.refresh(reader, service);
   const missing = desiredSlots(service) - index.occupied.size;
   const surplus = missing < 0 ? yield* chooseSurplus(reader, service, index.occupied, -missing) : [];
+  const resumed = missing > 0 ? yield* slotsToResume(reader, service, index.occupied) : [];
   return {
     slotsToEmpty: surplus.concat(obsolete),
     tasksToRemove: [],
-    slotsToFill: new FreeSlots(index.occupied, Math.max(0, missing)),
+    slotsToFill: new FreeSlots(index.occupied, Math.max(0, missing), resumed),
   };
 }
 
@@ -85,14 +86,18 @@ function takeRemovals(view: View, id: ServiceId, plan: Plan): Transaction[] {
   return transactions;
 }
 
-/** The slots that a service is missing, lowest first. They are computed lazily, because there may be very many. */
+/** The slots that a service is missing. They are computed lazily, because there may be very many. */
 class FreeSlots {
   readonly #occupied: OffsetSet;
+  readonly #preferred: ReadonlySet<number>;
+  readonly #queue: number[];
   #remaining: number;
   #next = 1;
 
-  /** Yields `count` slots starting at 1 and skipping those in `occupied`. */
-  constructor(occupied: OffsetSet, count: number) {
+  /** Yields `count` slots: the `preferred` ones, and then the lowest that are not `occupied`. */
+  constructor(occupied: OffsetSet, count: number, preferred: readonly number[] = []) {
+    this.#preferred = new Set(preferred);
+    this.#queue = preferred.slice(0, count);
     this.#occupied = occupied;
     this.#remaining = count;
   }
@@ -103,12 +108,14 @@ class FreeSlots {
 
   /** Removes and returns up to `limit` slots. */
   take(limit: number): number[] {
-    const slots: number[] = [];
+    const slots = this.#queue.splice(0, limit);
+    this.#remaining -= slots.length;
     while (this.#remaining > 0 && slots.length < limit) {
       const slot = this.#occupied.firstFree(this.#next, Number.MAX_SAFE_INTEGER);
       if (slot === undefined) break;
-      slots.push(slot);
       this.#next = slot + 1;
+      if (this.#preferred.has(slot)) continue;
+      slots.push(slot);
       this.#remaining--;
     }
     return slots;

@@ -19,18 +19,34 @@ interface Replica {
 }
 
 /** Chooses `surplus` slots to remove and returns them in reverse order of removal. Reads all slots, in steps. */
-export function chooseSurplus(
+export function* chooseSurplus(
   reader: SlotReader,
   service: Service,
   occupied: OffsetSet,
   surplus: number,
 ): Generator<undefined, number[]> {
-  if (needsPrimary(service)) return leastUsefulMembers(reader, occupied, surplus);
+  if (needsPrimary(service)) return yield* leastUsefulMembers(reader, occupied, surplus);
   // Readiness must not decide which replica's data stays.
   const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
   return hasRequiredData(service.Spec)
-    ? slotsWithNewestData(reader, service, occupied, surplus)
-    : surplusSlots(reader, occupied, surplus, sparedSlots(reader, service, occupied), keepsServing);
+    ? (yield* byAgeOfData(reader, service, occupied.values())).slice(-surplus)
+    : yield* surplusSlots(reader, occupied, surplus, sparedSlots(reader, service, occupied), keepsServing);
+}
+
+/**
+ * Returns the empty slots that still claim data, as after scaling to zero. They are filled first, in the order in which scaling down
+ * would keep them, because a lower slot may have an outdated volume or none.
+ */
+export function* slotsToResume(
+  reader: SlotReader,
+  service: Service,
+  occupied: OffsetSet,
+): Generator<undefined, number[]> {
+  const claims = [...reader.view.find('volumeRecord', 'service', service.ID)].flatMap(({ Claims }) => Claims);
+  const own = claims.filter(({ ServiceID, IsPending }) => ServiceID === service.ID && !IsPending);
+  const slots = [...new Set(own.flatMap(({ Slot }) => Slot || []))].filter((slot) => !occupied.has(slot));
+  slots.sort((a, b) => a - b);
+  return hasRequiredData(service.Spec) ? yield* byAgeOfData(reader, service, slots) : slots;
 }
 
 /** The members of a service with a primary have the same data. Those that do not work go first, and the primary goes last. */
@@ -59,18 +75,17 @@ function sparedSlots(reader: SlotReader, service: Service, occupied: OffsetSet):
 }
 
 /**
- * Keeps the oldest data, even if its replica is not running: it has been there since before the service was scaled up. Slots without data
- * go first, and so do those whose data a lower slot shares.
+ * Puts the oldest data first, even if its replica is not running: it has been there since before the service was scaled up. Slots without data
+ * come last, and so do those whose data a lower slot shares.
  */
-function* slotsWithNewestData(
+function* byAgeOfData(
   reader: SlotReader,
   service: Service,
-  occupied: OffsetSet,
-  surplus: number,
+  ascending: Iterable<number>,
 ): Generator<undefined, number[]> {
   const seen = new Set<string>();
   const slots: Array<{ readonly slot: number; readonly since: number }> = [];
-  yield* eachInSteps(occupied.values(), (slot) => {
+  yield* eachInSteps(ascending, (slot) => {
     reader.scanned++;
     const claimed = [...reader.view.find('volumeRecord', 'slot', slotKey(service.ID, { kind: 'slot', slot }))];
     const own = claimed.filter(({ ID }) => !seen.has(ID));
@@ -81,7 +96,7 @@ function* slotsWithNewestData(
     });
   });
   slots.sort((a, b) => a.since - b.since || a.slot - b.slot);
-  return slots.slice(-surplus).map(({ slot }) => slot);
+  return slots.map(({ slot }) => slot);
 }
 
 /**

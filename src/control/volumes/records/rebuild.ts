@@ -36,9 +36,13 @@ export function hasOtherMember(view: View, task: Task, node: Node): boolean {
 
 /**
  * Makes the other members start empty after one has loaded a dump into `loaded`. With their former data, they could outvote it. That
- * includes the copies that a scale-down has released. Those on removed nodes are rebuilt anyway.
+ * includes the copies that a scale-down has released. Those on removed nodes are rebuilt anyway. Returns the new records.
  */
-export function emptyOtherCopies(writes: RecordWrites, service: Service, loaded: readonly VolumeRecord[]): void {
+export function emptyOtherCopies(
+  writes: RecordWrites,
+  service: Service,
+  loaded: readonly VolumeRecord[],
+): VolumeRecord[] {
   const { view } = writes;
   const targetsOf = (record: VolumeRecord) => mountTargets(view, service, record);
   const loadedTargets = loaded.flatMap(targetsOf);
@@ -50,11 +54,11 @@ export function emptyOtherCopies(writes: RecordWrites, service: Service, loaded:
       (record) => record.Stack === Stack && record.Claims.length === 0 && !isLeftBehind(record),
     ),
   );
-  for (const record of [...claimed, ...released]) {
-    if (loaded.includes(record) || view.get('node', record.NodeID) === undefined) continue;
+  return [...claimed, ...released].flatMap((record) => {
+    if (loaded.includes(record) || view.get('node', record.NodeID) === undefined) return [];
     const { ID, Problem: _problem, OldCopies: _copies, ...kept } = record;
-    writes.create({ ...kept, State: 'new', StartsEmpty: true, Replaces: ID });
-  }
+    return writes.create({ ...kept, State: 'new', StartsEmpty: true, Replaces: ID });
+  });
 }
 
 /** Returns the paths at which a service mounts a record. They identify corresponding volumes even if the names depend on the slot. */

@@ -11,7 +11,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { findVolumeRecord, placeOf, RecordWrites } from './records.ts';
+import { findVolumeRecord, isInRecovery, placeOf, RecordWrites } from './records.ts';
 import { namedAfter, replicaUses } from './uses.ts';
 
 /** Data that a move or a restore has put on a node. */
@@ -70,6 +70,7 @@ function recordRelocation(writes: RecordWrites, { volume, record, formerId }: Re
     Generation: record.Generation + 1,
     OldCopies,
     Problem: undefined,
-    Released: undefined,
+    // A recovery also brings back the copies that a scale-down has released, and those must not compete with the data in use.
+    Released: isInRecovery(writes.view, record) ? record.Released : undefined,
   });
 }

@@ -1,0 +1,102 @@
+import { describe, expect, test } from 'vitest';
+import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
+import { toReplicas, web } from '../../../../test/support/control/specs.ts';
+import { service } from '../../../../test/support/control/stack-world.ts';
+import { type Node, nameOf, oldCopiesOf } from '../../../model/index.ts';
+import { dependentServices } from '../../cluster/recovery/index.ts';
+import { findOperation } from '../../volumes/records/index.ts';
+import { operationCreation, planRestore } from './index.ts';
+
+function stateful(key: string, Source: string, { Replicas = 1, ReadOnly = false, labels = {} } = {}) {
+  return service(key, 'db:1', {
+    Labels: { 'ruche.volume.affinity': 'require', 'ruche.backup.restore-command': 'load', ...labels },
+    Mode: { Replicated: { Replicas } },
+    container: { Mounts: [{ Type: 'volume', Source, Target: '/data', ReadOnly }] },
+  });
+}
+
+function deploy(...services: Array<ReturnType<typeof service>>) {
+  const world = new OperationWorld();
+  world.deploy(services);
+  const nodeOf = (key: string, at = 0) =>
+    world.node(world.running(world.named(key).ID)[at]?.NodeID ?? expect.unreachable());
+  const plan = (name?: string, node?: Node) =>
+    planRestore(world.view, { snapshots: [world.snapshot('db', 'files')], node, name });
+  const oldCopies = () => oldCopiesOf(findOperation(world.view, 'op') ?? expect.unreachable());
+  return { world, nodeOf, plan, oldCopies };
+}
+
+const db = stateful('db', 'shop_data');
+
+describe("a restore into another service's volume", () => {
+  test('goes to the node of that service', () => {
+    const { nodeOf, plan } = deploy(db, stateful('test', 'shop_test'));
+    expect(nodeOf('test').ID).not.toBe(nodeOf('db').ID);
+    expect(plan('shop_test')).toMatchObject({ node: { ID: nodeOf('test').ID }, restarted: ['shop_test.1'] });
+  });
+
+  test('takes that service to a chosen node, and names the copy that it leaves', () => {
+    const { world, nodeOf, plan, oldCopies } = deploy(db, stateful('test', 'shop_test'));
+    const [former, chosen] = [nodeOf('test'), world.addNode()];
+    world.commit(operationCreation(world.view, 'op', plan('shop_test', chosen), world.now));
+    world.work(60);
+    expect([world.operation.Phase, nodeOf('test').ID]).toEqual(['complete', chosen.ID]);
+    expect(oldCopies()).toEqual([{ Name: 'shop_test', Hostname: nameOf('node', former) }]);
+  });
+
+  test.each([
+    ['has a copy on several nodes', { Replicas: 2 }],
+    ['only reads it', { ReadOnly: true }],
+  ])('asks for the node if that service %s', (_what, options) => {
+    const { nodeOf, plan } = deploy(db, stateful('test', 'shop_test', options));
+    expect(() => plan('shop_test')).toThrow('--node');
+    expect(plan('shop_test', nodeOf('test')).restarted).toEqual(['shop_test.1']);
+  });
+});
+
+test('a restore does not silently go to the copy of a replica that was scaled away', () => {
+  const { world, nodeOf } = deploy(stateful('db', 'shop_data', { Replicas: 2 }));
+  const second = nodeOf('db', 1);
+  const VolumeIDs = Array.from(world.view.find('volumeRecord', 'node', second.ID), ({ ID }) => ID);
+  const snapshots = [{ ...world.snapshot('db', 'files'), Slot: 2, NodeID: second.ID, VolumeIDs }];
+  world.updateService(world.named('db').ID, toReplicas(1));
+  world.run(30);
+  const plan = (node?: Node) => planRestore(world.view, { snapshots, node, name: undefined });
+  expect(plan).toThrow('--node');
+  expect(plan(second).warnings).toEqual([expect.stringContaining('would not get the data')]);
+  expect(plan(nodeOf('db')).restarted).toEqual(['shop_db.1']);
+});
+
+test('the recovery of data does not wait for the services of other stacks', () => {
+  const { world } = deploy(db, service('web', 'web:1'));
+  world.createService(web(1, { Name: 'unrelated' }));
+  const awaited = dependentServices(world.view, [...world.view.list('volumeRecord')]);
+  expect(awaited.map(({ Spec }) => Spec.Name)).toEqual(['shop_db', 'shop_web']);
+});
+
+test('any member loads the dump of one that is gone, and the old copies of the others are named', () => {
+  const labels = { 'ruche.volume.rebuild': 'true' };
+  const { world, nodeOf, oldCopies } = deploy(stateful('db', 'shop_data', { Replicas: 2, labels }));
+  world.startRestore({ ...world.snapshot('db', 'dump'), Slot: 3, VolumeIDs: ['gone'] });
+  world.work(120);
+  expect(world.operation.Phase).toBe('complete');
+  const Hostname = nameOf('node', nodeOf('db', 1));
+  expect(oldCopies()).toEqual([{ Name: expect.stringMatching(/^shop_data-before-/), Hostname }]);
+});
+
+test.each([
+  ['before', 'complete'],
+  ['during', 'failed'],
+])('if another service of the stack breaks %s a restore of files, the restore is %s', (when, phase) => {
+  const { world } = deploy(db, service('web', 'site:1'));
+  const breakSite = () => {
+    world.agents.setBehavior('site:1', { exitsAfterMs: 1_000, exitCode: 1 });
+    world.agents.exit(world.assignedTask(world.named('web').ID), 1);
+  };
+  if (when === 'before') breakSite();
+  world.startRestore(world.snapshot('db', 'files'));
+  world.work(2);
+  if (when === 'during') breakSite();
+  world.work(200);
+  expect(world.operation.Phase).toBe(phase);
+});
