@@ -9,6 +9,7 @@ import type { RequestOf, V1Endpoint } from '../../contract/index.ts';
 import {
   containerCreateSchema,
   decodeJson,
+  ENCRYPTION_LABEL,
   type execCreateSchema,
   formatScope,
   type Grant,
@@ -69,6 +70,7 @@ const stack: Describe<unknown> = (_body, { subject, query }) => {
 /** An update replaces all labels, so a record without `ingress` means that the ingress has its default settings. */
 const swarm: Describe = (spec: SwarmSpec, exchange) => ({
   ...parameters('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')(spec, exchange),
+  encryption: spec.Labels?.[ENCRYPTION_LABEL],
   ingress: Object.entries(spec.Labels ?? {})
     .filter(([label]) => label.startsWith('ruche.ingress.'))
     // The certificates would crowd out the other settings.

@@ -490,3 +490,12 @@ test('removes unplanned sandboxes, links and tables', () => {
     ['machine nft: delete table inet ruche_networks'],
   ]);
 });
+
+test('restores the neighbor entries of the routing mesh after a change of the MTU', () => {
+  const ingressWith = (mtu: number) => planNode(demoDesiredState({ ...demoNetwork(), published: [], mtu }));
+  const lines = diffLines(ingressWith(1450), ingressWith(1350)).flat();
+  expect(lines.filter((line) => line.includes('dev br0'))).toEqual([
+    expect.stringContaining('link set dev br0 mtu 1350'),
+    expect.stringContaining('neigh replace 10.0.1.4'),
+  ]);
+});

@@ -276,9 +276,21 @@ function diffNamespace({ namespace, planned, found, orphaned, isManaged }: Names
     commands: [
       ...extra.flatMap((item) => (item.kind === 'peer' ? [] : removeCommands(item))),
       ...different.flatMap(commandsFor),
+      ...flushedNeighbors(planned, different).flatMap(commandsFor),
       ...peerCommands(extra.filter(isPeer), different.filter(isPeer)),
     ],
   };
+}
+
+/**
+ * Returns the unchanged neighbor entries that must be added again. Configuring a link, even for a new MTU, sets its MAC
+ * address, and the kernel then flushes all of its entries, including the permanent ones.
+ */
+function flushedNeighbors(planned: readonly Item[], different: readonly Item[]): readonly Item[] {
+  const devices = new Set(different.flatMap((item) => (item.kind === 'link' && item.mac ? item.name : [])));
+  if (devices.size === 0) return [];
+  const applied = new Set(different);
+  return planned.filter((item) => item.kind === 'neighbor' && devices.has(item.device) && !applied.has(item));
 }
 
 function isPeer(item: Item): item is Peer {
