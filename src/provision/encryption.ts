@@ -8,6 +8,9 @@ export async function requireWireGuard(machine: Machine, dataPathPort: number): 
   const failure = 'WireGuard could not be checked';
   if ((await machine.run(readScript('detect-wireguard.sh'), failure)).trim() !== 'yes')
     throw machine.error(`the cluster's traffic cannot be encrypted, because ${WIREGUARD_MISSING}`);
+  // The detection has loaded the module, if the kernel has one.
+  if ((await machine.run('[ -d /sys/module/wireguard ] || echo missing', failure)).trim() !== '')
+    machine.report('note: its kernel has no WireGuard, so it encrypts with wireguard-go, which is much slower');
   for (const port of tunnelPorts(dataPathPort))
     if ((await machine.run(`ss -anuH 'sport = :${port}'`, failure)).trim() !== '')
       throw machine.error(`another program uses ${port}/udp, which WireGuard needs`);
