@@ -3,14 +3,15 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { runUntilStopped } from '../../support/engines.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { waitForReplicas } from '../../support/services.ts';
+import { HEARTBEAT_PERIODS } from '../../support/timing.ts';
 
 /** Longer than the three heartbeat periods after which a silent node is marked down. */
-const BEYOND_HEARTBEAT_TIMEOUT_MS = 4_000;
+const BEYOND_HEARTBEAT_TIMEOUT_MS = 7_000;
 
 let first: Daemon;
 let second: Daemon;
-let initialTasks: string;
 const docker = (line: string, ...extraArgs: string[]) => first.dockerOk([...line.split(' '), ...extraArgs]);
 const tasks = () => docker('service ps web --format', '{{.ID}} {{.DesiredState}}');
 const inspectSecond = (format: string) => docker('node inspect second -f', format);
@@ -19,12 +20,12 @@ beforeAll(async () => {
   first = await Daemon.start({ engine: 'embedded', configuration: { hostname: 'first' } });
   second = await Daemon.start({ engine: 'embedded', configuration: { hostname: 'second' } });
   await Promise.all([importBusybox(first), importBusybox(second), first.initSwarm()]);
+  await setHeartbeat(first.socket, 'short');
   const token = await docker('swarm join-token -q worker');
   const addresses = ['--listen-addr', second.address, '--advertise-addr', second.address];
   await second.dockerOk(['swarm', 'join', ...addresses, '--token', token, first.address]);
   await docker('service create -qd --no-resolve-image --mode global --name web busybox', ...runUntilStopped());
   await waitForReplicas(first, 'web', 2);
-  initialTasks = await tasks();
 });
 afterAll(async () => {
   await second?.dispose();
@@ -63,7 +64,8 @@ const operations: Readonly<Record<string, () => Promise<unknown>>> = {
   },
   'token rotations and changes of the swarm and node settings': async () => {
     for (const role of ['worker', 'manager']) await docker(`swarm join-token --rotate ${role}`);
-    for (const period of ['10s', '1s']) await docker(`swarm update --dispatcher-heartbeat ${period}`);
+    for (const period of ['10s', HEARTBEAT_PERIODS.short])
+      await docker(`swarm update --dispatcher-heartbeat ${period}`);
     await docker('swarm update --cert-expiry 2h');
     for (const change of ['--label-add a=b', '--label-rm a', '--availability pause', '--availability active'])
       await docker(`node update ${change} second`);
@@ -71,6 +73,7 @@ const operations: Readonly<Record<string, () => Promise<unknown>>> = {
 };
 
 test.each(Object.entries(operations))('keeps all tasks running through %s', async (_name, operate) => {
+  const initialTasks = await tasks();
   await operate();
   await sleep(BEYOND_HEARTBEAT_TIMEOUT_MS);
   await expect.poll(() => docker('node ls --format {{.Status}}')).toBe('Ready\nReady');
