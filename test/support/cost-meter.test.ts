@@ -12,9 +12,14 @@ const requiresCounters = skipUnless(
   "requires Perl and the kernel's performance counters",
 );
 
-test('counts a daemon that has left its parent and is still running', requiresCounters, async () => {
-  const work = `perl -e '$| = 1; 1 while (times)[0] < 0.3; print "done\\n"; <STDIN>'`;
-  const shell = spawn('sh', ['-c', `exec 3<&0; read start; (setsid ${work} <&3 &); read end`]);
+const WORK = `perl -e '$| = 1; 1 while (times)[0] < 0.3; print "done\\n"; <STDIN>'`;
+
+test.for([
+  ['a daemon that has left its parent', `exec 3<&0; echo; read start; (setsid ${WORK} <&3 &); read end`],
+  ['a command that an older child has started', `(echo; read start; ${WORK}; true); true`],
+] as const)('counts %s', requiresCounters, async ([, script]) => {
+  const shell = spawn('sh', ['-c', script]);
+  await once(shell.stdout, 'data');
   const counter = spawn('perl', [COUNTER, String(shell.pid)]);
   const lines = createInterface(counter.stdout)[Symbol.asyncIterator]();
   await lines.next();

@@ -23,7 +23,7 @@ const LOOP_INPUT = JSON.stringify(
 const CALIBRATION_INTERVAL_MS = 1000;
 
 /**
- * Starts to measure a process and everything that it starts from now on, including daemons and their containers.
+ * Starts to measure a process, its descendants and everything that they start, including daemons and their containers.
  * Requires Linux, Perl and root.
  *
  * @returns A function that ends the measurement.
