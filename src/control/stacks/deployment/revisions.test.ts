@@ -265,10 +265,25 @@ test('quarantines a stack whose revision cannot be read, and tries again later',
   expect(loop.nextDeadline()).toBeGreaterThan(world.clock.now());
 });
 
-test('a manual rollback returns to the previous release, although the current one was scaled', () => {
+test.each<[string, (world: StackWorld) => unknown]>([
+  ['nothing else', () => undefined],
+  ['a failed release', (world) => world.deploy([service('web', 'crash:1')])],
+  ['the same release', (world) => world.deploy([service('web', 'web:2')])],
+  ['a release and its rollback', (world) => [world.deploy([service('web', 'web:3')]), world.rollBack()]],
+])('a manual rollback returns to the previous release after scaling and %s', (_name, proceed) => {
   const world = new StackWorld();
   for (const image of ['web:1', 'web:2']) world.deploy([service('web', image)]);
   world.updateService(world.named('web').ID, toReplicas(2));
   world.run(10);
+  proceed(world);
   expect([world.rollBack().CopyOf, world.images.web]).toEqual([1, 'web:1']);
+});
+
+test('a manual rollback undoes a release that has changed only the number of replicas', () => {
+  const world = new StackWorld();
+  for (const image of ['web:1', 'web:2']) world.deploy([service('web', image)]);
+  world.deploy([service('web', 'web:2', { Mode: { Replicated: { Replicas: 2 } } })]);
+  world.updateService(world.named('web').ID, toReplicas(3));
+  world.run(10);
+  expect(world.rollBack().CopyOf).toBe(2);
 });

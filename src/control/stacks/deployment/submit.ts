@@ -1,5 +1,7 @@
 import { RucheError } from '../../../base/index.ts';
 import {
+  desiredReplicas,
+  equalCanonical,
   isJob,
   isScheduled,
   KEPT_REVISIONS,
@@ -7,6 +9,7 @@ import {
   type RevisionRecord,
   type StackRevision,
   type StoredStack,
+  serviceModeKind,
   stackId,
   stackRevisionId,
 } from '../../../model/index.ts';
@@ -251,13 +254,32 @@ function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord |
 /** Reports whether the services run a revision. Scaling them since its deployment does not make them another release. */
 function isRunning(view: View, stack: StoredStack, number: number): boolean {
   const content = contentOf(view, stack, number);
-  if (number !== stack.Current || hasFailed(stack)) return matchesRevision(view, stack.Spec.Name, content);
+  if (matchesRevision(view, stack.Spec.Name, content)) return true;
+  if (stack.Current === undefined || hasFailed(stack)) return false;
+  // A deployment that changes only the number of replicas is a release.
+  if (!equalCanonical(deployedReplicas(view, stack, number), deployedReplicas(view, stack, stack.Current)))
+    return false;
   const live = servicesOfStack(view, stack.Spec.Name);
   const Services = content.Services.map((service) => {
     const Mode = live.get(nameOfSpec(service.Spec))?.Spec.Mode;
-    return Mode === undefined ? service : { ...service, Spec: { ...service.Spec, Mode } };
+    const isScalable = Mode !== undefined && serviceModeKind({ Mode }) === serviceModeKind(service.Spec);
+    return isScalable ? { ...service, Spec: { ...service.Spec, Mode } } : service;
   });
   return matchesRevision(view, stack.Spec.Name, { ...content, Services });
+}
+
+/**
+ * Returns the replica counts that were deployed for a revision, by the name of the service. An adopted revision and its copies
+ * record the counts after scaling, so they get those of the revision that was scaled.
+ */
+function deployedReplicas(view: View, stack: StoredStack, number: number): Record<string, number> {
+  const { Origin, CopyOf } = stack.History.find((record) => record.Number === number) ?? {};
+  const source = stack.History.findLast((record) =>
+    Origin === 'adopted' ? record.Number < number && record.State === 'succeeded' : record.Number === CopyOf,
+  );
+  if (source !== undefined) return deployedReplicas(view, stack, source.Number);
+  const { Services } = contentOf(view, stack, number);
+  return Object.fromEntries(Services.map(({ Spec }) => [nameOfSpec(Spec), desiredReplicas(Spec)]));
 }
 
 /**
