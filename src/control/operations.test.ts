@@ -388,6 +388,29 @@ describe('a one-shot service that has completed', () => {
       expect(world.deploy([setup('setup:2')]).State).toBe('succeeded');
       expect(runs().filter((id) => !before.includes(id))).toHaveLength(before.length);
     });
+
+    test.each(['failed', 'completed'])('runs a release again that has %s and was rolled back', (result) => {
+      const world = new OperationWorld();
+      world.agents.setBehavior('setup:1', behaviors['one-shot']);
+      world.agents.setBehavior('setup:2', behaviors[result === 'failed' ? 'crashing after two seconds' : 'one-shot']);
+      for (const image of ['setup:1', 'setup:2']) world.deploy([setup(image)]);
+      if (result === 'completed') world.rollBack();
+      const before = world.taskIds('setup');
+      world.agents.setBehavior('setup:2', behaviors['one-shot']);
+      expect(world.deploy([setup('setup:2')]).State).toBe('succeeded');
+      expect(before).not.toEqual(expect.arrayContaining(world.taskIds('setup')));
+    });
+
+    test('is not run by a rollback after failed releases have filled its history', () => {
+      const world = new OperationWorld();
+      for (const image of ['setup:1', 'setup:2']) world.agents.setBehavior(image, behaviors['one-shot']);
+      for (const image of ['setup:1', 'crash:1', 'crash:1', 'setup:2']) world.deploy([setup(image)]);
+      const before = world.taskIds('setup');
+      expect(world.rollBack().State).toBe('succeeded');
+      expect(world.deploy([setup('crash:1')]).State).toBe('rolled-back');
+      const added = world.tasks(world.named('setup').ID).filter(({ ID }) => !before.includes(ID));
+      expect(added.map(({ Status }) => Status.State)).not.toContain('complete');
+    });
   });
 
   test('runs again after a rollback if that version has kept running since its completion', () => {

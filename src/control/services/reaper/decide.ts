@@ -51,7 +51,7 @@ export function surplusHistory(view: View, service: Service, slot: SlotRef): rea
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
   const marker = finalStateMarker(view, service, tasks);
-  const needed = [...tasksMonitoredByUpdate(view, service, tasks), previousCompletion(view, service, tasks)];
+  const needed = [...tasksMonitoredByUpdate(view, service, tasks), ...completionsForRollback(view, service, tasks)];
   const counted = maxAttempts > 0 ? countedAttempts(service, tasks, maxAttempts) : undefined;
   return tasks
     .filter((task) => task !== marker && !needed.includes(task) && isHistory(task) && counted?.has(task) !== true)
@@ -73,18 +73,25 @@ function finalStateMarker(view: View, service: Service, tasks: readonly Task[]):
   return attempt !== undefined && live.some((task) => isNewer(attempt, task)) ? attempt : undefined;
 }
 
-/** Returns the task that tells the rollback of a stack that an earlier version of a one-shot service has done its work. */
-function previousCompletion(view: View, { ID, Spec }: Service, tasks: readonly Task[]): Task | undefined {
-  if (!hasComposeStartup(Spec) || isJob(Spec)) return undefined;
+/**
+ * Returns the tasks that tell the rollback of a stack that a version of a one-shot service has done its work. They cover the
+ * current version, the previous one and the last one that has completed.
+ */
+function completionsForRollback(view: View, { ID, Spec, Internal }: Service, tasks: readonly Task[]): Task[] {
+  if (!hasComposeStartup(Spec) || isJob(Spec)) return [];
   const completion = newestOf(tasks.filter(({ Status }) => Status.State === 'complete'));
-  if (completion === undefined) return undefined;
-  const versionOf = ({ Internal }: Task) => {
-    const template = view.template(ID, Internal.SpecVersion);
-    return { container: template?.Spec.ContainerSpec, pin: pinOf(template?.Image) };
+  if (completion === undefined) return [];
+  const containerOf = (specVersion: number) => {
+    const template = view.template(ID, specVersion);
+    return { spec: template?.Spec.ContainerSpec, pin: pinOf(template?.Image) };
   };
-  // A later task of that version may have kept running, and the completion must not outlast it.
-  const later = tasks.filter((task) => isNewer(task, completion));
-  return later.some((task) => equalCanonical(versionOf(task), versionOf(completion))) ? undefined : completion;
+  const { SpecVersion, PreviousSpecVersion = SpecVersion } = Internal;
+  const containers = [SpecVersion, PreviousSpecVersion, completion.Internal.SpecVersion].map(containerOf);
+  return containers.flatMap((container) => {
+    // A later task of that version may have kept running, and the completion must not outlast it.
+    const last = newestOf(tasks.filter((task) => equalCanonical(containerOf(task.Internal.SpecVersion), container)));
+    return last?.Status.State === 'complete' ? last : [];
+  });
 }
 
 /** Returns the tasks that an active rolling update uses to evaluate the slot. They are kept until the update ends. */

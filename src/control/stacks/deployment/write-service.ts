@@ -21,7 +21,7 @@ import { isFinished, newestOf } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../services/update/index.ts';
 import { serviceCreation, serviceUpdate } from '../../services/writes/index.ts';
-import { specFor } from './compare.ts';
+import { hasPin, specFor } from './compare.ts';
 
 export interface ServiceWrite {
   /** It is undefined if the service is to be created. */
@@ -54,15 +54,25 @@ export function writeService(
     skipsCanary: isRollback,
     routeOwners,
   } as const;
+  const isForced = restarts || (live !== undefined && leavesKeptCompletion(live, desired));
   const write =
     live === undefined
       ? serviceCreation(view, { ...request, spec: desired.Spec }, context)
-      : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, restarts ? 1 : 0) }, context);
+      : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, isForced ? 1 : 0) }, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
   const service = isRollback ? asRollback(view, put.object, live, desired) : put.object;
   const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1)];
   return { ...write, service, transaction: { ...write.transaction, changes } };
+}
+
+/**
+ * A rollback that keeps a completion creates no task, so the last task of the slot is still that of the undone release. If that
+ * release is deployed again without a forced update, its old result counts for the new attempt, and nothing runs.
+ */
+function leavesKeptCompletion(live: Service, desired: RevisionService): boolean {
+  if (live.Internal.KeepsCompletion !== true) return false;
+  return !haveSameContainers(live.Spec, specFor(live, desired)) || !hasPin(live, desired);
 }
 
 /** Reports whether the tasks of a removed service have stopped. Those on a node that is down are not waited for. */
