@@ -10,11 +10,16 @@ type Progress = DeploymentStatus['Services'][number];
 
 const tasks = (count: number) => `${count} ${count === 1 ? 'task' : 'tasks'}`;
 
-/** Returns the services that a plan changes. Each waits only for others of them, because the rest cause no noticeable wait. */
+/** Returns the services that a plan changes. A wait for an unchanged service is shown as the waits of that service. */
 export function changedServices({ Changes }: Plan): ServiceChange[] {
   const changed = Changes.filter(({ Action }) => Action !== 'none');
   const names = new Set(changed.map(({ Name }) => Name));
-  return changed.map((change) => ({ ...change, WaitsFor: change.WaitsFor.filter((name) => names.has(name)) }));
+  const waits = new Map(Changes.map(({ Name, WaitsFor }) => [Name, WaitsFor]));
+  return changed.map((change) => {
+    const awaited = new Set(change.WaitsFor);
+    for (const name of awaited) if (!names.has(name)) for (const next of waits.get(name) ?? []) awaited.add(next);
+    return { ...change, WaitsFor: [...awaited].filter((name) => names.has(name) && name !== change.Name) };
+  });
 }
 
 /** Returns a phrase such as `replaces 2 tasks (1 at a time, start-first) after shop_migrate`. */
