@@ -101,6 +101,7 @@ export {
   replicasWithDataOn,
   type StepInput,
   type StepResult,
+  startObstacle,
   templatesOfMove,
   UPLOAD_LEASE_MS,
   uploadRenewal,

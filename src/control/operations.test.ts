@@ -7,7 +7,15 @@ import { toImage, toReplicas } from '../../test/support/control/specs.ts';
 import { type RequestedService, service } from '../../test/support/control/stack-world.ts';
 import { isInProgress, type ServiceSpec, type Task } from '../model/index.ts';
 import { assessCluster } from '../status/index.ts';
-import { AvailabilityBudget, type AwaitedChange, changeProgress, serviceRestart, unreadyServices } from './index.ts';
+import {
+  AvailabilityBudget,
+  type AwaitedChange,
+  changeProgress,
+  findOperation,
+  serviceRestart,
+  startObstacle,
+  unreadyServices,
+} from './index.ts';
 import { rebalanceStart } from './placement/rebalance/index.ts';
 import { runToCompletion } from './runtime/steps.ts';
 
@@ -268,6 +276,35 @@ test.each(kinds)('the status keeps reporting a service that is %s only if it is 
     scene.run(1);
     expect(scene.unconverged).toEqual(BROKEN.includes(kind) ? ['shop_app'] : []);
   }
+});
+
+test('a move says why its task is not ready while it waits', () => {
+  const scene = new Scene('never listening');
+  scene.prepareWithData();
+  scene.startMove('app');
+  scene.turnIn('starting');
+  scene.work(20);
+  const move = findOperation(scene.view, 'op') ?? expect.unreachable();
+  expect(startObstacle(scene.view, move)).toMatch(/^shop_app: .*port/);
+});
+
+test('scaling says why it succeeds between two runs of a replica', () => {
+  const scene = new Scene('exiting at intervals');
+  scene.turn();
+  scene.prepare();
+  scene.run(45);
+  for (let second = 0; second < 20 && scene.running(scene.app.ID).length > 0; second++) scene.run(1);
+  const progress = changeProgress(
+    scene.view,
+    scene.app,
+    { kind: 'scale', version: scene.app.Version.Index },
+    scene.now,
+  );
+  expect(progress).toMatchObject({
+    state: 'succeeded',
+    ready: 0,
+    message: expect.stringContaining('between two runs'),
+  });
 });
 
 describe('a worker that exits at intervals', () => {

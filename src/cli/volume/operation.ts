@@ -48,7 +48,7 @@ async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<Vo
   const report = progressPrinter();
   for (;;) {
     const status = await retryDuringOutage(noun, () => fetchApi(daemon, v1('GET /volume-operations/{id}', { id })));
-    const { Phase, ProgressBytes, TotalBytes, Target, Error: problem } = status;
+    const { Phase, ProgressBytes, TotalBytes, Target, Message, Error: problem } = status;
     if (Phase === 'complete' || Phase === 'failed') return status;
     const amount = ProgressBytes === 0 ? '' : `: ${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
     const steps = {
@@ -61,7 +61,7 @@ async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<Vo
       restarting: 'Restarting the task',
       resuming: 'Restarting the task',
       reverting: 'Putting the previous data back',
-      starting: `Starting the tasks on ${Target}`,
+      starting: `Starting the tasks on ${Target}${Message === undefined ? '' : ` (${Message})`}`,
     };
     report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
     await sleep(POLL_MS);

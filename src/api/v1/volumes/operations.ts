@@ -9,6 +9,8 @@ import {
   listOperations,
   operationCancellation,
   recoveryCancellation,
+  startObstacle,
+  visibleView,
 } from '../../../control/index.ts';
 import {
   oldCopiesOf,
@@ -30,8 +32,12 @@ import type { Handlers } from '../handlers.ts';
 const NODE_TIMEOUT_MS = 30_000;
 
 export function operationHandlers({ swarm, random }: ApiPorts) {
-  const read = async (exchange: Exchange) =>
-    json(describeOperation(findVisible(await consistentView(swarm, exchange.signal), exchange)));
+  const read = async (exchange: Exchange) => {
+    const view = await consistentView(swarm, exchange.signal);
+    const operation = findVisible(view, exchange);
+    const Message = startObstacle(visibleView(view, exchange.identity?.permissions), operation);
+    return json({ ...describeOperation(operation), ...(Message !== undefined && { Message }) });
+  };
   return {
     'GET /volume-operations': async (exchange) => {
       const all = listOperations(await consistentView(swarm, exchange.signal));

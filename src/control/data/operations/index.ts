@@ -15,5 +15,6 @@ export {
   uploadRenewal,
 } from './requests.ts';
 export { planRestore, type RestorePlan } from './restore-plan.ts';
+export { startObstacle } from './start.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -36,6 +36,13 @@ export function conclude(view: View, operation: VolumeOperation, { now }: WriteC
   return start.state === 'settled' ? { ...start, status: { ResumedAt: resumedAt(view, operation) } } : start;
 }
 
+/** Returns why the replicas of an operation in its last phase are not ready yet. */
+export function startObstacle(view: View, operation: VolumeOperation): string | undefined {
+  if (operation.Status.Phase !== 'starting') return undefined;
+  const start = startOf(view, operation, view.storeTime);
+  return start.state === 'waiting' ? start.reason : undefined;
+}
+
 /** Returns the store time at which the last of the held tasks became ready on the target. */
 function resumedAt(view: View, { Spec, Status }: VolumeOperation): Instant {
   const tasks = [...view.tasksOfNode(Spec.Target.NodeID)].filter((task) => Spec.HeldSlots.includes(slotKeyOf(task)));

@@ -24,7 +24,7 @@ export interface AwaitedChange {
 
 interface Outcome {
   readonly state: 'waiting' | 'succeeded' | 'failed';
-  /** What the change waits for, or why it has failed. */
+  /** What the change waits for, why it has failed, or why it has succeeded although a replica is not ready. */
   readonly message?: string | undefined;
 }
 
@@ -76,7 +76,9 @@ function outcomeOf(
     return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
   if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
   const missingPrimary = describeMissingPrimary(view, service);
-  return missingPrimary === undefined ? { state: 'succeeded' } : { state: 'waiting', message: missingPrimary };
+  if (missingPrimary !== undefined) return { state: 'waiting', message: missingPrimary };
+  if (replicas.every(isUp)) return { state: 'succeeded' };
+  return { state: 'succeeded', message: 'a replica that exits at intervals is between two runs' };
 }
 
 function isDown(service: Service, replica: ReplicaState): boolean {

@@ -9,8 +9,8 @@ export const START_TIMEOUT_MS = 15 * 60_000;
 
 export type Resumption =
   | { readonly state: 'settled' }
-  /** Unless a task changes, the wait ends at the store time `recheckAt`. */
-  | { readonly state: 'waiting'; readonly recheckAt: Instant }
+  /** Unless a task changes, the wait ends at the store time `recheckAt`. `reason` is about a replica that is not ready. */
+  | { readonly state: 'waiting'; readonly recheckAt: Instant; readonly reason: string | undefined }
   | { readonly state: 'failed'; readonly reason: string };
 
 /**
@@ -22,6 +22,7 @@ export type Resumption =
 export function resumptionOf(view: View, slots: readonly SlotKey[], since: Instant, now: Instant): Resumption {
   const deadline = since + START_TIMEOUT_MS;
   const rechecks: Instant[] = [];
+  let reason: string | undefined;
   for (const key of slots) {
     const { serviceId, slotRef } = parseSlotKey(key);
     const service = view.get('service', serviceId);
@@ -36,8 +37,9 @@ export function resumptionOf(view: View, slots: readonly SlotKey[], since: Insta
     if (replica.state === 'failed') return { state: 'failed', reason: `${name} fails there (${message})` };
     if (now >= deadline)
       return { state: 'failed', reason: `${name} has not started within ${formatMs(START_TIMEOUT_MS)} (${message})` };
+    if (replica.state === 'waiting') reason ??= `${name}: ${message}`;
     const stableAt = replica.state === 'ready' ? replica.stableAt : undefined;
     rechecks.push(Math.min(stableAt ?? deadline, deadline));
   }
-  return rechecks.length === 0 ? { state: 'settled' } : { state: 'waiting', recheckAt: Math.max(...rechecks) };
+  return rechecks.length === 0 ? { state: 'settled' } : { state: 'waiting', recheckAt: Math.max(...rechecks), reason };
 }
