@@ -57,3 +57,21 @@ test('keeps an old image while it is needed or no manager responds', async () =>
   state.isNeeded = () => Promise.reject(new Error('no leader'));
   expect(await tagsAfter(DEPLOYMENT_GRACE_MS)).toEqual([BUILT]);
 });
+
+test('keeps an image that a waiting deployment built while an older revision still needed it', async () => {
+  const { clock, state, tagsAfter } = setUp(BUILT);
+  state.isNeeded = async () => true;
+  await tagsAfter(SWEEP_INTERVAL_MS);
+  state.taggedAt = wallTime(clock);
+  await tagsAfter(SWEEP_INTERVAL_MS);
+  state.isNeeded = async () => false;
+  expect(await tagsAfter(SWEEP_INTERVAL_MS)).toEqual([BUILT]);
+  expect(await tagsAfter(DEPLOYMENT_GRACE_MS)).toEqual([]);
+});
+
+test("gives a new cluster time to use the images of the node's former one", async () => {
+  const { state, tagsAfter } = setUp(BUILT);
+  state.taggedAt -= 2 * DEPLOYMENT_GRACE_MS;
+  expect(await tagsAfter(SWEEP_INTERVAL_MS)).toEqual([BUILT]);
+  expect(await tagsAfter(DEPLOYMENT_GRACE_MS)).toEqual([]);
+});

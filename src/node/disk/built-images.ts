@@ -4,8 +4,8 @@ import { buildTagOf } from '../../model/index.ts';
 import type { ImageStorage } from '../runtime/node-engine.ts';
 
 export const SWEEP_INTERVAL_MS = 30_000;
-/** A new image is not needed until its deployment has built the other images, and the user has confirmed the plan. */
-export const DEPLOYMENT_GRACE_MS = 60 * 60_000;
+/** A new image is not needed until the user has confirmed the plan of its deployment, which may be on the next morning. */
+export const DEPLOYMENT_GRACE_MS = 24 * 60 * 60_000;
 /** Each check makes a manager scan its services. The next sweep continues with the remaining images. */
 const MAX_CHECKS_PER_SWEEP = 50;
 
@@ -26,12 +26,15 @@ export class BuiltImages {
   readonly #options: BuiltImagesOptions;
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>;
-  /** The tag times of the names that the cluster has needed. A later time means that another deployment has built it again. */
+  /** A node that has just joined, created or restored a cluster may have images whose services are yet to come back. */
+  readonly #startedAt: Instant;
+  /** The tag time of each name when it was first needed. A later time means that another deployment has built it again. */
   readonly #deployed = new Map<string, Instant>();
   #unchecked: string[] = [];
 
   constructor(options: BuiltImagesOptions) {
     this.#options = options;
+    this.#startedAt = wallTime(options.clock);
     this.#running = this.#run(this.#stopping.signal);
   }
 
@@ -69,12 +72,14 @@ export class BuiltImages {
     const image = await lookup.describeTag(name, signal);
     if (image === undefined || !isBuildName(name, image.id)) return false;
     if (await isNeeded([image.id, name])) {
-      if (!this.#deployed.has(name)) log.debug({ image: name }, 'a built image is in use');
+      if (this.#deployed.has(name)) return false;
+      log.debug({ image: name }, 'a built image is in use');
       this.#deployed.set(name, image.taggedAt);
       return false;
     }
     const wasDeployed = this.#deployed.get(name) === image.taggedAt;
-    if (!wasDeployed && wallTime(clock) - image.taggedAt < DEPLOYMENT_GRACE_MS) return false;
+    const waitingSince = Math.max(image.taggedAt, this.#startedAt);
+    if (!wasDeployed && wallTime(clock) - waitingSince < DEPLOYMENT_GRACE_MS) return false;
     // A deployment may have built the same image while the manager was answering.
     return (await lookup.describeTag(name, signal))?.taggedAt === image.taggedAt;
   }
