@@ -6,7 +6,7 @@
  * - Engine adapters do not depend on services, the store or each other.
  */
 
-export { BUILD_CPU_SHARES, type BuildLimits } from './build-limits.ts';
+export { BUILD_CPU_SHARES, type BuildLimits, stepMemoryBytes } from './build-limits.ts';
 export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
 export { resolveUser } from './embedded/spec/user.ts';

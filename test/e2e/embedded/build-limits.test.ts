@@ -63,10 +63,9 @@ describe('the builds on a node', requiresDockerd, () => {
     expect(outcome).toMatch(/line 2: RUN .*ran out of memory.* 128 MiB.*buildMemoryBytes/);
   });
 
-  test('share one memory limit, unless they set their own', async () => {
+  test('share one memory limit, even if they set their own', async () => {
     await build('node1', hold(80, 1));
-    await build('node1', hold(200, 1), '--memory=300m');
-    const builds = [build('node1', hold(80, 60)), build('node1', hold(80, 60))];
+    const builds = [build('node1', hold(80, 60)), build('node1', hold(80, 60), '--memory=120m')];
     await expect(Promise.race(builds)).rejects.toThrow('ran out of memory');
     for (const id of (await cluster.docker('ps', '-q')).match(/\w+/g) ?? []) await cluster.docker('kill', id);
     await Promise.allSettled(builds);
@@ -76,6 +75,11 @@ describe('the builds on a node', requiresDockerd, () => {
     const files = 'memory/memory.limit_in_bytes cpu/cpu.shares memory.max cpu.weight';
     const output = await build(node, `cd /sys/fs/cgroup; echo limits $(cat ${files} 2> /dev/null)`);
     expect(output).toMatch(/^limits 134217728 (102|1?\d)$/m);
+  });
+
+  test.each(['node1', 'node2'])('cannot raise the limit with --memory on %s', async (node) => {
+    const script = 'cd /sys/fs/cgroup; echo limit $(cat memory/memory.limit_in_bytes memory.max 2> /dev/null)';
+    expect(await build(node, script, '--memory=1g')).toMatch(/^limit 134217728$/m);
   });
 
   test('leave no image behind that no revision needs', async () => {

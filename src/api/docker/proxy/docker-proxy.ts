@@ -38,7 +38,7 @@ export interface ProxyOptions {
   /** Creates the named cluster networks in the engine, and returns the DNS server for containers on them. */
   readonly nameServerFor?: NameServerFor | undefined;
   readonly resolveBindSource?: ResolveBindSource;
-  /** The default memory limit of a build step. */
+  /** The highest memory limit of a build step. */
   readonly buildMemoryBytes?: number;
 }
 

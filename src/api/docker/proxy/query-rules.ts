@@ -1,6 +1,6 @@
 import type { RucheError } from '../../../base/index.ts';
 import { formatApiVersion } from '../../../engine/docker/index.ts';
-import { BUILD_CPU_SHARES, engineError } from '../../../engine/index.ts';
+import { BUILD_CPU_SHARES, engineError, stepMemoryBytes } from '../../../engine/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
@@ -75,12 +75,13 @@ export function translateQuery(translation: Translation, query: string): string 
   return query;
 }
 
-/** Adds the node's limits to the query of a build that has none. Only Docker's classic builder applies them. */
+/** Adds the node's limits to the query of a build. Only Docker's classic builder applies them. */
 export function withBuildLimits(query: string, memoryBytes: number): string {
   const params = new URLSearchParams(unambiguousQuery(query));
   const isUnset = (name: string) => !Number(params.get(name));
-  if (isUnset('memory') && isUnset('memswap')) params.set('memswap', String(memoryBytes));
-  if (isUnset('memory')) params.set('memory', String(memoryBytes));
+  const limit = String(stepMemoryBytes(Number(params.get('memory')), memoryBytes));
+  params.set('memory', limit);
+  if (isUnset('memswap')) params.set('memswap', limit);
   if (isUnset('cpushares')) params.set('cpushares', String(BUILD_CPU_SHARES));
   return params.toString();
 }

@@ -15,10 +15,10 @@ export const buildError = defineErrors({
   'build-failed': { kind: 'invalid', message: ({ reason }: { reason: string }) => `build failed: ${reason}` },
   'build-out-of-memory': {
     kind: 'invalid',
-    message: ({ limitBytes, isShared }: { limitBytes: number; isShared: boolean }) =>
-      isShared
-        ? `the step ran out of memory; the builds on this node share at most ${formatBytes(limitBytes)}: build on another machine, or raise buildMemoryBytes in the node's configuration`
-        : `the step ran out of memory; --memory limits it to ${formatBytes(limitBytes)}`,
+    message: ({ stepBytes, nodeBytes }: { stepBytes: number; nodeBytes: number }) =>
+      stepBytes === nodeBytes
+        ? `the step ran out of memory; the builds on this node share at most ${formatBytes(nodeBytes)}: build on another machine, or raise buildMemoryBytes in the node's configuration`
+        : `the step ran out of memory; --memory limits it to ${formatBytes(stepBytes)}, of the ${formatBytes(nodeBytes)} that the builds on this node share`,
   },
   'build-command-failed': {
     kind: 'invalid',

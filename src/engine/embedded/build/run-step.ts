@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { unreachable } from '../../../base/index.ts';
 import { computeDigest, type Digest } from '../../../images/index.ts';
 import { removeTree } from '../../../os/index.ts';
-import { BUILD_CPU_SHARES } from '../../build-limits.ts';
+import { BUILD_CPU_SHARES, stepMemoryBytes } from '../../build-limits.ts';
 import type { HostConfig } from '../../interface/container.ts';
 import { readChanges } from '../archive/changes.ts';
 import type { Container } from '../containers/container.ts';
@@ -84,7 +84,7 @@ async function runInContainer(
     const exitCode = await execute(build, container);
     const { state } = container.record;
     if (exitCode !== 0 && state.kind === 'exited' && state.oomKilled)
-      throw buildError('build-out-of-memory', memoryLimitOf(build));
+      throw buildError('build-out-of-memory', { stepBytes: memoryLimitOf(build), nodeBytes: build.limits.memoryBytes });
     if (exitCode !== 0) throw buildError('build-command-failed', { command: step.command.join(' '), exitCode });
     const archive = join(workspace.directory, 'layer.tar');
     await writeFile(archive, readChanges(engine, container, 'layer', signal, mountPoints));
@@ -96,20 +96,19 @@ async function runInContainer(
   }
 }
 
-/** The builds without a limit of their own share the node's, so that several of them cannot exhaust its memory either. */
-function memoryLimitOf({ options, limits }: Build): { limitBytes: number; isShared: boolean } {
-  const ownBytes = Number(options.hostConfig.Memory ?? 0);
-  return { limitBytes: ownBytes || limits.memoryBytes, isShared: ownBytes === 0 };
+function memoryLimitOf({ options, limits }: Build): number {
+  return stepMemoryBytes(Number(options.hostConfig.Memory ?? 0), limits.memoryBytes);
 }
 
 /** Returns the settings of a build's containers, with the defaults that protect the node. */
 function stepHostConfig(build: Build): HostConfig {
   const { hostConfig } = build.options;
-  const { limitBytes, isShared } = memoryLimitOf(build);
+  const limitBytes = memoryLimitOf(build);
   return {
     ...hostConfig,
+    Memory: limitBytes,
     // A step gets no swap by default, because that would stall the disk on which a manager keeps its log.
-    ...(isShared && { Memory: limitBytes, MemorySwap: hostConfig.MemorySwap || limitBytes }),
+    MemorySwap: hostConfig.MemorySwap || limitBytes,
     CpuShares: hostConfig.CpuShares || BUILD_CPU_SHARES,
     PidsLimit: MAX_STEP_PROCESSES,
     OomScoreAdj: STEP_OOM_SCORE,
@@ -134,8 +133,7 @@ async function createStepContainer(
   };
   const hostConfig = { ...stepHostConfig(build), ...(network === 'none' && { NetworkMode: 'none' }) };
   const create = { Image: image.id, Cmd: command, HostConfig: { ...hostConfig, LogConfig: { Type: 'none' } } };
-  const inputs = { image, mounts, sharesLimits: memoryLimitOf(build).isShared };
-  return engine.containers.require(await createContainer(engine, '', create, { signal }, inputs));
+  return engine.containers.require(await createContainer(engine, '', create, { signal }, { image, mounts }));
 }
 
 async function stepMounts(build: Build, step: RunStep, workspace: Workspace): Promise<ResolvedMount[]> {
@@ -242,7 +240,7 @@ async function execute({ engine, limits, secrets, signal, write }: Build, contai
   signal.addEventListener('abort', close);
   try {
     await startContainer(engine, container, signal);
-    await engine.cgroups.limitBuilds(container.record.id, limits.memoryBytes, BUILD_CPU_SHARES);
+    await engine.cgroups.limitBuilds(limits.memoryBytes, BUILD_CPU_SHARES);
     const masks = { stdout: new SecretMask(secrets), stderr: new SecretMask(secrets) };
     for await (const { stream, bytes } of attached.output) await write(masks[stream].write(bytes));
     signal.throwIfAborted();

@@ -151,8 +151,6 @@ async function createBundle(
 export interface BuildStepInputs {
   readonly image: ResolvedImage;
   readonly mounts: readonly ResolvedMount[];
-  /** Whether the container runs in the cgroup that builds share. */
-  readonly sharesLimits: boolean;
 }
 
 /** Creates a container's directory and journal record without starting any process. */
@@ -170,7 +168,7 @@ export async function createContainer(
   const image = buildStep?.image ?? (await retainImage(context, options.imageId ?? create.Image, id));
   let container: Container | undefined;
   const mounts = [...(buildStep?.mounts ?? [])];
-  if (buildStep?.sharesLimits) context.cgroups.addBuildStep(id);
+  if (buildStep !== undefined) context.cgroups.addBuildStep(id);
   try {
     context.containers.reserveName(name, id);
     validateRequest(context, create, image);

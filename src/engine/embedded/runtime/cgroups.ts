@@ -69,11 +69,10 @@ export class Cgroups {
   }
 
   /**
-   * Limits the cgroup that builds share, if this container is in it. The container must have started, because it is
-   * runc that creates the cgroup and enables its controllers.
+   * Limits the cgroup that builds share. A step must have started, because it is runc that creates the cgroup and
+   * enables its controllers.
    */
-  async limitBuilds(id: string, memoryBytes: number, cpuShares: number): Promise<void> {
-    if (!this.#buildSteps.has(id)) return;
+  async limitBuilds(memoryBytes: number, cpuShares: number): Promise<void> {
     const write = async (controller: string, file: string, value: number) => {
       const directory = this.directory(BUILDS, controller);
       if (directory !== undefined) await writeFile(join(directory, file), String(value), { flag: 'r+' });
