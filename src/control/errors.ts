@@ -124,6 +124,11 @@ export const controlError = defineErrors({
     message: ({ host, limit }: { host: string; limit: number }) =>
       `the host name ${host} would have more than ${limit} routes: use shorter paths that each cover several, or another host name`,
   },
+  'port-used-by-encryption': {
+    kind: 'conflict',
+    message: ({ port }: { port: number }) =>
+      `the encrypted traffic between nodes uses port ${port}/udp: publish another port`,
+  },
   'port-used-by-ingress': {
     kind: 'conflict',
     message: ({ port }: { port: number }) =>

@@ -17,6 +17,10 @@ export const managerError = defineErrors({
     message: () =>
       'the cluster is encrypted, but this manager cannot test the WireGuard ports with this node; check the data path address, or join through another manager',
   },
+  'join-mtu-too-low': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `this node cannot join the encrypted cluster: ${reason}`,
+  },
   'join-listen-failed': {
     kind: 'invalid',
     message: ({ reason }: { reason: string }) =>

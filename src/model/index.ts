@@ -81,6 +81,7 @@ export {
   type PortProbeResult,
   type PortProber,
   pathMtuOf,
+  probedMtuProblem,
   tunnelPorts,
   WIREGUARD_MISSING,
   withProbedMtu,

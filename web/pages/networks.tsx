@@ -33,10 +33,10 @@ interface NetworkDetails {
   readonly Ingress: boolean;
   readonly Internal: boolean;
   readonly Attachable: boolean;
-  readonly Options: Readonly<Record<string, string>> | null;
   readonly Peers?: readonly unknown[];
   readonly Status: {
     readonly IPAM: { readonly Subnets: Readonly<Record<string, { IPsInUse: number; DynamicIPsAvailable: number }>> };
+    readonly Encrypted?: boolean;
     readonly Waiting?: string;
     readonly Overlaps?: readonly string[];
   };
@@ -178,10 +178,10 @@ function Network({ summary: { ID, Name, Stack } }: { summary: NamedSummary }) {
     const service = serviceById.get(details.ID);
     return service && isAttached(ID, details) ? [{ ...service, details }] : [];
   });
-  const { Driver, Ingress, Internal, Attachable, Options, Peers = [], Status } = data;
+  const { Driver, Ingress, Internal, Attachable, Peers = [], Status } = data;
   const options = [
     Ingress && 'ingress',
-    Options?.encrypted !== undefined && 'encrypted',
+    Status.Encrypted && 'encrypted',
     Internal && 'internal',
     Attachable && 'attachable',
   ];

@@ -11,7 +11,7 @@ import { Admission } from './admission.ts';
 type Join = Extract<AgentMessage, { kind: 'join' }>;
 
 /** Sets up a manager whose cluster has join tokens, with helpers that send requests as a joining host. */
-async function setUpAdmission() {
+async function setUpAdmission(Labels: Readonly<Record<string, string>> = {}) {
   const { request } = await newSigningRequest();
   const world = setUp({ nodes: 1 });
   const cluster = world.store.cluster();
@@ -19,7 +19,7 @@ async function setUpAdmission() {
   const withRoot = await clusterWithRoot(world.clock.now());
   write(world.store, [
     { kind: 'remove', table: 'cluster', id: cluster.ID },
-    { kind: 'put', table: 'cluster', object: withRoot },
+    { kind: 'put', table: 'cluster', object: { ...withRoot, Spec: { ...withRoot.Spec, Labels } } },
   ]);
   const sendRequest = async (message: AgentMessage) => {
     const agent = world.connect({ address: '192.0.2.7' });
@@ -64,6 +64,25 @@ test('creates a node for a valid worker token, in state unknown until it opens a
   agent.open(id);
   await settle();
   expect(node(store, id).Status.State).toBe('ready');
+});
+
+test.each([
+  { before: '1500', probedMtu: 1280, kind: 'joined', after: '1280' },
+  { before: '1500', probedMtu: 0, kind: 'joinRejected', after: '1500' },
+  { before: '1000', probedMtu: 1000, kind: 'joined', after: '1000' },
+  { before: '1000', probedMtu: 800, kind: 'joinRejected', after: '1000' },
+])('lets no node lower the path MTU below 1280: from $before to $probedMtu', async ({
+  before,
+  probedMtu,
+  kind,
+  after,
+}) => {
+  const { join, store } = await setUpAdmission({
+    'ruche.network.encryption': 'true',
+    'ruche.network.path-mtu': before,
+  });
+  expect((await join({ probedMtu })).response?.kind).toBe(kind);
+  expect(store.cluster()?.Spec.Labels?.['ruche.network.path-mtu']).toBe(after);
 });
 
 test('uses the address that the node advertises', async () => {

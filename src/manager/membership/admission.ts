@@ -20,8 +20,10 @@ import {
   type NodeRole,
   newId,
   type PortProber,
+  probedMtuProblem,
   rateLimitKey,
   rucheVersionOf,
+  type SwarmSpec,
   unicastAddress,
   withProbedMtu,
 } from '../../model/index.ts';
@@ -177,6 +179,7 @@ export class Admission {
     { request, probedMtu }: JoinMessage,
   ): Promise<ManagerMessage | undefined> {
     const { proposer, wall, managers, credentials } = this.#options;
+    const spec = specAfterJoin(cluster, probedMtu);
     const { certificate, node } = await certify({
       cluster,
       node: uncertified,
@@ -184,7 +187,7 @@ export class Admission {
       client: credentials?.(),
       now: wall.now(),
     });
-    const { applied } = await proposer.submit(createNodeTransaction(node, cluster, probedMtu), 'request');
+    const { applied } = await proposer.submit(createNodeTransaction(node, cluster, spec), 'request');
     if (!applied) return undefined;
     const { ID: nodeId, Status } = node;
     const address = Status.Addr ?? '';
@@ -208,9 +211,15 @@ function newNode(nodeId: NodeId, role: NodeRole, { availability, description, ad
   };
 }
 
-function createNodeTransaction(node: Node, cluster: Cluster, probedMtu: number | undefined): Transaction {
-  const isMeasured = probedMtu !== undefined && isClusterEncrypted(cluster.Spec);
-  const Spec = isMeasured ? withProbedMtu(cluster.Spec, probedMtu) : cluster.Spec;
+/** Returns the cluster's spec with the path MTU that a new node needs. Throws if that is too low. */
+function specAfterJoin({ Spec }: Cluster, probedMtu: number | undefined): SwarmSpec {
+  if (probedMtu === undefined || !isClusterEncrypted(Spec)) return Spec;
+  const reason = probedMtuProblem(Spec, probedMtu);
+  if (reason !== undefined) throw managerError('join-mtu-too-low', { reason });
+  return withProbedMtu(Spec, probedMtu);
+}
+
+function createNodeTransaction(node: Node, cluster: Cluster, Spec: SwarmSpec): Transaction {
   const lowerMtu = { kind: 'put', table: 'cluster', object: { ...cluster, Spec }, newVersion: true } as const;
   return {
     preconditions: [

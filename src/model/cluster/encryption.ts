@@ -24,7 +24,20 @@ export function pathMtuOf(spec: SwarmSpec | undefined): number | undefined {
   return labelValue(spec ?? {}, PATH_MTU_LABEL) ?? (isClusterEncrypted(spec) ? DEFAULT_DATA_PATH_MTU : undefined);
 }
 
-/** Lowers the path MTU to the result of a probe, which may come from a worker. Returns the same spec if nothing changes. */
+/** Every link that can carry IPv6 has at least this MTU, in bytes. */
+const MIN_AUTOMATIC_PATH_MTU = 1_280;
+
+/**
+ * Returns why the cluster does not adapt to the result of a probe, as a clause about the node that reported it. That
+ * may be any worker, and very small packets would slow all networks even after it has left, so an administrator decides.
+ */
+export function probedMtuProblem(spec: SwarmSpec, probedBytes: number): string | undefined {
+  const bytes = Math.max(MIN_DATA_PATH_MTU, probedBytes);
+  if (bytes >= Math.min(MIN_AUTOMATIC_PATH_MTU, pathMtuOf(spec) ?? DEFAULT_DATA_PATH_MTU)) return undefined;
+  return `it receives only packets of up to ${bytes} bytes; repair its network, or lower the MTU of the whole cluster with: ruche cluster update --label-add ${PATH_MTU_LABEL}=${bytes}`;
+}
+
+/** Lowers the path MTU to a result that has no `probedMtuProblem`. Returns the same spec if nothing changes. */
 export function withProbedMtu(spec: SwarmSpec, probedBytes: number): SwarmSpec {
   const bytes = Math.max(MIN_DATA_PATH_MTU, probedBytes);
   // No probe is larger than the default, so that result says nothing against a higher setting.

@@ -105,6 +105,9 @@ describe('the encryption of a cluster', requiresDockerd, () => {
     expect(Number(await response)).toBeGreaterThan(LARGE_BYTES);
     expect(await isReadable()).toBe(false);
     expect(await status()).not.toContain('unencrypted');
+    expect((await cluster.manager.get('/networks/app?verbose=true')).body).toMatchObject({
+      Status: { Encrypted: true },
+    });
   });
 
   test('survives a client that omits its label', async () => {

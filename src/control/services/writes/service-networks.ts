@@ -1,5 +1,7 @@
 import {
   checkPortConflicts,
+  DEFAULT_DATA_PATH_PORT,
+  isClusterEncrypted,
   isClusterWide,
   isPredefinedNetwork,
   joinsIngress,
@@ -11,6 +13,7 @@ import {
   type ServiceId,
   type ServiceSpec,
   taskNetworks,
+  tunnelPorts,
 } from '../../../model/index.ts';
 import { type Precondition, packedPortCount, type View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
@@ -108,7 +111,17 @@ export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId)
   checkPortConflicts(spec, portOwners.values());
   checkPortOwners(view, spec);
   checkEphemeralPorts(view, spec);
+  checkTunnelPorts(view, spec);
   if (joinsIngress(spec, spec.Labels) && ingressNetwork(view) === undefined) throw controlError('ingress-missing');
+}
+
+/** WireGuard uses one of its two ports at a time. A service could take the other one, which the next key rotation needs. */
+function checkTunnelPorts(view: View, spec: ServiceSpec): void {
+  const cluster = view.cluster();
+  if (!isClusterEncrypted(cluster?.Spec)) return;
+  const reserved = tunnelPorts(cluster?.DataPathPort || DEFAULT_DATA_PATH_PORT);
+  for (const { Protocol, PublishedPort: port = 0 } of fixedPorts(spec))
+    if (Protocol === 'udp' && reserved.includes(port)) throw controlError('port-used-by-encryption', { port });
 }
 
 /** Returns preconditions that the spec's networks still exist and its ports are still free at commit time. */

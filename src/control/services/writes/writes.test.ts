@@ -169,6 +169,19 @@ test.each([
   expect(() => decide(spec)).toThrow('the HTTP ingress uses port 80');
 });
 
+test('a service cannot publish a WireGuard port of an encrypted cluster', () => {
+  const { store, context, apply, create } = setUp();
+  apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction);
+  const publish = (Protocol: 'tcp' | 'udp') =>
+    create(web({}, { EndpointSpec: { Ports: [{ Protocol, PublishedPort: 4791, TargetPort: 53 }] } }));
+  expect(() => publish('udp')).not.toThrow();
+  const before = store.cluster() ?? expect.unreachable('no cluster');
+  const Labels = { 'ruche.network.encryption': 'true' };
+  write(store, [put('cluster', { ...before, Spec: { ...before.Spec, Labels } })]);
+  expect(() => publish('udp')).toThrow('uses port 4791/udp');
+  expect(() => publish('tcp')).not.toThrow();
+});
+
 test('only the first route of a service and the removal of the last one replace its tasks', () => {
   const { store, context, apply, stored, create, update } = setUp();
   apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction, create(web()));

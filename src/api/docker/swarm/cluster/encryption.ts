@@ -13,6 +13,7 @@ import {
   newId,
   type PortProbe,
   type PortProbeResult,
+  probedMtuProblem,
   type SwarmInitRequest,
   type SwarmSpec,
   withProbedMtu,
@@ -111,6 +112,7 @@ export async function verifyEncryption(
   const failures = needsAllNodes ? reports.flatMap((report) => report.failures) : [];
   rejectProblems([...failures, ...describeBlocked(paths)]);
   if (!isClusterEncrypted(spec)) return spec;
+  rejectProblems(describeLowMtus(spec, paths));
   return withProbedMtu(spec, Math.min(...new Set(paths.map(({ mtu }) => mtu))));
 }
 
@@ -184,6 +186,13 @@ function describeBlocked(paths: readonly ProbedPath[]): readonly string[] {
     const ports = new Set(incoming.flatMap(({ blockedPorts }) => blockedPorts.map((port) => `${port}/udp`)));
     const sources = formatList(incoming.map(({ from }) => dataPathAddressOf(from) ?? '').sort());
     return `${nameOf(to)}: open ${formatList([...ports])} from ${sources} to ${dataPathAddressOf(to)} in the firewalls and security groups`;
+  });
+}
+
+function describeLowMtus(spec: SwarmSpec, paths: readonly ProbedPath[]): readonly string[] {
+  return [...Map.groupBy(paths, ({ to }) => to)].flatMap(([to, incoming]) => {
+    const problem = probedMtuProblem(spec, Math.min(...incoming.map(({ mtu }) => mtu)));
+    return problem === undefined ? [] : `${nameOf(to)}: ${problem}`;
   });
 }
 

@@ -7,7 +7,7 @@ import {
   visibleView,
 } from '../../../../control/index.ts';
 import { isKnownToRun } from '../../../../control/replicas/tasks/index.ts';
-import { type Network, present, type Service } from '../../../../model/index.ts';
+import { isEncrypted, type Network, present, type Service } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { strictFlag } from '../../../http/query.ts';
@@ -77,7 +77,7 @@ function peers(view: View, network: Network): ApiObject {
   return Peers.length === 0 ? {} : { Peers };
 }
 
-/** Reports subnet usage in the API 1.52 format, why allocation is pending, and overlaps with node subnets. */
+/** Reports subnet usage in the API 1.52 format, encryption, why allocation is pending, and overlaps with node subnets. */
 function status(view: View, network: Network): ApiObject {
   const { PendingReason } = network.Internal;
   const Subnets = Object.fromEntries(
@@ -89,6 +89,7 @@ function status(view: View, network: Network): ApiObject {
   const Overlaps = describeOverlaps(view, network);
   return {
     IPAM: { Subnets },
+    ...(isEncrypted(network.Spec, view.cluster()?.Spec) && { Encrypted: true }),
     ...(PendingReason !== undefined && { Waiting: PendingReason }),
     ...(Overlaps.length > 0 && { Overlaps }),
   };
