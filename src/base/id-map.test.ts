@@ -44,6 +44,16 @@ test('matches Map while growing to thousands of keys and shrinking again', () =>
   }
 });
 
+/** Makes the same changes in all maps. Of 2,000 changes, `share` set a key, and the others delete one. */
+function modifyAtRandom(maps: Array<IdMap<string, number> | Map<string, number>>, random: SeededRandom, share: number) {
+  for (let step = 0; step < 20; step++) {
+    const key = `task${random.below(600)}`;
+    if (random.below(2_000) < share) for (const map of maps) map.set(key, step);
+    else for (const map of maps) map.delete(key);
+  }
+  if (random.below(400) === 0) for (const map of maps) map.clear();
+}
+
 test('matches Map when modified during iteration', () => {
   const random = new SeededRandom(2);
   for (let round = 0; round < 50; round++) {
@@ -56,12 +66,7 @@ test('matches Map when modified during iteration', () => {
       const [one, other] = iterators.map((iterator) => iterator.next());
       expect(one).toEqual(other);
       isDone = one?.done === true;
-      for (let step = 0; step < 20; step++) {
-        const key = `task${random.below(600)}`;
-        if (random.below(2_000) < share) for (const map of [byId, reference]) map.set(key, step);
-        else for (const map of [byId, reference]) map.delete(key);
-      }
-      if (random.below(400) === 0) for (const map of [byId, reference]) map.clear();
+      modifyAtRandom([byId, reference], random, share);
     }
   }
 });

@@ -242,19 +242,23 @@ export class IngressProxy {
       this.#settingsDigest = hash('sha256', proxySettingsKey(plan.sources.settings));
     let hasMoreCertificates = false;
     if (worker === undefined) this.#drains.clear();
-    else {
-      await this.#drains.check(worker.servers);
-      if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
-      hasMoreCertificates = await this.#certificates.apply(plan.routing);
-      if (worker.configuration.digest === desired.digest)
-        await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);
-    }
+    else hasMoreCertificates = await this.#maintainWorker(worker, plan, desired);
     const input = this.#input;
     if (input && !this.#isClosed) await this.#failover.reconcile(planFailover(input.records, input.nodeId));
     this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
     const isBusy = hasMoreCertificates || this.#drains.delaysAcknowledgment || this.#pendingReload !== undefined;
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
+  }
+
+  /** Finishes drains and applies certificates, which needs no reload. Returns whether more certificates are waiting. */
+  async #maintainWorker(worker: Worker, plan: ProxyPlan, desired: ConfigurationId): Promise<boolean> {
+    await this.#drains.check(worker.servers);
+    if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
+    const hasMoreCertificates = await this.#certificates.apply(plan.routing);
+    if (worker.configuration.digest === desired.digest)
+      await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);
+    return hasMoreCertificates;
   }
 
   /** Returns the current worker, or `undefined` if HAProxy is not running. */

@@ -104,7 +104,12 @@ function* checkService({ spec, isUpdating, hasFinished }: SourceService): Genera
     yield ['note', `The log driver ${LogDriver.Name} needs nodes that use the Docker Engine.`];
   if (JSON.stringify(Placement ?? {}).includes('engine.labels.'))
     yield ['note', 'Its placement uses engine labels. On a new machine, set them in the "labels" of the daemon.'];
-  for (const { Type, Source = '', Target, ReadOnly, VolumeOptions } of ContainerSpec?.Mounts ?? []) {
+  yield* checkMounts(spec);
+}
+
+function* checkMounts(spec: SourceService['spec']): Generator<Remark> {
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  for (const { Type, Source = '', Target, ReadOnly, VolumeOptions } of mounts) {
     const driver = VolumeOptions?.DriverConfig?.Name || 'local';
     if (DOCKER_SOCKETS.some((socket) => socket === Source)) yield ['note', `${Source} will serve Ruche's API.`];
     else if (Type === 'volume' && Source === '') yield ['note', `Its anonymous volume at ${Target} will be empty.`];

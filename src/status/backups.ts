@@ -171,14 +171,7 @@ export function backupWarnings(
       ...(Stack && { Stack }),
     });
   }
-  if (findRepository(view)?.Internal.Damage !== undefined && (permissions?.viewsAllStacks ?? true))
-    problems.push({ Key: 'backup-damage', Message: DAMAGE });
-  const maintenanceError = findRepository(view)?.Internal.Maintenance?.Error;
-  if (maintenanceError !== undefined && (permissions?.viewsAllStacks ?? true))
-    problems.push({
-      Key: 'backup-repository',
-      Message: `the backup repository could not be pruned and checked: ${maintenanceError}`,
-    });
+  if (permissions?.viewsAllStacks ?? true) problems.push(...repositoryProblems(view));
   for (const operation of listOperations(view)) {
     const { ID, Spec, Status } = operation;
     if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;
@@ -189,4 +182,17 @@ export function backupWarnings(
     else problems.push({ Key, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
   }
   return { problems, notes };
+}
+
+function repositoryProblems(view: View): ClusterProblem[] {
+  const problems: ClusterProblem[] = [];
+  const state = findRepository(view)?.Internal;
+  if (state?.Damage !== undefined) problems.push({ Key: 'backup-damage', Message: DAMAGE });
+  const maintenanceError = state?.Maintenance?.Error;
+  if (maintenanceError !== undefined)
+    problems.push({
+      Key: 'backup-repository',
+      Message: `the backup repository could not be pruned and checked: ${maintenanceError}`,
+    });
+  return problems;
 }

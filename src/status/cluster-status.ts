@@ -206,14 +206,8 @@ function unconverged(
   const [memberProblem] = [...primaryProblems(view, service), ...budgetProblems(Service)];
   if (memberProblem !== undefined) return [{ Service, Problem: memberProblem }];
   const isShort = Service.RunningTasks < Service.DesiredTasks;
-  const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
-  if (loop !== undefined) return [{ Service, Problem: loop }];
-  const probe = isShort ? undefined : probeProblemOf(view, service, now);
-  if (probe !== undefined) return [{ Service, Problem: probe }];
-  const misplacement = isShort ? undefined : misplacementOf(view, service);
-  if (misplacement !== undefined) return [{ Service, Problem: misplacement }];
-  const [imageProblem] = isShort || isJob(service.Spec) ? [] : imageProblems(view, service);
-  if (imageProblem !== undefined) return [{ Service, Problem: imageProblem }];
+  const runningProblem = isShort ? undefined : problemOfRunningService(view, service, now);
+  if (runningProblem !== undefined) return [{ Service, Problem: runningProblem }];
   // The counts of other modes do not reveal every failure.
   if (Service.Mode === 'replicated' && !isShort) return [];
   const observation = { since: now, now, version: 'any' } as const;
@@ -229,6 +223,15 @@ function unconverged(
   if (problems.length === 0) return isShort && !isJob(service.Spec) ? [{ Service }] : [];
   const Problem = problems.find(({ Reason }) => !(Reason === 'waiting' && isJob(service.Spec)));
   return Problem === undefined ? [] : [{ Service, Problem }];
+}
+
+/** Returns the most important problem of a service that has all its tasks. */
+function problemOfRunningService(view: View, service: Service, now: Instant) {
+  const loop = isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
+  const problem = loop ?? probeProblemOf(view, service, now) ?? misplacementOf(view, service);
+  if (problem !== undefined || isJob(service.Spec)) return problem;
+  const [imageProblem] = imageProblems(view, service);
+  return imageProblem;
 }
 
 function warnings(view: View, managers: number, now: Instant): ClusterStatus['Warnings'] {

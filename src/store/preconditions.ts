@@ -71,16 +71,8 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
         if (id !== precondition.exceptId) return false;
       return true;
     }
-    case 'hostFree': {
-      for (const id of contents.indexes.service.find('host', precondition.host)) {
-        const claims =
-          id === precondition.exceptId
-            ? []
-            : claimsOfHost(contents.rows.service.get(id)?.Spec ?? {}, precondition.host);
-        if (claims.some((claim) => claimsConflict(claim, precondition))) return false;
-      }
-      return true;
-    }
+    case 'hostFree':
+      return isHostFree(contents, precondition);
     case 'locksFree':
       return precondition.locks.every((lock) => [...contents.indexes.volumeOperation.find('lock', lock)].length === 0);
     case 'networkFree': {
@@ -91,4 +83,13 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
     default:
       return unreachable(precondition);
   }
+}
+
+function isHostFree(contents: Contents, precondition: Extract<Precondition, { kind: 'hostFree' }>): boolean {
+  for (const id of contents.indexes.service.find('host', precondition.host)) {
+    if (id === precondition.exceptId) continue;
+    const claims = claimsOfHost(contents.rows.service.get(id)?.Spec ?? {}, precondition.host);
+    if (claims.some((claim) => claimsConflict(claim, precondition))) return false;
+  }
+  return true;
 }

@@ -25,8 +25,8 @@ export function useShortcuts(open: (overlay: Overlay) => void): void {
       sequenceEnd = 0;
       if (document.querySelector('dialog[open], .xterm:focus-within')) return undefined;
       if (ctrlKey || metaKey) return key === 'k' ? () => open('palette') : undefined;
-      if (document.activeElement?.matches('[type=search]:not([list])') && key === 'ArrowDown') return () => focusRow(1);
-      if (altKey || document.activeElement?.matches('input:not([type=checkbox]), textarea, select')) return undefined;
+      if (leavesSearchField(key)) return () => focusRow(1);
+      if (altKey || isTyping()) return undefined;
       const section = isSecondKey && visibleSections().find((each) => each.key === key);
       if (section) return () => navigate(section.href);
       if (key === 'g') sequenceEnd = timeStamp + SEQUENCE_MS;
@@ -72,4 +72,13 @@ export function Shortcuts() {
       ))}
     </dl>
   );
+}
+
+function isTyping(): boolean {
+  return document.activeElement?.matches('input:not([type=checkbox]), textarea, select') === true;
+}
+
+/** Whether a key moves the focus from a search field to its results. A field with suggestions needs the key itself. */
+function leavesSearchField(key: string): boolean {
+  return key === 'ArrowDown' && document.activeElement?.matches('[type=search]:not([list])') === true;
 }

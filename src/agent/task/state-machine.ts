@@ -369,11 +369,16 @@ function nextStep(machine: TaskMachine): StepKind | undefined {
   }
   if (machine.offlineRestart !== undefined)
     return machine.offlineRestart.phase === 'starting' && !isRunning ? 'start' : undefined;
+  return nextStartupStep(machine);
+}
+
+/** Returns the step that brings a task closer to its first start. */
+function nextStartupStep({ container, status, hasImage }: TaskMachine): StepKind | undefined {
   switch (status.State) {
     case 'preparing':
     case 'ready':
       if (container !== undefined) return undefined;
-      return machine.hasImage ? 'create' : 'pull';
+      return hasImage ? 'create' : 'pull';
     case 'starting':
     case 'running':
       return container?.phase === 'created' ? 'start' : undefined;

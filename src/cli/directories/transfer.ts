@@ -72,10 +72,7 @@ export async function chooseLocalData(
     }
     const finding = printable(`${path} has ${localData}.`);
     if (existingVolumes.has(volume)) {
-      const advice =
-        choice === 'copy'
-          ? `To replace its data, run "ruche volume import ${volume} ${printable(path)}".`
-          : 'To send a file of settings, track it with "git add --force".';
+      const advice = adviceForExistingVolume(directory, choice === 'copy');
       warnings.push(`${finding} They are not sent, because the volume ${volume} exists. ${advice}`);
       continue;
     }
@@ -90,6 +87,12 @@ export async function chooseLocalData(
   }
   if (findings.length > 0) throw directoryError('directory-choice-missing', { findings });
   return { copied, warnings };
+}
+
+function adviceForExistingVolume({ path, volume }: PackedDirectory, wantsCopy: boolean): string {
+  return wantsCopy
+    ? `To replace its data, run "ruche volume import ${volume} ${printable(path)}".`
+    : 'To send a file of settings, track it with "git add --force".';
 }
 
 /** Returns the choice for each path. The one for all other directories has no path. */

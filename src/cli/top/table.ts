@@ -68,6 +68,14 @@ function isListed(object: FeedObject, { kind, parent, showsHistory }: TableView)
   return showsHistory || !['shutdown', 'remove'].includes(object.DesiredState);
 }
 
+const MAX_SHOWN_PORTS = 3;
+
+function formatPorts(ports: Extract<FeedObject, { Kind: 'service' }>['Ports']): string {
+  const shown = ports.slice(0, MAX_SHOWN_PORTS).map((port) => `${port.PublishedPort}:${port.TargetPort}`);
+  if (ports.length > MAX_SHOWN_PORTS) shown.push('...');
+  return shown.join(',');
+}
+
 function rowOf(state: ClusterState, object: FeedObject, now: number): Row {
   const usage = state.usage.get(object.ID);
   const row = (style: Style | undefined, ...cells: string[]) => ({
@@ -79,16 +87,13 @@ function rowOf(state: ClusterState, object: FeedObject, now: number): Row {
     const { RunningTasks, DesiredTasks, CompletedTasks, Mode, Rollout, Ports, Image } = object;
     const isJob = Mode.endsWith('job');
     const jobResult = object.Skipped ? 'not rerun' : `${CompletedTasks} done`;
+    const lacksTasks = !isJob && RunningTasks - (object.UnreadyTasks ?? 0) < DesiredTasks;
     return row(
-      (!isJob && RunningTasks - (object.UnreadyTasks ?? 0) < DesiredTasks) || Rollout?.State.endsWith('paused')
-        ? 'yellow'
-        : undefined,
+      lacksTasks || Rollout?.State.endsWith('paused') ? 'yellow' : undefined,
       isJob ? `${RunningTasks} (${jobResult})` : `${RunningTasks}/${DesiredTasks}`,
       ...usageCells(usage),
       Rollout?.State.replace('_', ' ') ?? '',
-      Ports.map((port) => `${port.PublishedPort}:${port.TargetPort}`)
-        .slice(0, 3)
-        .join(',') + (Ports.length > 3 ? ',...' : ''),
+      formatPorts(Ports),
       Image.replace(/@.*/, ''),
     );
   }

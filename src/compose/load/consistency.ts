@@ -106,6 +106,10 @@ function checkReferences(service: ComposeService, model: ComposeModel, file: Com
     if (required || own(file.services, name) === undefined) check('services', name, ['depends_on', name]);
   for (const [index, { source }] of (service.build?.secrets ?? []).entries())
     check('secrets', source, ['build', 'secrets', index]);
+  checkBuildContexts(service, model, reject);
+}
+
+function checkBuildContexts(service: ComposeService, model: ComposeModel, reject: Reject): void {
   for (const [name, context] of Object.entries(service.build?.additional_contexts ?? {})) {
     const [, other] = /^service:(.*)/.exec(context) ?? [];
     if (other !== undefined && own(model.services, other)?.build === undefined)

@@ -214,34 +214,39 @@ export function expandCommand(tree: Tree, scope: Scope): Tree {
   };
   const invalid = (reason: string): never =>
     fail(tree.at, `${reason}; write the command as a list, or quote it for a shell: sh -c '...'`);
+  const readQuoted = (character: string) => {
+    const isClosingQuote = character === closing && `"'`.includes(character);
+    // A command substitution keeps its delimiters. Empty quotes still start a word.
+    append(isClosingQuote ? '' : character);
+    if (character === closing) closing = undefined;
+  };
+  const readUnquoted = (character: string, previous: string | undefined) => {
+    if (' \t\r\n'.includes(character)) endWord();
+    else if (`"'`.includes(character)) closing = character;
+    else if (character === '`' || (character === '(' && previous === '$')) {
+      append(character);
+      closing = character === '(' ? ')' : '`';
+    } else if ('()'.includes(character)) invalid('the command has a parenthesis outside of quotes');
+    else {
+      if (character === '#' && word === undefined) scope.note('warning', tree.at, COMMENT_WARNING);
+      append(character);
+    }
+  };
   // Each character can become a string of its own, which costs far more than a byte.
   scope.budget.spend('bytes', text.length * 8, tree.at);
   for (let index = 0; index < text.length; index++) {
     const character = text.charAt(index);
-    const isSubstitution = closing === '`' || closing === ')';
     if (character === '\\' && closing !== "'") {
       const escaped = text[++index] ?? invalid('the command ends with a backslash');
       append(commandEscapes[escaped] ?? escaped);
-    } else if (character === closing) {
-      append(isSubstitution ? character : '');
-      closing = undefined;
-    } else if (closing !== undefined) append(character);
-    else if (' \t\r\n'.includes(character)) endWord();
-    else if (`"'`.includes(character)) closing = character;
-    else if (character === '`' || (character === '(' && text[index - 1] === '$')) {
-      append(character);
-      closing = character === '(' ? ')' : '`';
-    } else if ('()'.includes(character)) invalid('the command has a parenthesis outside of quotes');
+    } else if (closing !== undefined) readQuoted(character);
     else if (';&|<>'.includes(character)) {
       // The number in `2>` belongs to the redirection.
       if (character === '>' && /^\d/.test(word ?? '')) word = undefined;
       const message = `No shell runs this command, so it ends before "${character}", as in Docker Compose. To run all of it, write: sh -c '...'`;
       scope.note('warning', tree.at, message);
       break;
-    } else {
-      if (character === '#' && word === undefined) scope.note('warning', tree.at, COMMENT_WARNING);
-      append(character);
-    }
+    } else readUnquoted(character, text[index - 1]);
   }
   if (closing !== undefined) invalid(`the closing ${closing} is missing`);
   endWord();

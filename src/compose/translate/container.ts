@@ -127,28 +127,36 @@ function translateCapabilities({ cap_add = [], cap_drop = [] }: ComposeService):
 function translateSecurityOptions(written: readonly string[], options: ContainerOptions, list: Place): Privileges {
   let privileges: Privileges = {};
   for (const [index, option] of written.entries()) {
-    const place = list.key(index);
-    const [name, value] = cut(option, option.includes('=') ? '=' : ':');
-    const [labelName, labelValue] = cut(value ?? '', ':');
-    const labelField = selinuxFields.get(labelName);
-    const withLabel = (part: object) => ({ SELinuxContext: { ...privileges.SELinuxContext, ...part } });
-    let added: Privileges = {};
-    if (name === 'no-new-privileges' && /^(true|false|1|0)$/i.test(value ?? 'true'))
-      added = { NoNewPrivileges: !/^(false|0)$/i.test(value ?? '') };
-    else if (name === 'seccomp' && value !== undefined) added = translateSeccomp(value, place);
-    else if (name === 'apparmor' && value === 'unconfined') added = { AppArmor: { Mode: 'disabled' } };
-    else if (name === 'apparmor' && value === 'docker-default') added = { AppArmor: { Mode: 'default' } };
-    else if (name === 'label' && value === 'disable') added = withLabel({ Disable: true });
-    else if (name === 'label' && labelField && labelValue) added = withLabel({ [labelField]: labelValue });
-    else if (name === 'apparmor' || name === 'systempaths')
-      options.add('ruche.container.security-opt', `${name}=${value ?? ''}`, place);
-    else if (name === 'label') place.reject('unsupported', 'a label must be disable, or set user, role, type or level');
-    else if (name === 'writable-cgroups')
-      place.reject('unsupported', 'services have no such option; write instead: privileged: true');
-    else place.reject('invalid', `unknown security option ${quote(option)}`);
-    privileges = { ...privileges, ...added };
+    privileges = { ...privileges, ...translateSecurityOption(option, privileges, options, list.key(index)) };
   }
   return privileges;
+}
+
+/** Returns the fields that one entry of `security_opt` changes in `privileges`. */
+function translateSecurityOption(
+  option: string,
+  privileges: Privileges,
+  options: ContainerOptions,
+  place: Place,
+): Privileges {
+  const [name, value] = cut(option, option.includes('=') ? '=' : ':');
+  const [labelName, labelValue] = cut(value ?? '', ':');
+  const labelField = selinuxFields.get(labelName);
+  const withLabel = (part: object) => ({ SELinuxContext: { ...privileges.SELinuxContext, ...part } });
+  if (name === 'no-new-privileges' && /^(true|false|1|0)$/i.test(value ?? 'true'))
+    return { NoNewPrivileges: !/^(false|0)$/i.test(value ?? '') };
+  if (name === 'seccomp' && value !== undefined) return translateSeccomp(value, place);
+  if (name === 'apparmor' && value === 'unconfined') return { AppArmor: { Mode: 'disabled' } };
+  if (name === 'apparmor' && value === 'docker-default') return { AppArmor: { Mode: 'default' } };
+  if (name === 'label' && value === 'disable') return withLabel({ Disable: true });
+  if (name === 'label' && labelField && labelValue) return withLabel({ [labelField]: labelValue });
+  if (name === 'apparmor' || name === 'systempaths')
+    options.add('ruche.container.security-opt', `${name}=${value ?? ''}`, place);
+  else if (name === 'label') place.reject('unsupported', 'a label must be disable, or set user, role, type or level');
+  else if (name === 'writable-cgroups')
+    place.reject('unsupported', 'services have no such option; write instead: privileged: true');
+  else place.reject('invalid', `unknown security option ${quote(option)}`);
+  return {};
 }
 
 function translateSeccomp(profile: string, place: Place): Privileges {

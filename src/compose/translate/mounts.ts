@@ -43,25 +43,17 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
   for (const [index, volume] of volumes.entries()) {
     const place = servicePlace.key('volumes', index);
     const { type } = volume;
-    const { written } = place.key('source');
-    const relativeTo = written?.kind === 'scalar' ? written.relativeTo : undefined;
     reportIneffectiveOptions(volume, place);
     if (type === 'volume') mounts.push(translateVolume(volume, place));
-    else if (type === 'tmpfs') {
-      const { size, mode } = volume.tmpfs ?? {};
-      if (mode !== undefined && DECIMAL_MODES.test(String(mode)))
-        place.key('tmpfs', 'mode').warn(`The decimal number ${mode} is the mode 0${mode.toString(8)}. Write 0${mode}.`);
-      const TmpfsOptions =
-        volume.tmpfs && compact<TmpfsOptions>({ SizeBytes: size ? Number(size) : undefined, Mode: mode });
-      mounts.push({ place, mount: compact<Mount>({ ...commonFields(volume, place), Type: type, TmpfsOptions }) });
-    } else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
+    else if (type === 'tmpfs') mounts.push({ place, mount: translateTmpfsVolume(volume, place) });
+    else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
     else if (isRelativeMount(volume, place)) {
       for (const part of relativeMounts.translate(volume, targets, place)) {
         if ('file' in part) files.push(part);
         else mounts.push({ ...part, place, ...(part.directory.kind === 'data' && { volumeKind: 'managed' }) });
       }
     } else {
-      if (relativeTo === 'home') place.warn(`"~" is your own home directory, so the nodes need ${volume.source}.`);
+      warnAboutHomeDirectory(volume, place);
       mounts.push({ place, mount: translateBind(volume, service, place) });
     }
   }
@@ -70,6 +62,22 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
     mounts.push({ place, mount: translateTmpfs(entry, place) });
   }
   return { mounts, files };
+}
+
+function warnAboutHomeDirectory(volume: ComposeMount, place: Place): void {
+  const { written } = place.key('source');
+  const relativeTo = written?.kind === 'scalar' ? written.relativeTo : undefined;
+  if (relativeTo === 'home') place.warn(`"~" is your own home directory, so the nodes need ${volume.source}.`);
+}
+
+/** Translates an entry of `volumes` whose type is `tmpfs`. */
+function translateTmpfsVolume(volume: ComposeMount, place: Place): Mount {
+  const { size, mode } = volume.tmpfs ?? {};
+  if (mode !== undefined && DECIMAL_MODES.test(String(mode)))
+    place.key('tmpfs', 'mode').warn(`The decimal number ${mode} is the mode 0${mode.toString(8)}. Write 0${mode}.`);
+  const TmpfsOptions =
+    volume.tmpfs && compact<TmpfsOptions>({ SizeBytes: size ? Number(size) : undefined, Mode: mode });
+  return compact<Mount>({ ...commonFields(volume, place), Type: 'tmpfs', TmpfsOptions });
 }
 
 /** Whether a mount is of a named volume whose data is stored on one node. */

@@ -87,17 +87,21 @@ async function* matchingLines(job: ScanJob, log: ScannedLog, index: number, send
       if (before > (log.since ?? '')) send([{ kind: 'cut', log: index, before }]);
     },
   };
+  const selectLines = (records: ContainerLogBatch): ScannedLine[] => {
+    const lines: ScannedLine[] = [];
+    for (const { at, stream, bytes } of records) {
+      if (bytes === GAP_NOTICE) {
+        report('a log file was deleted before it could be read');
+        continue;
+      }
+      const [time, text] = [fixedTimestamp(at) ?? log.createdAt, textOf(bytes)];
+      if (isInRange(criteria, time) && (pattern?.test(text) ?? true)) lines.push([index, time, stream, text]);
+    }
+    return lines;
+  };
   try {
     for await (const records of readRecords(log.location, reading)) {
-      const lines: ScannedLine[] = [];
-      for (const { at, stream, bytes } of records) {
-        if (bytes === GAP_NOTICE) {
-          report('a log file was deleted before it could be read');
-          continue;
-        }
-        const [time, text] = [fixedTimestamp(at) ?? log.createdAt, textOf(bytes)];
-        if (isInRange(criteria, time) && (pattern?.test(text) ?? true)) lines.push([index, time, stream, text]);
-      }
+      const lines = selectLines(records);
       if (lines.length > 0) yield lines;
     }
   } catch (error) {

@@ -23,17 +23,20 @@ export async function findFilledPaths(
   const deletedBy = new Map<string, number>();
   const isHidden = (path: string, layer: number): boolean =>
     (deletedBy.get(path) ?? -1) > layer || (path !== '/' && isHidden(posix.dirname(path), layer));
+  const addWhiteout = (dir: string, base: string, layer: number): void => {
+    const deleted = base === OPAQUE_WHITEOUT ? dir : posix.join(dir, base.slice(WHITEOUT.length));
+    if (!deletedBy.has(deleted)) deletedBy.set(deleted, layer);
+    if (deletedBy.size > MAX_WHITEOUTS) throw invalidDocument('the image', 'its layers delete too many files');
+  };
+  const addFile = (dir: string, path: string, layer: number): void => {
+    for (const each of paths) if (isWithinPath(dir, each) && !isHidden(path, layer)) filled.add(each);
+  };
   for (const [layer, open] of [...layers.entries()].reverse()) {
     for await (const { header } of readTar(open())) {
       const path = posix.resolve('/', header.name);
       const { dir, base } = posix.parse(path);
-      if (base.startsWith(WHITEOUT)) {
-        const deleted = base === OPAQUE_WHITEOUT ? dir : posix.join(dir, base.slice(WHITEOUT.length));
-        if (!deletedBy.has(deleted)) deletedBy.set(deleted, layer);
-        if (deletedBy.size > MAX_WHITEOUTS) throw invalidDocument('the image', 'its layers delete too many files');
-      } else if (header.kind !== 'directory' && !PLACEHOLDERS.includes(base)) {
-        for (const each of paths) if (isWithinPath(dir, each) && !isHidden(path, layer)) filled.add(each);
-      }
+      if (base.startsWith(WHITEOUT)) addWhiteout(dir, base, layer);
+      else if (header.kind !== 'directory' && !PLACEHOLDERS.includes(base)) addFile(dir, path, layer);
       if (filled.size === paths.length) return [...filled];
     }
   }

@@ -36,15 +36,19 @@ export function acceptNetworkSpec(
     if (subnet !== '' && parsePrefix(subnet) === undefined) throw modelError('subnet-invalid', { subnet });
   }
   checkDnsName(requested.Name);
-  const ipamDriver = requested.IPAM?.Driver ?? '';
-  if (ipamDriver !== '' && ipamDriver !== 'default') throw modelError('ipam-driver-unknown', { name: ipamDriver });
-  for (const config of requested.IPAM?.Config ?? [])
-    checkPool(config.Subnet ?? '', config.IPRange ?? '', config.Gateway ?? '');
+  checkIpam(requested);
   if (requested.Ingress === true && requested.Attachable === true) throw modelError('ingress-attachable');
   const spec = canonicalNetworkSpec(requested, apiMinor);
   if (spec.ConfigFrom?.Network !== undefined) checkConfigFrom(spec);
   if (isClusterWide(spec) || driver === 'bridge') checkAllocatable(spec);
   return spec;
+}
+
+function checkIpam(requested: NetworkSpec): void {
+  const ipamDriver = requested.IPAM?.Driver ?? '';
+  if (ipamDriver !== '' && ipamDriver !== 'default') throw modelError('ipam-driver-unknown', { name: ipamDriver });
+  for (const config of requested.IPAM?.Config ?? [])
+    checkPool(config.Subnet ?? '', config.IPRange ?? '', config.Gateway ?? '');
 }
 
 const overlayOptions = ['encrypted', MTU_OPTION, VXLAN_OPTION];

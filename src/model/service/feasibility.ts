@@ -149,16 +149,8 @@ function checkContainer(container: ContainerSpec): void {
   }
   const signal = container.StopSignal ?? '';
   if (signal !== '' && !isSignal(signal)) rejectSpec(`ContainerSpec: invalid stop signal ${signal}`);
-  for (const name of [...(container.CapabilityAdd ?? []), ...(container.CapabilityDrop ?? [])]) {
-    if (!capabilities.has(name.toUpperCase().replace(/^CAP_/, '')))
-      rejectSpec(`ContainerSpec: unknown capability ${name}`);
-  }
-  for (const { Name: name = '', Soft = 0, Hard = 0 } of container.Ulimits ?? []) {
-    if (!ulimits.has(name)) rejectSpec(`ContainerSpec: unknown ulimit ${name}`);
-    const softExceedsHard = Hard !== -1 && (Soft === -1 || Soft > Hard);
-    if (softExceedsHard)
-      rejectSpec(`ContainerSpec: ulimit ${name}: the soft limit (${Soft}) is above the hard limit (${Hard})`);
-  }
+  checkCapabilities(container);
+  checkUlimits(container);
   if (container.Isolation !== undefined)
     rejectSpec(`ContainerSpec: isolation ${container.Isolation} is only supported on Windows`);
   for (const address of container.DNSConfig?.Nameservers ?? []) {
@@ -168,6 +160,22 @@ function checkContainer(container: ContainerSpec): void {
     if (!isNamespacedSysctl(key)) {
       rejectSpec(`ContainerSpec: sysctl ${key} is not namespaced and cannot be set in a container`);
     }
+  }
+}
+
+function checkCapabilities(container: ContainerSpec): void {
+  for (const name of [...(container.CapabilityAdd ?? []), ...(container.CapabilityDrop ?? [])]) {
+    if (!capabilities.has(name.toUpperCase().replace(/^CAP_/, '')))
+      rejectSpec(`ContainerSpec: unknown capability ${name}`);
+  }
+}
+
+function checkUlimits(container: ContainerSpec): void {
+  for (const { Name: name = '', Soft = 0, Hard = 0 } of container.Ulimits ?? []) {
+    if (!ulimits.has(name)) rejectSpec(`ContainerSpec: unknown ulimit ${name}`);
+    const softExceedsHard = Hard !== -1 && (Soft === -1 || Soft > Hard);
+    if (softExceedsHard)
+      rejectSpec(`ContainerSpec: ulimit ${name}: the soft limit (${Soft}) is above the hard limit (${Hard})`);
   }
 }
 

@@ -1,6 +1,7 @@
 import { isLive } from '../../../src/control/replicas/tasks/index.ts';
 import { desiredSlots, isReady, maxUnavailable, type Service, type Task } from '../../../src/model/index.ts';
 import type { Changed, Tables, View } from '../../../src/store/index.ts';
+import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 import { slotName } from './slots.ts';
 
@@ -12,11 +13,7 @@ export const budgetsHold: Invariant = {
     onCommit: ({ changes }, view) => {
       for (const [index, { table, before, after }] of changes.entries()) {
         if (table !== 'task' || before === undefined || after === undefined) continue;
-        if (after.Internal.IsPrimary && !before.Internal.IsPrimary) {
-          world.count('branch primary chosen');
-          const primaries = [...view.tasksOfService(after.ServiceID)].filter(({ Internal }) => Internal.IsPrimary);
-          if (primaries.length > 1) world.fail('budgets-hold', `${slotName(view, after)} is a second primary`);
-        }
+        if (after.Internal.IsPrimary && !before.Internal.IsPrimary) checkNewPrimary(world, view, after);
         if (!isLive(before) || after.DesiredState !== 'shutdown' || !isReady(after.Status)) continue;
         const later = changes.slice(index + 1);
         const service = objectBefore(view, later, 'service', after.ServiceID);
@@ -55,4 +52,10 @@ function isAvailable(view: View, later: readonly Changed[], task: Task): boolean
 function availableSlots(view: View, later: readonly Changed[], { ID }: Service): ReadonlySet<number> {
   const tasks = [...view.tasksOfService(ID)].flatMap((task) => objectBefore(view, later, 'task', task.ID) ?? []);
   return new Set(tasks.filter((task) => isAvailable(view, later, task)).map(({ Slot }) => Slot));
+}
+
+function checkNewPrimary(world: World, view: View, after: Task): void {
+  world.count('branch primary chosen');
+  const primaries = [...view.tasksOfService(after.ServiceID)].filter(({ Internal }) => Internal.IsPrimary);
+  if (primaries.length > 1) world.fail('budgets-hold', `${slotName(view, after)} is a second primary`);
 }

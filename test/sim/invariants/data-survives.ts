@@ -1,9 +1,11 @@
 import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
 import { taskIdOf } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
 import { LEDGER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
 import { volumeNamesOf } from '../world/host-volumes.ts';
+import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 
 const name = 'data-survives';
@@ -17,7 +19,7 @@ export const dataSurvives: Invariant = {
   description:
     'a database and its successor never write together, and a task has every acknowledged entry unless the user has given it up',
   observe: (world) => {
-    const { acknowledged, lastEntries, snapshots } = world.data;
+    const { acknowledged, snapshots } = world.data;
     // A shrunk plan has only events, and no workload.
     const hasData = world.scenario.events.some((event) => 'data' in event);
     return {
@@ -46,22 +48,7 @@ export const dataSurvives: Invariant = {
         for (const { ID, Volume, entries, expectedEntry } of snapshots)
           if (expectedEntry !== undefined && !entries.includes(expectedEntry))
             world.fail(name, `snapshot ${ID} has the ID of ${Volume}, but not its data`);
-        for (const host of world.hosts.values())
-          for (const { volume, taskId, isDatabase } of ledgerUsers(host)) {
-            const { entries } = host.data.open(volume);
-            if (isDatabase) entries.push(world.timeline.now);
-            const task = view?.get('task', taskId);
-            if (task?.DesiredState !== 'running' || task.Status.State !== 'running') continue;
-            if (view !== undefined && isLoadingDump(view, task)) continue;
-            const expected = acknowledged.get(volume) ?? [];
-            const lost = new Set(expected).difference(new Set(entries));
-            if (lost.size > 0)
-              world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
-            if (!isDatabase) continue;
-            acknowledged.set(volume, [...expected, world.timeline.now]);
-            for (const binding of task.Internal.Volumes ?? [])
-              lastEntries.set(generationKey(binding), world.timeline.now);
-          }
+        for (const host of world.hosts.values()) appendAndCheckLedgers(world, view, host);
       },
     };
   },
@@ -74,4 +61,22 @@ function ledgerUsers({ engine }: Host) {
     if (volume === undefined) return [];
     return { id, volume, taskId: taskIdOf(create.Labels) ?? '', isDatabase: !container.name.includes(SHARER) };
   });
+}
+
+/** Lets each database on a host write an entry, and checks that each serving task has all acknowledged entries. */
+function appendAndCheckLedgers(world: World, view: View | undefined, host: Host): void {
+  const { acknowledged, lastEntries } = world.data;
+  for (const { volume, taskId, isDatabase } of ledgerUsers(host)) {
+    const { entries } = host.data.open(volume);
+    if (isDatabase) entries.push(world.timeline.now);
+    const task = view?.get('task', taskId);
+    if (task?.DesiredState !== 'running' || task.Status.State !== 'running') continue;
+    if (view !== undefined && isLoadingDump(view, task)) continue;
+    const expected = acknowledged.get(volume) ?? [];
+    const lost = new Set(expected).difference(new Set(entries));
+    if (lost.size > 0) world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
+    if (!isDatabase) continue;
+    acknowledged.set(volume, [...expected, world.timeline.now]);
+    for (const binding of task.Internal.Volumes ?? []) lastEntries.set(generationKey(binding), world.timeline.now);
+  }
 }

@@ -1,5 +1,5 @@
 import { AvailabilityBudget, drainObstacle } from '../../../src/control/index.ts';
-import { compareStates, isTerminal, type NodeId, type Task, type TaskId } from '../../../src/model/index.ts';
+import { compareStates, isTerminal, type Node, type NodeId, type Task, type TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
@@ -19,13 +19,14 @@ export const drainedNodesEmpty: Invariant = {
   observe: (world) => {
     const drainedSince = new Map<NodeId, Micros>();
     const blockedAt = new Map<TaskId, Micros>();
+    const trackDrain = ({ ID, Spec }: Node) => {
+      if (Spec.Availability !== 'drain') drainedSince.delete(ID);
+      else if (!drainedSince.has(ID)) drainedSince.set(ID, world.timeline.now);
+    };
     return {
       onCommit: ({ changes }) => {
         for (const changed of changes) {
-          if (changed.table === 'node' && changed.after !== undefined) {
-            if (changed.after.Spec.Availability !== 'drain') drainedSince.delete(changed.after.ID);
-            else if (!drainedSince.has(changed.after.ID)) drainedSince.set(changed.after.ID, world.timeline.now);
-          }
+          if (changed.table === 'node' && changed.after !== undefined) trackDrain(changed.after);
           if (changed.table !== 'task') continue;
           const { before, after } = changed;
           if (after?.NodeID === undefined) continue;

@@ -14,6 +14,19 @@ export const onlyFailuresUseAttempts: Invariant = {
       const slot = slotName(view, task);
       if (endedOnItsOwn(task)) failures.set(slot, (failures.get(slot) ?? new Set<string>()).add(task.ID));
     };
+    const checkShutdown = (view: View, after: Task) => {
+      const { condition, maxAttempts } = restartPolicy(templateOf(view, after)?.Spec ?? {});
+      if (maxAttempts === 0 || condition === 'none' || after.Status.State === 'complete') return;
+      const tasks = tasksInSameSlot(view, after);
+      if (tasks.some((task) => isDesired(task) || task.Version.Index > after.Version.Index)) return;
+      const slot = slotName(view, after);
+      const failed = failures.get(slot)?.size ?? 0;
+      if (failed <= maxAttempts)
+        world.fail(
+          'only-failures-use-attempts',
+          `${slot} was given up after ${failed} failures, but it has ${maxAttempts} restart attempts`,
+        );
+    };
     return {
       // Observers do not see the entries that a new leader applies before it starts serving.
       onLeaderServing: (_before, view) => {
@@ -24,19 +37,9 @@ export const onlyFailuresUseAttempts: Invariant = {
           if (table !== 'task' || after === undefined) continue;
           const service = view.get('service', after.ServiceID);
           if (service === undefined || serviceModeKind(service.Spec) !== 'replicated') continue;
-          const slot = slotName(view, after);
           record(view, after);
-          const failed = failures.get(slot)?.size ?? 0;
           if (before === undefined || !isDesired(before) || after.DesiredState !== 'shutdown') continue;
-          const { condition, maxAttempts } = restartPolicy(templateOf(view, after)?.Spec ?? {});
-          if (maxAttempts === 0 || condition === 'none' || after.Status.State === 'complete') continue;
-          const tasks = tasksInSameSlot(view, after);
-          if (tasks.some((task) => isDesired(task) || task.Version.Index > after.Version.Index)) continue;
-          if (failed <= maxAttempts)
-            world.fail(
-              'only-failures-use-attempts',
-              `${slot} was given up after ${failed} failures, but it has ${maxAttempts} restart attempts`,
-            );
+          checkShutdown(view, after);
         }
       },
     };

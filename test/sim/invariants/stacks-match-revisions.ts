@@ -12,6 +12,7 @@ import {
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { paramsOf } from '../workload/service-spec.ts';
+import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 
 const name = 'stacks-match-revisions';
@@ -30,13 +31,8 @@ export const stacksMatchRevisions: Invariant = {
         let problem: string | undefined;
         if (changed.table === 'service' && changed.after !== undefined)
           problem = findEarlyWrite(view, changed.before, changed.after);
-        if (changed.table === 'stack' && changed.after !== undefined) {
-          const { before, after } = changed;
-          const hasEnded = after.Deployment.Phase === 'ended' && before?.Deployment.Phase !== 'ended';
-          if (hasEnded) world.count(`branch deployment ${after.History.at(-1)?.State}`);
-          const isAccepted = after.Deployment.Phase === 'removal' && before?.Deployment.Phase === 'rollout';
-          problem = hasEnded ? findMismatch(view, after) : isAccepted ? findMissingRun(view, after) : undefined;
-        }
+        if (changed.table === 'stack' && changed.after !== undefined)
+          problem = checkPhaseChange(world, view, changed.before, changed.after);
         if (problem !== undefined) world.fail(name, problem);
       }
     },
@@ -124,4 +120,20 @@ function findEarlyWrite(view: View, before: Service | undefined, service: Servic
     return Condition === 'completed' && (job === undefined || !hasCompleted(view, job));
   });
   return unmet && `${Spec.Name} is deployed before ${unmet.Service} has completed`;
+}
+
+/** Returns what is wrong with a stack whose deployment has just finished its rollout, or has just ended. */
+function checkPhaseChange(
+  world: World,
+  view: View,
+  before: StoredStack | undefined,
+  after: StoredStack,
+): string | undefined {
+  const hasEnded = after.Deployment.Phase === 'ended' && before?.Deployment.Phase !== 'ended';
+  if (hasEnded) {
+    world.count(`branch deployment ${after.History.at(-1)?.State}`);
+    return findMismatch(view, after);
+  }
+  const isAccepted = after.Deployment.Phase === 'removal' && before?.Deployment.Phase === 'rollout';
+  return isAccepted ? findMissingRun(view, after) : undefined;
 }

@@ -25,30 +25,34 @@ export const startDelaysHonored: Invariant = {
     'a delayed replacement starts as soon as its delay has passed and its predecessor has terminated, and no earlier',
   observe: (world) => {
     const commitTimes: CommitTime[] = [];
+    const checkStart = (view: View, { changes, storeTime }: Commit, after: Task) => {
+      world.count('branch delayed replacement started');
+      const { StartAt = 0, StartAfter, StartBy = StartAt } = after.Internal;
+      const slot = slotName(view, after);
+      if (storeTime < StartAt)
+        world.fail('start-delays-honored', `${slot} started ${StartAt - storeTime} ms before its delay had passed`);
+      // An exclusive task also waits for the other tasks of its slot. `no-stuck-task` limits its delay after that.
+      const mayWait = isExclusive(view.get('service', after.ServiceID)?.Spec.Labels);
+      const due = mayWait ? undefined : earliestStart(view, after);
+      if (due !== undefined && isLate(world, due, storeTime, commitTimes))
+        world.fail('start-delays-honored', `${slot} started ${storeTime - due} ms late`);
+      const predecessor = StartAfter === undefined ? undefined : view.get('task', StartAfter);
+      if (predecessor === undefined || isTerminal(predecessor.Status.State) || storeTime >= StartBy) return;
+      const node = view.get('node', predecessor.NodeID ?? '');
+      // A node that came back in the same entry was still down when the start was decided.
+      const isBack = changes.some((change) => change.id === node?.ID && isDown(change.before));
+      if (node !== undefined && !isDown(node) && !isBack)
+        world.fail('start-delays-honored', `${slot} started while its predecessor was ${predecessor.Status.State}`);
+    };
     return {
-      onCommit: ({ changes, storeTime }, view) => {
+      onCommit: (commit, view) => {
+        const { changes, storeTime } = commit;
         for (const changed of changes) {
           if (changed.table !== 'task') continue;
           const { before, after } = changed;
           const isStarted = after?.DesiredState === 'running' || after?.DesiredState === 'complete';
           if (before?.DesiredState !== 'ready' || after === undefined || !isStarted) continue;
-          world.count('branch delayed replacement started');
-          const { StartAt = 0, StartAfter, StartBy = StartAt } = after.Internal;
-          const slot = slotName(view, after);
-          if (storeTime < StartAt)
-            world.fail('start-delays-honored', `${slot} started ${StartAt - storeTime} ms before its delay had passed`);
-          // An exclusive task also waits for the other tasks of its slot. `no-stuck-task` limits its delay after that.
-          const mayWait = isExclusive(view.get('service', after.ServiceID)?.Spec.Labels);
-          const due = mayWait ? undefined : earliestStart(view, after);
-          if (due !== undefined && isLate(world, due, storeTime, commitTimes))
-            world.fail('start-delays-honored', `${slot} started ${storeTime - due} ms late`);
-          const predecessor = StartAfter === undefined ? undefined : view.get('task', StartAfter);
-          if (predecessor === undefined || isTerminal(predecessor.Status.State) || storeTime >= StartBy) continue;
-          const node = view.get('node', predecessor.NodeID ?? '');
-          // A node that came back in the same entry was still down when the start was decided.
-          const isBack = changes.some((change) => change.id === node?.ID && isDown(change.before));
-          if (node !== undefined && !isDown(node) && !isBack)
-            world.fail('start-delays-honored', `${slot} started while its predecessor was ${predecessor.Status.State}`);
+          checkStart(view, commit, after);
         }
         commitTimes.push({ at: world.timeline.now, storeTime });
       },

@@ -7,6 +7,7 @@ import {
   STACK_LABEL,
   serviceModeKind,
   type Task,
+  type TaskTemplate,
   type VolumeRecord,
   volumeAffinityOf,
 } from '../../../src/model/index.ts';
@@ -96,10 +97,16 @@ function checkAssignment(world: World, view: View, commit: Commit, task: Task, l
   if (task.Internal.VolumeNotice?.Kind !== 'moved' || task.Internal.VolumeNotice.NodeID !== last.NodeID)
     fail('left its volume without reporting where the data is');
   const node = view.get('node', last.NodeID ?? '');
-  if (node === undefined || commit.changes.some(({ id }) => id === node.ID)) return;
-  if (node.Status.State === 'down' && commit.storeTime >= (node.Internal.DownSince ?? 0) + WAIT_MS) return;
+  if (node !== undefined && couldHaveStayed(view, commit, task, template, node))
+    fail(`left its volume on ${node.Description?.Hostname}, which is ${node.Status.State}`);
+}
+
+/** Whether the scheduler had no reason to place a task away from the node that has its volume. */
+function couldHaveStayed(view: View, commit: Commit, task: Task, template: TaskTemplate, node: Node): boolean {
+  if (commit.changes.some(({ id }) => id === node.ID)) return false;
+  if (node.Status.State === 'down' && commit.storeTime >= (node.Internal.DownSince ?? 0) + WAIT_MS) return false;
   // The host has left the swarm and joined it again as another node.
-  if (node.Status.State === 'down' && isSameHost(node, view.get('node', task.NodeID ?? ''))) return;
+  if (node.Status.State === 'down' && isSameHost(node, view.get('node', task.NodeID ?? ''))) return false;
   // Any task that was using the node's capacity when the scheduler decided justifies the move, except the slot's own.
   const own = new Set(tasksInSameSlot(view, task).map(({ ID }) => ID));
   const hasRecentChange = [...view.tasksOfNode(node.ID)].some(
@@ -110,9 +117,7 @@ function checkAssignment(world: World, view: View, commit: Commit, task: Task, l
   );
   const usage = nodeUsage(view, node.ID, (other) => !own.has(other.ID));
   const asIfReady = { ...node, Status: { State: 'ready' as const } };
-  const hasCapacity = hasCapacityFor(asIfReady, usage, template);
-  if (hasCapacity && !hasRecentChange)
-    fail(`left its volume on ${node.Description?.Hostname}, which is ${node.Status.State}`);
+  return hasCapacityFor(asIfReady, usage, template) && !hasRecentChange;
 }
 
 function isSameHost(node: Node, other: Node | undefined): boolean {

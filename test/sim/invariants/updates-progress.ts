@@ -7,6 +7,7 @@ import {
   updateDeadlineMs,
   updatePolicy,
 } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
 
@@ -20,6 +21,11 @@ export const updatesProgress: Invariant = {
   observe: (world) => {
     /** When a task last stopped in each slot. The deadline does not count the shutdown of an old task. */
     const stopTimes = new Map<string, number>();
+    const deadlineStart = (view: View, task: Task) => {
+      const awaitsShutdown = view.get('task', task.Internal.StartAfter ?? '')?.Status.State === 'running';
+      const stoppedBy = awaitsShutdown ? task.Internal.StartBy : stopTimes.get(slotKeyOf(task));
+      return Math.max(creationTime(task), stoppedBy ?? 0);
+    };
     return {
       onCommit: ({ changes }) => {
         for (const changed of changes) {
@@ -38,10 +44,7 @@ export const updatesProgress: Invariant = {
           if (deadlineMs === undefined) continue;
           for (const task of view.tasksOfService(service.ID)) {
             if (!isAwaitedByUpdate(service, task)) continue;
-            const awaitsShutdown = view.get('task', task.Internal.StartAfter ?? '')?.Status.State === 'running';
-            const stoppedBy = awaitsShutdown ? task.Internal.StartBy : stopTimes.get(slotKeyOf(task));
-            const overdueMs =
-              view.storeTime - Math.max(creationTime(task), stoppedBy ?? 0) - deadlineMs - RECORDED_WITHIN_MS;
+            const overdueMs = view.storeTime - deadlineStart(view, task) - deadlineMs - RECORDED_WITHIN_MS;
             if (overdueMs > 0 && world.timeline.now - world.faultFreeSince() > ms(RECORDED_WITHIN_MS))
               world.fail(
                 'updates-progress',

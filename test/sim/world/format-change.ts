@@ -4,16 +4,8 @@ import { shortId } from './format-message.ts';
 /** Formats a store change for the trace. Returns `undefined` for changes that are not worth tracing. */
 export function formatChange(changed: Changed, view: View): string | undefined {
   switch (changed.table) {
-    case 'task': {
-      const task = changed.after ?? changed.before;
-      if (task === undefined) return undefined;
-      const service = view.get('service', task.ServiceID)?.Spec.Name ?? shortId(task.ServiceID);
-      const node = view.get('node', task.NodeID ?? '')?.Description?.Hostname ?? '-';
-      const name = `task ${service}.${task.Slot > 0 ? task.Slot : node} ${shortId(task.ID)}`;
-      if (changed.after === undefined) return `${name} deleted`;
-      const { State, Err } = task.Status;
-      return `${name} on ${node} v${task.Internal.SpecVersion}: ${State}, desired ${task.DesiredState}${Err === undefined ? '' : ` (${Err})`}`;
-    }
+    case 'task':
+      return formatTaskChange(changed, view);
     case 'service': {
       const { before, after } = changed;
       const name = `service ${(after ?? before)?.Spec.Name}`;
@@ -52,4 +44,15 @@ export function formatChange(changed: Changed, view: View): string | undefined {
     default:
       return undefined;
   }
+}
+
+function formatTaskChange(changed: Extract<Changed, { table: 'task' }>, view: View): string | undefined {
+  const task = changed.after ?? changed.before;
+  if (task === undefined) return undefined;
+  const service = view.get('service', task.ServiceID)?.Spec.Name ?? shortId(task.ServiceID);
+  const node = view.get('node', task.NodeID ?? '')?.Description?.Hostname ?? '-';
+  const name = `task ${service}.${task.Slot > 0 ? task.Slot : node} ${shortId(task.ID)}`;
+  if (changed.after === undefined) return `${name} deleted`;
+  const { State, Err } = task.Status;
+  return `${name} on ${node} v${task.Internal.SpecVersion}: ${State}, desired ${task.DesiredState}${Err === undefined ? '' : ` (${Err})`}`;
 }

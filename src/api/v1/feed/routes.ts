@@ -72,6 +72,16 @@ interface Pending {
 
 const line = (message: FeedMessage) => `${JSON.stringify(message)}\n`;
 
+/** Splits the IDs of each kind into chunks that fit in one message. `isFirst` is set on the first chunk of a kind. */
+function* inChunks(round: readonly Pending[]): Generator<{ chunk: Pending; isFirst: boolean }> {
+  for (const pending of round) {
+    for (let at = 0; at < pending.ids.length; at += MAX_MESSAGE_OBJECTS) {
+      const ids = pending.ids.slice(at, at + MAX_MESSAGE_OBJECTS);
+      yield { chunk: { ...pending, ids }, isFirst: at === 0 };
+    }
+  }
+}
+
 /**
  * Serves the feed. Each round lists the IDs that changed since the reader's cursor, and then sends the current state of
  * those objects as fast as the client reads. An object that changes during a round is sent again in the next one.
@@ -99,14 +109,11 @@ export class Feed {
       const round = options.kinds.map((kind) => this.#pending(view, kind, from, options));
       cursor = this.#history.head(view);
       if (from === undefined) yield line({ Type: 'reset' });
-      for (const pending of round) {
-        for (let at = 0; at < pending.ids.length; at += MAX_MESSAGE_OBJECTS) {
-          if (at > 0) await nextTurn();
-          if (signal.aborted || swarm.manager() !== manager) return;
-          const ids = pending.ids.slice(at, at + MAX_MESSAGE_OBJECTS);
-          const message = this.#changes(manager.view(), { ...pending, ids }, options);
-          if (message !== undefined) yield message;
-        }
+      for (const { chunk, isFirst } of inChunks(round)) {
+        if (!isFirst) await nextTurn();
+        if (signal.aborted || swarm.manager() !== manager) return;
+        const message = this.#changes(manager.view(), chunk, options);
+        if (message !== undefined) yield message;
       }
       const Leader = manager.leader();
       yield line({ Type: 'sync', Cursor: formatCursor(cursor), ...(Leader && { Leader }) });

@@ -2,7 +2,7 @@ import { once, setMaxListeners } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { type Cancel, sleep } from '../../../base/index.ts';
 import type { LogMessage } from '../../../contract/index.ts';
-import type { LogScan } from '../../../engine/index.ts';
+import type { LogScan, ScanMessage } from '../../../engine/index.ts';
 import type { NodeId, Task } from '../../../model/index.ts';
 import type { Commit } from '../../../store/index.ts';
 import { scanLogs } from './node-client.ts';
@@ -171,22 +171,23 @@ class NodeFollower {
       follow: true,
     };
     const translator = new ScanTranslator(this.#search.nodeName(this.#nodeId), logs);
+    /** Advances the position of the message's log, and returns what the client has not seen yet. */
+    const consume = (message: Exclude<ScanMessage, { kind: 'end' }>): readonly LogMessage[] => {
+      if ('kind' in message) {
+        if (message.kind === 'problem') return translator.problem(message);
+        if (message.kind === 'cut') return starts[message.log]?.isCaughtUp ? [] : [translator.cut(message)];
+        (positions[message.log] as Position).isComplete = true;
+        return [];
+      }
+      const [index, time] = message;
+      const start = starts[index];
+      if (time === start?.time && start.repeatedLines-- > 0) return [];
+      advance(positions[index] as Position, time);
+      return [translator.line(message)];
+    };
     // The node sends a batch at least every second, even if it is empty.
     for await (const messages of scanLogs(ports, this.#nodeId, scan, signal)) {
-      const output: LogMessage[] = [];
-      for (const message of messages) {
-        if ('kind' in message) {
-          if (message.kind === 'problem') output.push(...translator.problem(message));
-          else if (message.kind === 'complete') (positions[message.log] as Position).isComplete = true;
-          else if (!starts[message.log]?.isCaughtUp) output.push(translator.cut(message));
-          continue;
-        }
-        const [index, time] = message;
-        const start = starts[index];
-        if (time === start?.time && start.repeatedLines-- > 0) continue;
-        advance(positions[index] as Position, time);
-        output.push(translator.line(message));
-      }
+      const output = messages.flatMap(consume);
       await this.#markResumed();
       if (output.length > 0) await this.#send(output);
       if (renewed.aborted) return;

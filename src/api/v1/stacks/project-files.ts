@@ -65,36 +65,23 @@ export async function checkProjectFiles(
   const report: FileReport = { notes: [], warnings: [], questions: [] };
   const unresolved: string[] = [];
   for (const update of projectFileUpdates(view, submission.changes)) {
-    const { Path, Volume, Image } = update.directory;
-    const isUnversioned = policy.unversioned.includes(Volume);
-    // The directory may have been the data of a server, which this client does not have.
-    const hasVanished = isUnversioned && Image === undefined;
-    // The same goes for files that an earlier deployment sent, if Git now ignores them or this checkout never had them.
-    const hasUntracked = mayHaveUntrackedFiles(update);
-    const usesGit = !isUnversioned || policy.isCheckout === true;
-    const mayDeleteUntracked = usesGit && !policy.isRollback && hasUntracked;
+    const risks = assessRisks(update, policy);
     for (const record of update.copies) {
-      const subject = `${sanitizeLine(Path)} on ${hostnameOfData(view, record)}`;
+      const subject = `${sanitizeLine(update.directory.Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
         report.warnings.push(
           `${subject}: the node is not ready, so its files are checked only when a task starts there`,
         );
         continue;
       }
-      const found = await compare(update, record, hasVanished || mayDeleteUntracked);
+      const found = await compare(update, record, risks.hasVanished || risks.mayDeleteUntracked);
       if (found.written + found.deleted === 0) continue;
       const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
-      if (isUnversioned) report.questions.push(`${summary}, and not all of its files are in Git`);
-      // A rollback must be able to remove a file that broke the release. The newer revision still has that file.
-      else if (policy.isRollback && hasUntracked && found.deleted > 0)
-        report.questions.push(`${summary}, which may not be in Git; a rollback to the current revision restores them`);
-      else report.notes.push(summary);
+      const concern = reasonToConfirm(risks, policy, found);
+      if (concern === undefined) report.notes.push(summary);
+      else report.questions.push(`${summary}, ${concern}`);
       if (found.conflictCount === 0) continue;
-      let cause = 'the application has also created or changed';
-      if (hasVanished) cause = 'the project no longer has any file there, which would delete';
-      else if (mayDeleteUntracked && found.deleted > 0)
-        cause = 'the volume may have files that are not in Git, and the project would delete or replace';
-      const conflict = `${subject}: ${cause} ${listConflicts(found)}`;
+      const conflict = `${subject}: ${conflictCause(risks, found)} ${listConflicts(found)}`;
       if (policy.resolution === undefined) unresolved.push(conflict);
       else if (policy.resolution === 'keep') report.warnings.push(`${conflict}; the volume's version stays`);
       else report.questions.push(`${conflict}; the volume's version is lost`);
@@ -103,6 +90,41 @@ export async function checkProjectFiles(
   if (unresolved.length === 0) return report;
   const advice = `to leave these files as they are, add "--file-conflicts keep", or to apply the project's changes, add "--file-conflicts overwrite"`;
   throw controlError('stack-conflict', { reason: [...unresolved, advice].join('; ') });
+}
+
+/** The ways in which an update could destroy files that Git cannot bring back. */
+interface FileRisks {
+  readonly isUnversioned: boolean;
+  readonly hasVanished: boolean;
+  readonly hasUntracked: boolean;
+  readonly mayDeleteUntracked: boolean;
+}
+
+function assessRisks(update: ProjectFileUpdate, policy: FilePolicy): FileRisks {
+  const { Volume, Image } = update.directory;
+  const isUnversioned = policy.unversioned.includes(Volume);
+  // The directory may have been the data of a server, which this client does not have.
+  const hasVanished = isUnversioned && Image === undefined;
+  // The same goes for files that an earlier deployment sent, if Git now ignores them or this checkout never had them.
+  const hasUntracked = mayHaveUntrackedFiles(update);
+  const usesGit = !isUnversioned || policy.isCheckout === true;
+  const mayDeleteUntracked = usesGit && !policy.isRollback && hasUntracked;
+  return { isUnversioned, hasVanished, hasUntracked, mayDeleteUntracked };
+}
+
+function reasonToConfirm(risks: FileRisks, policy: FilePolicy, found: FileComparison): string | undefined {
+  if (risks.isUnversioned) return 'and not all of its files are in Git';
+  // A rollback must be able to remove a file that broke the release. The newer revision still has that file.
+  if (policy.isRollback && risks.hasUntracked && found.deleted > 0)
+    return 'which may not be in Git; a rollback to the current revision restores them';
+  return undefined;
+}
+
+function conflictCause(risks: FileRisks, found: FileComparison): string {
+  if (risks.hasVanished) return 'the project no longer has any file there, which would delete';
+  if (risks.mayDeleteUntracked && found.deleted > 0)
+    return 'the volume may have files that are not in Git, and the project would delete or replace';
+  return 'the application has also created or changed';
 }
 
 /** For a volume that no service mounts, it is unknown where the files came from. */

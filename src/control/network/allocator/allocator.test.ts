@@ -370,21 +370,23 @@ describe('a new leader', () => {
       world.createNetwork({ Name: 'b', ...subnet('10.2.0.0/28'), EnableIPv6: true }),
     ].map(({ ID }) => ID);
     world.shouldDrop = () => random.below(8) === 0;
+    const createRandomService = (step: number) => {
+      const spec = random.below(4) === 0 ? globalWeb() : web(1 + random.below(6));
+      const named = { ...spec, Name: `s${step}` };
+      const chosen = networks.slice(1).filter(() => random.below(2) === 0);
+      const ports = random.below(2) === 0 ? publish([80], [81 + step, 9000 + step]) : {};
+      world.createService({
+        ...named,
+        ...ports,
+        TaskTemplate: { ...spec.TaskTemplate, ...inNetworks(chosen).TaskTemplate },
+      });
+    };
     for (let step = 0; step < 40; step++) {
       const services = [...world.view.list('service')];
       const service = services[random.below(services.length)];
       const roll = random.below(12);
-      if (service === undefined || roll < 3) {
-        const spec = random.below(4) === 0 ? globalWeb() : web(1 + random.below(6));
-        const named = { ...spec, Name: `s${step}` };
-        const chosen = networks.slice(1).filter(() => random.below(2) === 0);
-        const ports = random.below(2) === 0 ? publish([80], [81 + step, 9000 + step]) : {};
-        world.createService({
-          ...named,
-          ...ports,
-          TaskTemplate: { ...spec.TaskTemplate, ...inNetworks(chosen).TaskTemplate },
-        });
-      } else if (roll < 5) world.removeService(service.ID);
+      if (service === undefined || roll < 3) createRandomService(step);
+      else if (roll < 5) world.removeService(service.ID);
       else if (roll < 7) world.updateService(service.ID, toImage(`web:${step}`));
       else if (roll < 9 && service.Spec.Mode?.Replicated !== undefined)
         world.updateService(service.ID, toReplicas(random.below(8)));
@@ -392,6 +394,10 @@ describe('a new leader', () => {
       else for (const task of world.running(service.ID).slice(0, 2)) world.agents.exit(task, 1);
       world.run(random.below(4));
     }
+    expectConvergenceAfterScaleDown(world);
+  }
+
+  function expectConvergenceAfterScaleDown(world: World): void {
     world.shouldDrop = () => false;
     for (const service of world.view.list('service')) {
       if (service.Spec.Mode?.Replicated !== undefined) world.updateService(service.ID, toReplicas(1));

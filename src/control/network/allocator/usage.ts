@@ -38,13 +38,16 @@ export function networkPool(view: View, network: Network, now: Instant): Network
   for (const { ID } of view.find('service', 'network', network.ID)) services.add(ID);
   if (network.Spec.Ingress === true)
     for (const { ServiceID } of view.find('template', 'network', INGRESS)) services.add(ServiceID);
-  for (const id of services)
-    for (const { NetworkID, Addr } of view.get('service', id)?.Endpoint?.VirtualIPs ?? [])
-      if (NetworkID === network.ID) claim([Addr]);
+  for (const id of services) claim(virtualAddresses(view, id, network.ID));
   for (const { Internal } of view.list('node'))
     for (const { Network: id, Addresses } of Internal.Attachments ?? []) if (id === network.ID) claim(Addresses);
   for (const { Address, Until } of network.Internal.Cooldowns ?? []) if (Until > now) claim([Address]);
   return pool;
+}
+
+function virtualAddresses(view: View, serviceId: string, networkId: NetworkId): string[] {
+  const virtualIps = view.get('service', serviceId)?.Endpoint?.VirtualIPs ?? [];
+  return virtualIps.filter(({ NetworkID }) => NetworkID === networkId).map(({ Addr }) => Addr);
 }
 
 /**

@@ -30,22 +30,26 @@ export function findHostConflict(
 ): RucheError | undefined {
   for (const [host, claims] of Map.groupBy(hostClaims(spec), (claim) => claim.host)) {
     let routeCount = claims.length;
-    for (const other of view.find('service', 'host', host)) {
-      if (other.ID === serviceId) continue;
-      for (const taken of claimsOfHost(other.Spec, host)) {
-        const claim = claims.find((own) => claimsConflict(own, taken));
-        if (claim === undefined) {
-          routeCount++;
-          continue;
-        }
-        if (claim.stack !== taken.stack) return controlError('host-in-other-stack', { host });
-        if (isTransfer || hasClaim(view.get('service', serviceId ?? ''), claim)) continue;
-        return controlError('route-in-use', { host, path: claim.path, service: other.Spec.Name ?? '' });
+    for (const { other, taken } of claimsOfOtherServices(view, host, serviceId)) {
+      const claim = claims.find((own) => claimsConflict(own, taken));
+      if (claim === undefined) {
+        routeCount++;
+        continue;
       }
+      if (claim.stack !== taken.stack) return controlError('host-in-other-stack', { host });
+      if (isTransfer || hasClaim(view.get('service', serviceId ?? ''), claim)) continue;
+      return controlError('route-in-use', { host, path: claim.path, service: other.Spec.Name ?? '' });
     }
     if (routeCount > MAX_ROUTES_PER_HOST) return controlError('too-many-routes', { host, limit: MAX_ROUTES_PER_HOST });
   }
   return undefined;
+}
+
+function* claimsOfOtherServices(view: View, host: string, serviceId: ServiceId | undefined) {
+  for (const other of view.find('service', 'host', host)) {
+    if (other.ID === serviceId) continue;
+    for (const taken of claimsOfHost(other.Spec, host)) yield { other, taken };
+  }
 }
 
 /** Returns the preconditions that keep the result of `findHostConflict` valid until the commit. */

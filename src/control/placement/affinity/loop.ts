@@ -83,6 +83,14 @@ export function affinityLoop(): Loop {
     return { ...decision, scanned: (decision.scanned ?? 0) + rules.takeScanned() };
   };
 
+  /** Restarts the grace period of the violations of all related services except `id`. */
+  const restartGracePeriods = (related: readonly ServiceId[], id: ServiceId): void => {
+    for (const other of related) {
+      const otherWatch = other === id ? undefined : watches.get(other);
+      if (otherWatch !== undefined) otherWatch.violatedSince = new Map();
+    }
+  };
+
   const check = (view: View, graph: RuleGraph, id: ServiceId, context: LoopContext): Decision => {
     const { now } = context;
     const previous = watches.get(id);
@@ -107,9 +115,7 @@ export function affinityLoop(): Loop {
     watch.violatedSince = new Map(movable.map(({ task }) => [task.ID, previous?.violatedSince.get(task.ID) ?? now]));
     const scanned = related.reduce((sum, other) => sum + [...view.tasksOfService(other)].length, related.length);
     if (movable.length === 0) return { transactions: [], scanned };
-    const due = movable.filter(({ task }) => now >= (watch.violatedSince.get(task.ID) ?? now) + VIOLATION_GRACE_MS);
-    due.sort((a, b) => (isNewer(a.task, b.task) ? -1 : 1));
-    const newest = due.find(({ task }) => !isPrimary(view, task)) ?? due[0];
+    const newest = nextToMove(view, movable, watch, now);
     if (newest === undefined) return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
     if (!isSteady(view, relations)) return { transactions: [], scanned };
     const transaction = replace(view, newest, context);
@@ -117,10 +123,7 @@ export function affinityLoop(): Loop {
     if ('obstacle' in stop) return { transactions: [], scanned, recheckAt: now + CHECK_INTERVAL_MS };
     // The checks of the related services in this pass do not see this decision. Their grace period starts again, so
     // that two tasks that must be apart do not both move.
-    for (const other of related) {
-      const otherWatch = other === id ? undefined : watches.get(other);
-      if (otherWatch !== undefined) otherWatch.violatedSince = new Map();
-    }
+    restartGracePeriods(related, id);
     return { transactions: [stop], scanned };
   };
 
@@ -172,4 +175,11 @@ function replace(view: View, { service, task }: Violation, context: LoopContext)
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [put(withDesiredState(task, 'shutdown')), ...replacement],
   };
+}
+
+/** Returns the newest task's violation among those that have outlasted the grace period. A primary moves last. */
+function nextToMove(view: View, movable: readonly Violation[], watch: Watch, now: Instant): Violation | undefined {
+  const due = movable.filter(({ task }) => now >= (watch.violatedSince.get(task.ID) ?? now) + VIOLATION_GRACE_MS);
+  due.sort((a, b) => (isNewer(a.task, b.task) ? -1 : 1));
+  return due.find(({ task }) => !isPrimary(view, task)) ?? due[0];
 }

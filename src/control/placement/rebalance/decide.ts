@@ -73,18 +73,21 @@ function progressOf(view: View, service: Service, rebalance: Rebalance, move: Ta
 
   const replica = replicaState(view, service, [replacement], { since: rebalance.ChangedAt, now, version: 'any' });
   if (replica.state === 'ready' && replica.stableAt !== undefined) return { until: replica.stableAt };
-  if (replica.state === 'stable') {
-    // The next move may need the resources of the old task, but a task that cannot be stopped must not block it forever.
-    const moved = view.get('task', move.Task);
-    const until = Internal.AppliedAt + updatePolicy(service.Spec).monitorMs + (moved ? stopWaitMs(view, moved) : 0);
-    return now < until && mayStillRun(view, moved) ? { until } : 'finished';
-  }
+  if (replica.state === 'stable') return progressOfStop(view, service, move, replacement, now);
   const reason = replica.state === 'waiting' ? replica.reason : undefined;
   if (reason === 'node-down') return noLongerFits(view, move);
   if (reason === 'unassigned' && Status.Err !== undefined) return failed(`cannot start: ${Status.Err}`);
   const timeoutMs = updateDeadlineMs(service.Spec) ?? DEFAULT_START_DEADLINE_MS;
   const until = rebalance.ChangedAt + timeoutMs;
   return now < until ? { until } : failed(`did not start within ${formatMs(timeoutMs)}`);
+}
+
+/** Waits for the old task of a move to stop, once its replacement is stable. */
+function progressOfStop(view: View, service: Service, move: TaskMove, { Internal }: Task, now: Instant): Progress {
+  // The next move may need the resources of the old task, but a task that cannot be stopped must not block it forever.
+  const moved = view.get('task', move.Task);
+  const until = Internal.AppliedAt + updatePolicy(service.Spec).monitorMs + (moved ? stopWaitMs(view, moved) : 0);
+  return now < until && mayStillRun(view, moved) ? { until } : 'finished';
 }
 
 /** Starts the next moves. Returns `undefined` if the node of the first one has no capacity for its task. */

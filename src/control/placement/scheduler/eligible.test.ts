@@ -42,14 +42,17 @@ test('the eligible nodes and their order match a full scan after any sequence of
       const placed: TaskId[] = [];
       let tasks = 0;
       const endTask = (id: TaskId) => nodeSet.syncTask(view, undefined, id, 0, { nodes: false, capacity: false });
+      const changeNode = (id: string, action: string) => {
+        if (action === 'a' || action === 'b') write(id, nodeObject({ id, labels: { zone: action } }));
+        if (action === 'down') write(id, nodeObject({ id, state: 'down' }));
+        if (action === 'remove') write(id, undefined);
+      };
       for (const { action, at } of steps) {
         const id = `node${at}`;
         const request = requests[at % 2];
         assert(request !== undefined, 'each service must have a template');
         const candidate = nodeSet.candidate(id as NodeId);
-        if (action === 'a' || action === 'b') write(id, nodeObject({ id, labels: { zone: action } }));
-        if (action === 'down') write(id, nodeObject({ id, state: 'down' }));
-        if (action === 'remove') write(id, undefined);
+        changeNode(id, action);
         if (action === 'end') for (const task of placed.splice(at, 1)) endTask(task);
         if (action === 'place' && candidate !== undefined) {
           placed.push(`task${++tasks}` as TaskId);

@@ -107,23 +107,25 @@ class Scheduler implements Loop {
   }
 
   mark(commit: { readonly changes: readonly Changed[] }): void {
-    for (const changed of commit.changes) {
-      if (changed.table === 'node') this.#dirtyNodes.add(changed.id as NodeId);
-      if (changed.table === 'task') this.#markTask(changed.id as TaskId, changed.after);
-      if (changed.table === 'service' && changed.before?.Spec.Labels !== changed.after?.Spec.Labels)
-        for (const group of this.#waiting.of(changed.id)) this.#volumeQueue.mark(group);
-      if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec)
-        this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
-      // The cluster object holds the eviction pause, which extends the wait for a down node. The end of a restore ends a wait.
-      if (changed.table === 'cluster' || changedOperation(changed) !== undefined)
-        for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
-      if (changed.table === 'cluster') this.#markEncryption(isClusterEncrypted(changed.after?.Spec));
-      if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);
-      if (changed.table === 'volumeHold') this.#markHeld();
-      if (changed.table === 'template') {
-        const template = changed.after ?? changed.before;
-        if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
-      }
+    for (const changed of commit.changes) this.#markChange(changed);
+  }
+
+  #markChange(changed: Changed): void {
+    if (changed.table === 'node') this.#dirtyNodes.add(changed.id as NodeId);
+    if (changed.table === 'task') this.#markTask(changed.id as TaskId, changed.after);
+    if (changed.table === 'service' && changed.before?.Spec.Labels !== changed.after?.Spec.Labels)
+      for (const group of this.#waiting.of(changed.id)) this.#volumeQueue.mark(group);
+    if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec)
+      this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
+    // The cluster object holds the eviction pause, which extends the wait for a down node. The end of a restore ends a wait.
+    if (changed.table === 'cluster' || changedOperation(changed) !== undefined)
+      for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
+    if (changed.table === 'cluster') this.#markEncryption(isClusterEncrypted(changed.after?.Spec));
+    if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);
+    if (changed.table === 'volumeHold') this.#markHeld();
+    if (changed.table === 'template') {
+      const template = changed.after ?? changed.before;
+      if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
     }
   }
 

@@ -246,8 +246,7 @@ describe('a simulated week with changes of the leader and of the clock', () => {
       for (const { ID, JobIteration = { Index: 0 } } of world.tasks(world.id))
         tasksOfRun.set(JobIteration.Index, (tasksOfRun.get(JobIteration.Index) ?? new Set<string>()).add(ID));
     };
-    // The faults end early, so that no clock has been ahead of the end of the week.
-    while (world.clock.now() < end - 12 * HOUR * 1_000) {
+    const injectFault = () => {
       const fault = random.below(12);
       if (fault === 0) world.pause(random.below(4 * HOUR));
       if (fault === 1) world.setClockOffset(random.below(6 * HOUR) - 3 * HOUR);
@@ -259,6 +258,10 @@ describe('a simulated week with changes of the leader and of the clock', () => {
         for (let passes = random.below(3); passes > 0; passes--) world.reconcile();
         world.changeLeader();
       }
+    };
+    // The faults end early, so that no clock has been ahead of the end of the week.
+    while (world.clock.now() < end - 12 * HOUR * 1_000) {
+      injectFault();
       world.run(random.below(HOUR));
       observe();
     }

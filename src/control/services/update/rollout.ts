@@ -180,21 +180,29 @@ export class Rollout {
           tasks.filter((task) => !isLive(task) && !isUpToDate(task)),
         );
     }
-    if (live.length > 0 && live.every(({ Status }) => Status.State !== 'running')) {
-      this.unavailable.add(key);
-      if (!live.some(isAssigned)) this.unassigned.add(key);
-      if (live.length === 1 && updateTask !== undefined && isBlocked(updateTask)) this.unplaced.set(key, updateTask);
-    }
-    if (live.length > 1) {
-      this.overlapping.add(key);
-      if (live.some(isBlocked)) this.blocked.set(key, 0);
-      if (updateTask === undefined || !this.progress.isTracking(key, updateTask.ID)) this.unmonitored.add(key);
-      this.#changedOverlaps.add(key);
-    } else if (upToDate === 0 && occupants.length > 0) {
+    this.#recordUnavailable(key, live, updateTask);
+    if (live.length > 1) this.#recordOverlap(key, live, updateTask);
+    else if (upToDate === 0 && occupants.length > 0) {
       const needsTask = !wasAttempted(updateTask, service) || needsRestart(view, service, tasks.filter(isUpToDate));
       const isReplaceable = needsTask && mayReplace(view, service, key);
       (isReplaceable ? this.waiting : this.outdated).add(key);
     }
+  }
+
+  /** Records a slot that has live tasks, of which none is running. */
+  #recordUnavailable(key: SlotKey, live: readonly Task[], updateTask: Task | undefined): void {
+    if (live.length === 0 || live.some(({ Status }) => Status.State === 'running')) return;
+    this.unavailable.add(key);
+    if (!live.some(isAssigned)) this.unassigned.add(key);
+    if (live.length === 1 && updateTask !== undefined && isBlocked(updateTask)) this.unplaced.set(key, updateTask);
+  }
+
+  /** Records a slot that has several live tasks, as during a start-first update. */
+  #recordOverlap(key: SlotKey, live: readonly Task[], updateTask: Task | undefined): void {
+    this.overlapping.add(key);
+    if (live.some(isBlocked)) this.blocked.set(key, 0);
+    if (updateTask === undefined || !this.progress.isTracking(key, updateTask.ID)) this.unmonitored.add(key);
+    this.#changedOverlaps.add(key);
   }
 }
 

@@ -101,6 +101,12 @@ export function volumeReset(
         ...(record.IsExternal && { IsExternal: true }),
       });
   }
+  replaceTasks(view, record, writes, context);
+  return allOf(writes.transactions());
+}
+
+/** Shuts down the tasks that use a volume, and creates their replacements. */
+function replaceTasks(view: View, record: VolumeRecord, writes: RecordWrites, context: WriteContext): void {
   for (const tasks of Map.groupBy(tasksOfRecord(view, record).filter(isLive), slotKeyOf).values()) {
     const newest = newestOf(tasks);
     const service = newest && view.get('service', newest.ServiceID);
@@ -111,5 +117,4 @@ export function volumeReset(
       changes.push(createTask(service, { slotRef: slotRefOf(newest), startDelay }, context));
     writes.add({ preconditions: [specUnchanged(service), ...tasks.map(taskUnchanged)], changes });
   }
-  return allOf(writes.transactions());
 }

@@ -88,6 +88,15 @@ async function* followFile(cursor: FileCursor, notifier: ChangeNotifier): AsyncG
   }
 }
 
+/** Waits until the directory must be listed again. Meanwhile, it yields the new lines of the open file, if there is one. */
+async function* awaitChange(
+  cursor: FileCursor | undefined,
+  notifier: ChangeNotifier | undefined,
+): AsyncGenerator<readonly LogLine[]> {
+  if (cursor !== undefined && notifier !== undefined) yield* followFile(cursor, notifier);
+  else await notifier?.wait();
+}
+
 /** Yields the log's lines up to `end`, in one batch per read. Without `end`, follows the log until the source ends. */
 async function* readLines(
   source: LogSource,
@@ -107,18 +116,16 @@ async function* readLines(
         return yield* readFrom(cursor, end.offset);
       // A file is complete once its successor exists. If the listing shows one, this reads the whole file.
       if (cursor !== undefined) yield* readFrom(cursor);
-      const next = cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
+      const next = fileToOpen(files, cursor, start);
       if (next === undefined && isLast) {
         if (files.length === 0 && hadUnreadFiles(source, cursor, end)) yield GAP;
         return;
       }
       if (next === undefined) {
-        if (cursor !== undefined && notifier !== undefined) yield* followFile(cursor, notifier);
-        else await notifier?.wait();
+        yield* awaitChange(cursor, notifier);
         continue;
       }
-      // The file that contains `end` was deleted, and all remaining files are newer.
-      if (end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end)) return yield GAP;
+      if (isPastEnd(next, end)) return yield GAP;
       const opened = await openCursor(source, next, start);
       // The file was rotated after the listing, so list again.
       if (opened === undefined) continue;
@@ -441,4 +448,13 @@ export async function* readOutput(
 /** Parses an RFC 3339 time or fractional Unix seconds as Unix nanoseconds. Returns `undefined` for invalid input. */
 export function parseTimeNs(text: string): bigint | undefined {
   return parseUnixNanos(text) ?? parseTimestamp(text);
+}
+
+function fileToOpen(files: readonly LogFile[], cursor: FileCursor | undefined, start: LogPosition | undefined) {
+  return cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
+}
+
+/** Whether the file that contains `end` was deleted, so that `next` and all remaining files are newer. */
+function isPastEnd(next: LogFile, end: LogPosition | undefined): boolean {
+  return end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end);
 }

@@ -61,59 +61,70 @@ function tmpfsOptions(requested: readonly string[]): string[] {
 }
 
 function fromMount(mount: Mount): MountRequest {
-  const { Type: type = 'volume', Source: source = '', Target = '', ReadOnly: readOnly = false } = mount;
+  const { Type: type = 'volume', Target = '' } = mount;
   const target = cleanTarget(type, Target);
   switch (type) {
-    case 'bind': {
-      const options = mount.BindOptions ?? {};
-      if (!source.startsWith('/')) rejectMount(type, `invalid mount path: '${source}' mount path must be absolute`);
-      if (options.ReadOnlyForceRecursive && !readOnly) rejectMount(type, 'ReadOnlyForceRecursive requires ReadOnly');
-      return {
-        kind: 'bind',
-        source,
-        target,
-        readOnly,
-        propagation: checkPropagation(type, options.Propagation ?? ''),
-        recursive: options.NonRecursive !== true,
-        createSource: options.CreateMountpoint === true,
-        shallowReadOnly: options.ReadOnlyNonRecursive === true,
-      };
-    }
-    case 'volume': {
-      const options = mount.VolumeOptions ?? {};
-      const driver = options.DriverConfig?.Name ?? '';
-      if (source !== '') checkVolumeName(source);
-      const driverOptions = options.DriverConfig?.Options ?? {};
-      if (driver === '' || driver === 'local') checkDriverOptions(source, driverOptions);
-      if ((options.Subpath ?? '') !== '')
-        throw embeddedError('container-field-unsupported', { field: '--mount volume-subpath' });
-      return {
-        kind: 'volume',
-        ...(source === '' ? {} : { name: source }),
-        target,
-        readOnly,
-        copy: options.NoCopy !== true,
-        labels: options.Labels ?? {},
-        ...(driver !== '' && { driver }),
-        options: driverOptions,
-      };
-    }
-    case 'tmpfs': {
-      const { SizeBytes, Mode, Options = [] } = mount.TmpfsOptions ?? {};
-      return {
-        kind: 'tmpfs',
-        target,
-        options: tmpfsOptions([
-          ...(readOnly ? ['ro'] : []),
-          ...(SizeBytes === undefined || Number(SizeBytes) === 0 ? [] : [`size=${SizeBytes}`]),
-          ...(Mode === undefined || Mode === 0 ? [] : [`mode=${Mode.toString(8)}`]),
-          ...Options.map((pair) => pair.join('=')),
-        ]),
-      };
-    }
+    case 'bind':
+      return fromBindMount(mount, target);
+    case 'volume':
+      return fromVolumeMount(mount, target);
+    case 'tmpfs':
+      return fromTmpfsMount(mount, target);
     default:
       throw embeddedError('container-field-unsupported', { field: `--mount type=${type}` });
   }
+}
+
+function fromBindMount(mount: Mount, target: string): MountRequest {
+  const { Source: source = '', ReadOnly: readOnly = false } = mount;
+  const options = mount.BindOptions ?? {};
+  if (!source.startsWith('/')) rejectMount('bind', `invalid mount path: '${source}' mount path must be absolute`);
+  if (options.ReadOnlyForceRecursive && !readOnly) rejectMount('bind', 'ReadOnlyForceRecursive requires ReadOnly');
+  return {
+    kind: 'bind',
+    source,
+    target,
+    readOnly,
+    propagation: checkPropagation('bind', options.Propagation ?? ''),
+    recursive: options.NonRecursive !== true,
+    createSource: options.CreateMountpoint === true,
+    shallowReadOnly: options.ReadOnlyNonRecursive === true,
+  };
+}
+
+function fromVolumeMount(mount: Mount, target: string): MountRequest {
+  const { Source: source = '', ReadOnly: readOnly = false } = mount;
+  const options = mount.VolumeOptions ?? {};
+  const driver = options.DriverConfig?.Name ?? '';
+  if (source !== '') checkVolumeName(source);
+  const driverOptions = options.DriverConfig?.Options ?? {};
+  if (driver === '' || driver === 'local') checkDriverOptions(source, driverOptions);
+  if ((options.Subpath ?? '') !== '')
+    throw embeddedError('container-field-unsupported', { field: '--mount volume-subpath' });
+  return {
+    kind: 'volume',
+    ...(source === '' ? {} : { name: source }),
+    target,
+    readOnly,
+    copy: options.NoCopy !== true,
+    labels: options.Labels ?? {},
+    ...(driver !== '' && { driver }),
+    options: driverOptions,
+  };
+}
+
+function fromTmpfsMount(mount: Mount, target: string): MountRequest {
+  const { SizeBytes, Mode, Options = [] } = mount.TmpfsOptions ?? {};
+  return {
+    kind: 'tmpfs',
+    target,
+    options: tmpfsOptions([
+      ...(mount.ReadOnly ? ['ro'] : []),
+      ...(SizeBytes === undefined || Number(SizeBytes) === 0 ? [] : [`size=${SizeBytes}`]),
+      ...(Mode === undefined || Mode === 0 ? [] : [`mode=${Mode.toString(8)}`]),
+      ...Options.map((pair) => pair.join('=')),
+    ]),
+  };
 }
 
 /** Parses `source:target[:options]`. A source is a volume name or a host path, which is created if it is missing. */

@@ -26,6 +26,11 @@ function reject(reason: string): never {
   throw embeddedError('container-resources-invalid', { reason });
 }
 
+function checkCpuset(name: 'cpus' | 'mems', list: string): void {
+  if (list !== '' && !/^\d+(-\d+)?(,\d+(-\d+)?)*$/.test(list))
+    reject(`Invalid value ${list} for cpuset ${name}: use a list such as 0-2,4`);
+}
+
 function resolveCpu(config: HostConfig, host: ResourceHost): NonNullable<OciResources['cpu']> {
   const nanoCpus = Number(config.NanoCpus ?? 0);
   const period = Number(config.CpuPeriod ?? 0);
@@ -42,9 +47,8 @@ function resolveCpu(config: HostConfig, host: ResourceHost): NonNullable<OciReso
     reject(`the CPU quota must be at least ${MIN_CPU_QUOTA_US} microseconds, or -1 for no limit`);
   if (shares !== 0 && (shares < MIN_CPU_SHARES || shares > MAX_CPU_SHARES))
     reject(`CPU shares must be between ${MIN_CPU_SHARES} and ${MAX_CPU_SHARES}`);
-  for (const [name, list] of Object.entries({ cpus, mems }))
-    if (list !== '' && !/^\d+(-\d+)?(,\d+(-\d+)?)*$/.test(list))
-      reject(`Invalid value ${list} for cpuset ${name}: use a list such as 0-2,4`);
+  checkCpuset('cpus', cpus);
+  checkCpuset('mems', mems);
   return {
     ...(nanoCpus > 0 && {
       period: CPU_PERIOD_US,
@@ -63,13 +67,11 @@ function allowDevices(text: string): object {
   return { allow: true, ...rule };
 }
 
-/** Converts resource limits to the OCI format. As in Docker, the default swap allowance equals the memory limit. */
-export function resolveResources(config: HostConfig, host: ResourceHost): OciResources {
+function resolveMemory(config: HostConfig, host: ResourceHost): NonNullable<OciResources['memory']> {
   const limit = Number(config.Memory ?? 0);
   const swap = Number(config.MemorySwap ?? 0);
   const swappiness = config.MemorySwappiness === undefined ? -1 : Number(config.MemorySwappiness);
   const reservation = Number(config.MemoryReservation ?? 0);
-  const pids = Number(config.PidsLimit ?? 0);
   if (limit !== 0 && limit < MIN_MEMORY_BYTES) reject('Minimum memory limit allowed is 6MB');
   if (swap > 0 && limit === 0) reject('You should always set the Memory limit when using Memoryswap limit, see usage');
   if (swap > 0 && swap < limit) reject('Minimum memoryswap limit should be larger than memory limit, see usage');
@@ -78,15 +80,21 @@ export function resolveResources(config: HostConfig, host: ResourceHost): OciRes
   if (reservation !== 0 && reservation < MIN_MEMORY_BYTES) reject('Minimum memory reservation allowed is 6MB');
   if (limit > 0 && limit < reservation)
     reject('Minimum memory limit can not be less than memory reservation limit, see usage');
-  if (Number(config.ShmSize ?? 0) < 0) reject('SHM size can not be less than 0');
-  const cpu = resolveCpu(config, host);
-  const memory = {
+  return {
     ...(limit > 0 ? { limit } : {}),
     ...(reservation > 0 ? { reservation } : {}),
     ...(limit > 0 && host.canLimitSwap ? { swap: swap === 0 ? limit * 2 : swap } : {}),
     // cgroup v2 has no per-cgroup swappiness, so the host's setting applies.
     ...(swappiness >= 0 && host.cgroupVersion === 1 ? { swappiness } : {}),
   };
+}
+
+/** Converts resource limits to the OCI format. As in Docker, the default swap allowance equals the memory limit. */
+export function resolveResources(config: HostConfig, host: ResourceHost): OciResources {
+  const memory = resolveMemory(config, host);
+  if (Number(config.ShmSize ?? 0) < 0) reject('SHM size can not be less than 0');
+  const cpu = resolveCpu(config, host);
+  const pids = Number(config.PidsLimit ?? 0);
   return {
     devices: [...deviceRules, ...(config.DeviceCgroupRules ?? []).map(allowDevices)],
     ...(Object.keys(memory).length > 0 ? { memory } : {}),

@@ -75,40 +75,46 @@ export class EventJournal {
 
   /** Yields past events starting at `since`, then live events until `until` is reached or the signal aborts. */
   async *follow(options: FollowOptions): AsyncGenerator<ApiEvent> {
-    const { matches, since, until, cursor, signal } = options;
+    const { since, cursor, signal } = options;
     const reader: Reader = { cursor, queue: [], wake: () => undefined, isOverrun: false };
     if (since !== undefined)
       reader.queue.push(...this.#history.filter((event) => isQueued(reader, event) && BigInt(event.timeNano) >= since));
-    const untilMs = until === undefined ? undefined : Number(until / 1_000_000n);
-    const isTooLate = (event: ApiEvent) => until !== undefined && BigInt(event.timeNano) > until;
     const onAbort = () => reader.wake();
     signal.addEventListener('abort', onAbort);
     this.#readers.add(reader);
     const unsubscribe = cursor && this.changes.onChange(() => reader.wake());
-    let isLast = false;
     try {
-      while (!signal.aborted) {
-        for (let event = reader.queue.shift(); event !== undefined; event = reader.queue.shift()) {
-          if (!isTooLate(event) && matches(event)) yield event;
-        }
-        if (reader.isOverrun) throw baseError('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
-        if (this.#readPage(reader, since)) {
-          await nextTurn();
-          // A busy cluster always has another page, so the stream ends at the first one that is too late.
-          const [first] = reader.queue;
-          if (first === undefined || !isTooLate(first)) continue;
-        }
-        if (isLast) return;
-        isLast = untilMs !== undefined && wallTime(this.#clock) >= untilMs;
-        // Writes acknowledged by another manager may not have been applied here yet. Without a leader the barrier
-        // fails, and only engine events are available.
-        if (isLast) await Promise.allSettled([this.#swarm.manager()?.readBarrier(signal)]);
-        else if (reader.queue.length === 0 && !signal.aborted) await this.#waitForEvents(reader, untilMs);
-      }
+      yield* this.#read(reader, options);
     } finally {
       this.#readers.delete(reader);
       signal.removeEventListener('abort', onAbort);
       unsubscribe?.();
+    }
+  }
+
+  /** Yields the events of a registered reader, and refills its queue whenever it is empty. */
+  async *#read(reader: Reader, { matches, since, until, signal }: FollowOptions): AsyncGenerator<ApiEvent> {
+    const untilMs = until === undefined ? undefined : Number(until / 1_000_000n);
+    const isTooLate = (event: ApiEvent) => until !== undefined && BigInt(event.timeNano) > until;
+    const isSelected = (event: ApiEvent) => !isTooLate(event) && matches(event);
+    let isLast = false;
+    while (!signal.aborted) {
+      for (let event = reader.queue.shift(); event !== undefined; event = reader.queue.shift()) {
+        if (isSelected(event)) yield event;
+      }
+      if (reader.isOverrun) throw baseError('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
+      if (this.#readPage(reader, since)) {
+        await nextTurn();
+        // A busy cluster always has another page, so the stream ends at the first one that is too late.
+        const [first] = reader.queue;
+        if (first === undefined || !isTooLate(first)) continue;
+      }
+      if (isLast) return;
+      isLast = untilMs !== undefined && wallTime(this.#clock) >= untilMs;
+      // Writes acknowledged by another manager may not have been applied here yet. Without a leader the barrier
+      // fails, and only engine events are available.
+      if (isLast) await Promise.allSettled([this.#swarm.manager()?.readBarrier(signal)]);
+      else if (reader.queue.length === 0 && !signal.aborted) await this.#waitForEvents(reader, untilMs);
     }
   }
 

@@ -151,6 +151,11 @@ export class FileTree {
       directory = parent;
     };
     let links = 0;
+    const followLink = (target: string): void => {
+      if (++links > MAX_LINKS) throw embeddedError('container-path-loops', { path: displayName(path) });
+      while (target.startsWith('/') && ancestors.length > 0) leave();
+      remaining.push(...splitPath(target).reverse());
+    };
     try {
       for (;;) {
         const name = remaining.pop() ?? '.';
@@ -162,9 +167,7 @@ export class FileTree {
         const isLast = remaining.length === 0;
         const target = this.#attached.has(directory.childPath(name)) ? undefined : this.readLink(directory, name);
         if (target !== undefined && (followLast || !isLast)) {
-          if (++links > MAX_LINKS) throw embeddedError('container-path-loops', { path: displayName(path) });
-          while (target.startsWith('/') && ancestors.length > 0) leave();
-          remaining.push(...splitPath(target).reverse());
+          followLink(target);
         } else if (isLast) {
           const parent = directory;
           location = {
