@@ -37,7 +37,7 @@ export function takeBaseline(
     ({ name, live, desired }) =>
       kept?.has(name) || [desired, recorded.get(name)].every((version) => version && matches(live, version)),
   );
-  // A deployment that changes nothing has only two results to report: whether the site responds, and whether its updates finish.
+  // If a deployment changes nothing, it can only report whether the routes respond and whether earlier updates finish.
   const isOnlyCheck = origin === 'deploy' && unchanged.length === changes.length;
   for (const { name, live, startsTasks } of unchanged) {
     if (live === undefined || (isJob(live.Spec) && startsTasks)) continue;
@@ -69,8 +69,8 @@ export function unrelatedFault(
 }
 
 /**
- * Returns the fault of a service with an availability budget, if a rollback has nothing left to undo. The member that has blocked
- * the update is usually still unavailable, and must not block the stack too.
+ * Returns the fault that a rollback tolerates in a service with `ruche.max-unavailable`, once it has nothing left to
+ * undo. The replica that has blocked the update is usually still unavailable, and must not block the stack too.
  *
  * @param since The store time at which the failed deployment wrote the service.
  */

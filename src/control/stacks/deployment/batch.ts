@@ -7,7 +7,7 @@ import { unchanged } from '../../runtime/writes.ts';
 /** A batch takes no further write after this many changes. The last write can add about a hundred more. */
 const FULL_AT_CHANGES = 40;
 
-/** The same for the size of its objects, which is estimated from their JSON form. */
+/** A batch is also full when its objects have about this many characters as JSON. */
 const FULL_AT_CHARACTERS = 200_000;
 
 /**

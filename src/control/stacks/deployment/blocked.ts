@@ -1,4 +1,8 @@
-/** An update can wait for its availability budget for as long as a node is down. That must not hold up other releases of the stack. */
+/**
+ * The label `ruche.max-unavailable` gives a service an availability budget, and its update waits while too many
+ * replicas are unavailable. That can last for as long as a node is down, so it must not hold up other releases of the
+ * stack.
+ */
 import { formatList, type Instant } from '../../../base/index.ts';
 import type { RevisionRecord, ServiceProgress, StoredStack } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -50,7 +54,7 @@ export function endBlockedDeployment(
 export function blockedUpdateWarnings(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
   const hasOtherChanges = changes.filter(({ action }) => action !== 'none').length > 1;
   return changes.flatMap(({ name, live, startsTasks }) => {
-    // A change during an update may only withdraw it.
+    // If an update is already in progress, the change may merely revert it, which need not wait for the node.
     if (live === undefined || !startsTasks || isRolling(live)) return [];
     const absent = AvailabilityBudget.of(view, live)?.members.find(({ state }) => state === 'absent');
     if (absent === undefined) return [];

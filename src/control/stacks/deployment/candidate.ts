@@ -53,7 +53,10 @@ export interface Candidate {
   readonly warnings: readonly string[];
   /** Why it cannot be deployed. It tells about data on the nodes, so it is shown only after the authorization. */
   readonly conflict?: string | undefined;
-  /** The IDs of the secrets and configs whose content comes from a rotation, although the request has another one. */
+  /**
+   * The IDs of the secrets and configs that keep the content to which a user has rotated them, although the request
+   * still has the earlier content.
+   */
   readonly overriddenFiles: ReadonlySet<string>;
 }
 
@@ -146,7 +149,8 @@ export function candidateOfRevision(
   for (const payload of Payloads) resolver.keepPayload(payload, number);
   const networkNames = new Map(Networks.map(({ ID, Name }) => [ID, Name]));
   const liveServices = servicesOfStack(view, stack.Spec.Name);
-  // If the image of such a revision had a `VOLUME` below a mount, it would have been named. So that mount has the files.
+  // A revision that has named its anonymous volumes already lists every volume that it needs below another mount.
+  // Keeping a further one from the live service would hide the files of that mount.
   const keepsNested = !hasNamedItsVolumes(stack, number);
   const copies = Services.map((service) =>
     about(`service ${service.Spec.Name}`, (): RevisionService => {
@@ -376,14 +380,20 @@ function keepResolvedImage(spec: ServiceSpec, live: ServiceSpec, known: ImagePin
   return haveSameContainers(kept, live) ? kept : spec;
 }
 
-/** Unless the caller has resolved the tag, a service keeps its image while its reference is the same. */
+/**
+ * Chooses the exact image that a service's tag stands for. Unless the caller has resolved the tag, a service keeps its
+ * image while its reference is the same.
+ */
 function choosePin(spec: ServiceSpec, known: ImagePin | undefined, live: Service | undefined): ImagePin | undefined {
   const reference = imageReferenceOf(spec);
   if (!isMutableReference(reference)) return undefined;
   return known ?? (reference === imageReferenceOf(live?.Spec) ? pinOf(live?.Internal.Image) : undefined);
 }
 
-/** The credentials of a service may be someone else's, so they must not go to another registry. */
+/**
+ * Returns the registry credentials of a live service if `spec` uses the same registry. They may belong to another user,
+ * so they must not be sent to any other registry.
+ */
 export function reusableCredentials(live: Service, spec: ServiceSpec) {
   return registryOf(live.Spec) === registryOf(spec) ? live.Internal.Credentials : undefined;
 }

@@ -103,7 +103,10 @@ export function matches(live: Service | undefined, desired: RevisionService): bo
   return live !== undefined && isEquivalentSpec(live.Spec, specFor(live, desired)) && hasPin(live, desired);
 }
 
-/** Like `matches`, but a service with a canary may have been scaled, because its deployment can wait for hours. */
+/**
+ * Like `matches`, but ignores the replica count of a service with a canary. Its deployment can wait for hours for a
+ * promotion, and the service may be scaled meanwhile.
+ */
 export function matchesDuringDeployment(live: Service | undefined, desired: RevisionService): boolean {
   const Mode = live?.Spec.Mode;
   if (Mode === undefined || canarySize(desired.Spec) === undefined) return matches(live, desired);
@@ -122,7 +125,10 @@ export function specFor(live: Service, { Spec }: RevisionService, increment = 0)
   return withAutoscaledReplicas(spec, desiredReplicas(live.Spec));
 }
 
-/** A revision without a pin accepts whichever image the tag is resolved to. */
+/**
+ * Reports whether a service runs the exact image that a revision has pinned. A revision without a pin accepts any
+ * image.
+ */
 export function hasPin(live: Service, { Pin }: RevisionService): boolean {
   const livePin = pinOf(live.Internal.Image);
   return Pin === undefined || (livePin !== undefined && pinDigest(livePin) === pinDigest(Pin));

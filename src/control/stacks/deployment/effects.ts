@@ -100,7 +100,10 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
   return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, sites))];
 }
 
-/** A service may have fewer replicas than there are copies of its data, including the copies that it takes over. */
+/**
+ * Warns if a service will have fewer replicas than there are copies of its data, including copies that it takes over
+ * from other services.
+ */
 function scaledDownData(
   change: ServiceChange,
   changes: readonly ServiceChange[],
@@ -126,13 +129,16 @@ function scaledDownData(
 /**
  * Describes the data that stays mounted, but is hidden or gets a second writer.
  *
- * @param view The store after the preparations, which has the records of adopted volumes.
+ * @param view The store with the records that the deployment creates for existing volumes.
  */
 export function dataAtRisk(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
   return changes.flatMap((change) => [...hiddenData(view, change), ...secondWriters(view, stack, change)]);
 }
 
-/** A new version of an image can declare a `VOLUME` at a path that has been part of another volume. */
+/**
+ * Warns of files that a new mount will hide. A new image can declare a `VOLUME` at a path that has been part of another
+ * volume.
+ */
 function hiddenData(view: View, change: ServiceChange): string[] {
   const { name, live, desired } = change;
   return implicitMounts(desired?.Spec).flatMap((mount) => {
@@ -146,7 +152,10 @@ function hiddenData(view: View, change: ServiceChange): string[] {
   });
 }
 
-/** A project that is deployed under a second name would start its database in the directory of the running one. */
+/**
+ * Warns of data that a service of another stack already writes to. For example, a project that is deployed under a
+ * second name would start its database in the directory of the running one.
+ */
 function secondWriters(view: View, stack: string, change: ServiceChange): string[] {
   const gained = gainedVolumes(change);
   if (gained.size === 0) return [];
@@ -158,7 +167,7 @@ function secondWriters(view: View, stack: string, change: ServiceChange): string
   );
   if (shared.length === 0) return [];
   const data = describeVolumes([...new Set(shared.map(({ Name }) => Name))]) + onNodes(shared);
-  // The user may not be allowed to see that service.
+  // The warning does not name the other service, because the user may not be allowed to see it.
   return [
     `${change.name}: a service with the same image outside this stack uses the ${data}, and two writers can corrupt a database; if you have renamed the project, remove the old stack first`,
   ];
@@ -184,7 +193,9 @@ function sourceOf(mount: Mount): string {
   return Source ? `the volume ${Source}` : 'an anonymous volume';
 }
 
-/** Another service gets another volume from the same template. */
+/**
+ * Reports whether a volume's name is a template such as `{{.Service.Name}}`, which gives each service its own volume.
+ */
 function isNamedAfterService({ Source = '' }: Mount): boolean {
   return /\{\{[^{}]*\.Service\./.test(Source);
 }

@@ -40,7 +40,10 @@ import type { Candidate } from './candidate.ts';
 import type { ServiceChange } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 
-/** The checks of a plan cover this many replicas of a service. The scheduler protects the others. */
+/**
+ * A plan checks the data of this many replicas of a service. The scheduler still checks each replica when it places its
+ * task.
+ */
 const MAX_CHECKED_SLOTS = 100;
 
 /** A volume that a node has reported. */
@@ -77,7 +80,8 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
   const usesOf = (Spec: ServiceSpec) => checkedSlots(Spec).flatMap((slot) => replicaUses({ Spec }, slot, undefined));
   return specs.filter(hasFixedNames).flatMap((spec) => {
     const live = liveServices.get(nameOfSpec(spec));
-    // The data of a running service is adopted where it is, once the service has the label that requires it.
+    // A service that has run needs no lookup. Its data gets records on the nodes of its tasks, once the service has
+    // `ruche.volume.affinity=require`.
     const hasHistory = live !== undefined && [...view.tasksOfService(live.ID)].some(hasRun);
     const deployed = hasHistory ? usesOf({ ...live.Spec, Labels: spec.Labels ?? {} }) : [];
     return [...Map.groupBy(usesOf(spec), ({ name }) => name).values()].flatMap(([use, ...others]) => {
@@ -91,7 +95,7 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
   });
 }
 
-/** Adds the records of the volumes that the nodes already have to the preparations of a candidate. */
+/** Adds records for the volumes that the nodes already have to the writes that commit before a proposed revision. */
 export function withExistingVolumes(
   candidate: Candidate,
   inventory: VolumeInventory,
@@ -148,7 +152,7 @@ function describeUncheckedNodes(
   copies: readonly FoundVolume[],
   { unreachable }: VolumeInventory,
 ): string[] {
-  // A missing external volume is an error.
+  // A volume without a stack is external. If it is missing, the deployment fails, so it needs no warning.
   if (use.stack === undefined || copies.some(({ IsEmpty }) => !IsEmpty)) return [];
   const candidates = unreachable.filter((hostname) =>
     view.byName('node', hostname).some(({ ID }) => isUsableCopy(view, spec, { NodeID: ID, Name: use.name })),
@@ -179,7 +183,7 @@ function adoptCopy(view: View, use: VolumeUse, copy: FoundVolume, context: Write
   const node = view.get('node', copy.NodeID);
   if (node === undefined) return [];
   const writes = new RecordWrites(view, context);
-  // A stack does not come to own a volume by naming it.
+  // An existing volume belongs to this stack only if the node says so. Mounting it does not transfer its ownership.
   const names = namedAfter({
     name: use.name,
     stack: copy.Stack === use.stack || isHostPath(use.name) ? use.stack : undefined,

@@ -7,12 +7,12 @@ import { describeResolutionFailure } from '../../services/images/index.ts';
 import { latestRecord } from './find.ts';
 import { withDeployment } from './progress.ts';
 
-/** The limits keep the stack small, because a rollback writes it at every step. */
+/** The log is stored in the stack object, which a rollback rewrites at every step, so these limits keep it small. */
 export const FAILURE_LOG_LINES = 20;
 const MAX_LINE_CHARACTERS = 400;
 
 const READ_TIMEOUT_MS = 4_000;
-/** How long a deployment keeps the failed task for the job, in milliseconds. */
+/** How long a rollback keeps the failed task so that its log can be read, in milliseconds. */
 const MAX_WAIT_MS = 5_000;
 const MAX_CONCURRENT_READS = 8;
 
@@ -59,7 +59,10 @@ export function failureLogJob(read: LogTailReader): LeaderJob<Task, readonly str
   };
 }
 
-/** A container wrote the line. Its colors are dropped, and it must not control the terminal of whoever reads it. */
+/**
+ * Makes a line of a container's output safe to store. It drops colors, and the line cannot control the reader's
+ * terminal.
+ */
 export function storedLogLine(line: string): string {
   const plain = line.replaceAll(/\p{Cc}\[[\d;]*m/gu, '').trimEnd();
   const short = plain.length > MAX_LINE_CHARACTERS ? `${plain.slice(0, MAX_LINE_CHARACTERS)}...` : plain;

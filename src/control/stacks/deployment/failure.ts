@@ -49,7 +49,7 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
   const Rollback = changes.map((change) => {
-    // Writing a job ends its run, which must not continue beside the old services.
+    // Updating a job's service stops its tasks, which must not continue beside the services of the older revision.
     const endsRun = change.action === 'none' && jobs.includes(change);
     return initialProgress(endsRun ? { ...change, action: 'update' } : change, started.get(change.name)?.FailingBefore);
   });

@@ -35,7 +35,10 @@ export function withLatestRecord(stack: StoredStack, fields: Partial<RevisionRec
   return { ...stack, History: stack.History.with(-1, { ...latestRecord(stack), ...fields }) };
 }
 
-/** Returns the content of a revision that is in the stack's history, with the secrets and configs that rotations have put there. */
+/**
+ * Returns the content of a revision in the stack's history. Secrets and configs that have been rotated since are
+ * replaced with their new versions.
+ */
 export function contentOf(view: View, stack: StoredStack, number: number): RevisionContent {
   const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number));
   assert(revision !== undefined, 'a kept revision has its content', { id: stack.ID, number });

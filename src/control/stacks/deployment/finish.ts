@@ -77,7 +77,10 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   return isForgotten ? undefined : { ...rest, History: ended.History.slice(-1) };
 }
 
-/** The user has deleted the volumes. One that a service of another stack still claims keeps its record, so that the loss is reported. */
+/**
+ * Removes the records of a stack's volumes after the user has deleted them. A volume that a service of another stack
+ * still uses keeps its record, so that the loss is reported.
+ */
 function forgetVolumes(view: View, stack: StoredStack, batch: Batch): void {
   for (const record of view.find('volumeRecord', 'stack', stack.Spec.Name)) {
     const wasDeleted = !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0;
@@ -108,7 +111,10 @@ function removeNetworks(
       removeUnlessUsed(batch, () => unusedNetworkRemoval(batch.view, network, now));
 }
 
-/** Like `docker stack rm`, a removal covers everything with the stack's label, but it spares what was declared external. */
+/**
+ * Removes the secrets and configs that no kept revision needs. Like `docker stack rm`, the removal of a stack covers
+ * everything with its label, but it spares what was declared external.
+ */
 function removePayloads(stack: StoredStack, kept: readonly RevisionContent[], isRemoved: boolean, batch: Batch): void {
   const listed = kept.flatMap(({ Payloads }) => Payloads);
   const spared = new Set(listed.filter(({ External }) => External || !isRemoved).map(({ ID }) => ID));
@@ -118,7 +124,9 @@ function removePayloads(stack: StoredStack, kept: readonly RevisionContent[], is
         removeUnlessUsed(batch, () => payloadRemoval(batch.view, kind, payload));
 }
 
-/** An object that a service or a container outside the revision still uses stays. A later cleanup tries again. */
+/**
+ * Adds a removal to the batch, unless a service or a container still uses the object. A later cleanup then tries again.
+ */
 function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
   if (batch.isFull) return;
   try {

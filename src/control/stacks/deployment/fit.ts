@@ -89,7 +89,10 @@ export function* predictFit(
   return { unplaced, stopsFirst, sites, lostData: describeLostData(prediction, services) };
 }
 
-/** The write is that of a rollback, which does not stop at a canary. */
+/**
+ * Returns the write of a service for the forecast. It poses as a rollback, so that the update replaces all replicas
+ * instead of stopping at a canary.
+ */
 function write(desired: RevisionService, restarts: boolean, routeOwners: RouteOwners | undefined): Write {
   return (view, context) => {
     const [live] = view.byName('service', nameOfSpec(desired.Spec));
@@ -104,7 +107,10 @@ function removal(name: string): Write {
   };
 }
 
-/** A forecast runs no jobs. One replica stands for a replicated job, because its tasks can run one after another. */
+/**
+ * Converts a job to a service, because the forecast does not simulate jobs. One replica stands for a replicated job,
+ * whose tasks can run one after another.
+ */
 function asService(job: ServiceSpec): ServiceSpec {
   return { ...job, Mode: job.Mode?.GlobalJob ? { Global: {} } : { Replicated: { Replicas: 1 } } };
 }

@@ -25,7 +25,7 @@ import { hasStopped } from './write-service.ts';
 export type Prerequisite = { readonly entry: ServiceProgress } & (
   | { readonly kind: 'remove'; readonly live: Service }
   | { readonly kind: 'release-ports'; readonly desired: RevisionService }
-  /** The service gets its new spec before its turn. */
+  /** The service gets its new spec without waiting for its dependencies, so that it gives up a volume. */
   | { readonly kind: 'hand-over' }
 );
 
@@ -38,13 +38,15 @@ export interface Wait {
   readonly prerequisites?: readonly Prerequisite[];
 }
 
-/** Returns `undefined` if it is open. It changes nothing. */
+/** Returns why a service must wait, or `undefined` if the gate is open. A gate changes nothing. */
 type Gate = (state: RolloutState, entry: ServiceProgress) => Wait | undefined;
 
-/** These decide whose turn it is. An unchanged service passes them too, which makes dependencies transitive. */
+/**
+ * The gates that put the services in order. An unchanged service passes them too, which makes dependencies transitive.
+ */
 const orderGates: readonly Gate[] = [dependenciesReady, routesTakenOver];
 
-/** These decide whether the write is safe. Those that stop something come last, so that the outage is short. */
+/** The gates that decide whether a write is safe. Those that stop a service come last, so that its outage is short. */
 const writeGates: readonly Gate[] = [peersReachable, failureLogRead, volumesReleased, oldModeStopped, portsReleased];
 
 /** Yields the reason of each gate that is closed for a waiting service, in the order in which they must open. */
@@ -58,7 +60,10 @@ export function* closedGates(state: RolloutState, entry: ServiceProgress): Gener
   }
 }
 
-/** A service can roll itself back at any time, so the comparison at the start of a rollback may be outdated. */
+/**
+ * Reports whether a service must still be written. A service with the failure action `rollback` can revert its own spec
+ * at any time, so the action that was planned at the start of a stack's rollback may be outdated.
+ */
 export function needsWrite(state: RolloutState, { Name, Action }: ServiceProgress): boolean {
   return Action !== 'none' || !matches(state.live.get(Name), desiredOf(state, Name));
 }
@@ -89,12 +94,16 @@ function isAwaited(state: RolloutState, { Service: name, Condition }: ServiceDep
   if (readiness !== undefined && meetsCondition(readiness, Condition)) return false;
   if (entry === undefined || !state.tolerated.has(name)) return true;
   const live = state.live.get(name);
-  // The members of a blocked update keep working, although none of them counts as ready.
+  // If an update waits because of `ruche.max-unavailable`, the old replicas keep serving, although they do not count as
+  // ready.
   if (live !== undefined && updateObstacle(live) !== undefined) return false;
   return readiness?.ready === 0 && state.kind === 'release' && mayRecover(state, entry);
 }
 
-/** Lets a service start although it depends on the one that waits to give it its routes. */
+/**
+ * Returns the readiness of a dependency that has not been written yet, but already runs the right containers. It may be
+ * waiting for its dependent to take over its routes, and each would otherwise wait for the other.
+ */
 function readinessBeforeWrite(state: RolloutState, Name: string): Readiness | undefined {
   const live = state.live.get(Name);
   if (live === undefined || !state.routeOrder.isUpToDate(Name)) return undefined;
@@ -118,15 +127,18 @@ function peersReachable({ disconnections }: RolloutState, { RemovedID }: Service
 }
 
 /**
- * Restoring the failed service can delete the task whose log is being read. A service with local volumes does not wait,
- * because its new image could reach the data in the meantime.
+ * The log of the failed task has been saved for the error report, because rolling its service back can delete that
+ * task. A service with local volumes does not wait, because its new image could reach the data in the meantime.
  */
 function failureLogRead({ stack, live, now }: RolloutState, { Name }: ServiceProgress): Wait | undefined {
   const isBeingRead = latestRecord(stack).Failure?.Service === Name && awaitsFailureLog(stack, now);
   return isBeingRead && writtenVolumes(live.get(Name)?.Spec).size === 0 ? {} : undefined;
 }
 
-/** The services whose volumes this one takes over are gone or have their new spec. The scheduler then orders the tasks. */
+/**
+ * The services whose volumes this one takes over are gone or have their new spec. The scheduler then keeps the new
+ * tasks pending until the old writers have stopped.
+ */
 function volumesReleased(state: RolloutState, successor: ServiceProgress): Wait | undefined {
   const changeOf = (entry: ServiceProgress) => {
     const { Name: name } = entry;
@@ -177,7 +189,10 @@ function portsReleased(state: RolloutState, { Name }: ServiceProgress): Wait | u
   return undefined;
 }
 
-/** Returns `undefined` if the spec has no port to give up, because the allocator has chosen it. */
+/**
+ * Returns the write that makes a service give up the ports that the revision needs. There is none if its spec does not
+ * name the port, because the port was assigned automatically.
+ */
 function portRelease(state: RolloutState, entry: ServiceProgress, live: Service): Prerequisite | undefined {
   const servesRoutes = routeAddresses(servedRoutes(live)).length > 0;
   if (state.kind === 'automatic-rollback' && !servesRoutes) return { kind: 'remove', entry, live };

@@ -114,7 +114,7 @@ class Namer {
       Origin === undefined || mounted.some((volume) => volume.Name === Name) ? [] : { Name, ...Origin },
     );
     const declared = new Set(services.flatMap(({ Spec }) => mountsOf(Spec).map(({ Source }) => Source)));
-    // A file can take a volume over by naming it.
+    // A volume is no longer implicit once the Compose file declares it by name.
     this.#known = [...mounted, ...recorded].filter(({ Name }) => !declared.has(Name));
     this.#takenNames = new Set([...declared, ...this.#known.map(({ Name }) => Name)]);
   }
@@ -132,7 +132,10 @@ class Namer {
     return withImplicitMounts(spec, mounts);
   }
 
-  /** An anonymous volume that has not been named yet is deleted with its container, if the file now mounts something else at its path. */
+  /**
+   * Checks the paths at which the Compose file now mounts something in place of an anonymous volume. That volume would
+   * be deleted with its container.
+   */
   #checkCoveredPaths(spec: ServiceSpec): void {
     const name = nameOfSpec(spec);
     const live = this.#live.get(name)?.Spec;
@@ -156,7 +159,7 @@ class Namer {
     const inherited = unused.find((volume) => this.#heirOf(volume, unused) === name);
     const doubtful = unused.filter((volume) => this.#heirOf(volume, unused) === undefined).map(({ Name }) => Name);
     if (inherited !== undefined || doubtful.length === 0) return inherited?.Name;
-    // A confirmation is not enough, because a script confirms everything.
+    // This is an error instead of a question, because a script with `--yes` confirms every question.
     const reason = `${name}: ${path} would start empty, although a removed service has left data for that path in ${describeVolumes([...new Set(doubtful)])}; to use it, mount a volume with "name: ${doubtful[0]}" there, or to start empty, mount a new named volume`;
     throw controlError('stack-conflict', { reason });
   }
@@ -165,7 +168,10 @@ class Namer {
     return this.#known.find(({ Service, Path }) => Service === service && Path === path)?.Name;
   }
 
-  /** Returns the new service that gets one of the unused volumes at a path, if each is the only one with that repository. */
+  /**
+   * Detects a renamed service. Returns the new service that inherits an unused volume, if they are the only service and
+   * the only volume with that path and image repository.
+   */
   #heirOf({ Name, Path, Repository }: KnownVolume, unused: readonly KnownVolume[]): string | undefined {
     if (unused.some((other) => other.Repository === Repository && other.Name !== Name)) return undefined;
     const successors = [...this.#specs].filter(

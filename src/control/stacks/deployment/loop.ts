@@ -20,8 +20,8 @@ const STEP_INTERVAL_MS = 100;
 const INTERVAL_PER_TASK_MS = 0.1;
 
 /**
- * Creates the loop that advances deployments. It keeps nothing that a
- * new leader would need. It runs outside the service pipeline, because the loops there expect stored services.
+ * Creates the loop that advances deployments. All progress is in the store, so a new leader can continue them. It runs
+ * apart from the loops that create and update tasks, because those expect a service to be committed before they see it.
  */
 export function stackLoop(): Loop {
   const stacks = new Worklist<string>('stack');

@@ -1,4 +1,4 @@
-/** Judges the services of a deployment that have passed their gates. */
+/** Decides whether each service that a deployment has started is done, has failed or is still rolling out. */
 import type { RevisionService, Service, ServiceProgress } from '../../../model/index.ts';
 import { describeFailedUpdate } from '../../services/update/index.ts';
 import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './baseline.ts';
@@ -47,7 +47,8 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
 
 function resultOf({ stack, kind, now }: RolloutState, { state, ready, desired }: Readiness) {
   const { MonitorUntil = Number.POSITIVE_INFINITY } = stack.Deployment;
-  // The service was ready before another one was removed, so the whole deadline would only prolong its outage.
+  // The service was ready until the release removed another one. Waiting for the full deadline would only prolong its
+  // outage.
   const isBrokenByRemoval = kind === 'release' && ready === 0 && desired > 0 && now >= MonitorUntil + RECOVERY_WAIT_MS;
   if (state === 'failed' || isBrokenByRemoval) return 'failed';
   return state === 'settled' ? 'done' : undefined;
@@ -90,7 +91,10 @@ export function wasChangedByOthers(state: RolloutState, entry: ServiceProgress):
   return State === 'waiting' ? live?.Version.Index !== Version : !hasWrittenSpec(state, Name);
 }
 
-/** A rollback of the service or of the stack can change only the replica count, so it needs the exact comparison. */
+/**
+ * Reports whether a service has the spec that the deployment gives it. Scaling during a canary is normally ignored. A
+ * rollback needs the exact comparison, because the replica count may be all that it changes.
+ */
 function hasWrittenSpec(state: RolloutState, name: string): boolean {
   const live = state.live.get(name);
   const isExact = state.kind === 'automatic-rollback' || hasRolledBackItself(live);

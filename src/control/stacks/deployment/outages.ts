@@ -41,7 +41,7 @@ export function outageWarnings(view: View, changes: readonly ServiceChange[]): s
   const owners = routeOwners(specs);
   const serving = servingChanges(view, changes);
   const changed = serving.filter(({ action }) => action !== 'none');
-  // The warning about a handover covers the ports too.
+  // A service that is removed early to free its volume has its own outage warning, which covers its ports too.
   const handingOver = new Set(removedFirst(changes).map(({ name }) => name));
   const releases = servingChanges(view, portReleases(changes));
   return [
@@ -109,7 +109,10 @@ function causeOfStop(view: View, change: ServingChange): string | undefined {
   return `a stop-first update stops ${remaining === 1 ? 'its only ready task' : 'all its tasks'} before a new one is ready`;
 }
 
-/** A rollback follows the update order of the old spec, and it also affects the routes that the service has taken over. */
+/**
+ * Warns of the outage that a rollback would cause. It follows the update order of the old spec, and it also affects the
+ * routes that the service has taken over.
+ */
 function rollbackWarnings(view: View, change: ServingChange): string[] {
   const { name, live, desired, startsTasks, readyTasks } = change;
   const { order, parallelism } = updatePolicy(live.Spec);
@@ -126,7 +129,10 @@ function rollbackWarnings(view: View, change: ServingChange): string[] {
   ];
 }
 
-/** Unlike the port of a route, a published port is not checked, so a new task is ready as soon as its process starts. */
+/**
+ * Warns of a start-first update of a service with a published port and no health check. Ruche does not probe such a
+ * port, so a new task gets connections as soon as its process starts.
+ */
 function missingCheckWarnings(view: View, change: ServingChange): string[] {
   const spec = change.desired?.Spec;
   if (spec === undefined || hasCheck(spec) || updatePolicy(spec).order !== 'start-first') return [];
@@ -143,7 +149,10 @@ function droppedRouteWarnings({ name, live }: ServingChange, owners: RouteOwners
   return [`${name}: the stack will no longer serve ${formatList(dropped.map(formatAddress))}`];
 }
 
-/** Without new tasks, there are no old ones that keep serving while a new port or protocol is tried. */
+/**
+ * Warns if a route gets another port or protocol while the tasks stay. No old task then keeps serving if the new target
+ * does not work.
+ */
 function routeTargetWarnings(view: View, { name, live, desired, startsTasks }: ServingChange): string[] {
   if (startsTasks) return [];
   const working = servedRoutes(live).filter((route) => workingTasks(view, live, route).length > 0);
@@ -156,7 +165,10 @@ function routeTargetWarnings(view: View, { name, live, desired, startsTasks }: S
   });
 }
 
-/** The redirect to HTTPS starts before the host name has a certificate, and a certificate ends with its last route. */
+/**
+ * Warns if a host name gains or loses TLS. The redirect to HTTPS starts before it has a certificate, and the
+ * certificate is dropped with its last TLS route.
+ */
 function tlsWarnings(serving: readonly ServingChange[], specs: readonly ServiceSpec[]): string[] {
   const before = tlsByHost(serving.flatMap(({ live }) => servedRoutes(live)));
   const after = tlsByHost(specs.flatMap(({ Labels }) => httpRoutes(Labels)));
@@ -174,7 +186,7 @@ function tlsByHost(routes: readonly HttpRoute[]): ReadonlyMap<string, boolean> {
   return new Map(routes.flatMap(({ Hosts }) => Hosts).map((host) => [host, secure.has(host)]));
 }
 
-/** Unlike a route, a published port has one service and one target at a time. */
+/** Warns of changes that interrupt a published port, which can have only one service and one target at a time. */
 function portWarnings({ name, live, desired }: ServingChange, specs: readonly ServiceSpec[]): string[] {
   const before = live.Spec.EndpointSpec?.Ports ?? [];
   const after = new Map(desired?.Spec.EndpointSpec?.Ports?.map((port) => [portKey(port), port]));
@@ -191,7 +203,10 @@ function portWarnings({ name, live, desired }: ServingChange, specs: readonly Se
   });
 }
 
-/** The name and the VIP of a service leave a network with its spec, while its clients keep their networks until they stop. */
+/**
+ * Warns if a service leaves a network. Its DNS name and its VIP disappear as soon as its spec changes, while the old
+ * tasks of its clients still use that network.
+ */
 function networkWarnings(view: View, { name, live, desired }: ServingChange, all: readonly ServingChange[]): string[] {
   if (desired === undefined) return [];
   const after = networksOf(desired.Spec);
@@ -209,7 +224,10 @@ function networkWarnings(view: View, { name, live, desired }: ServingChange, all
   ];
 }
 
-/** An alias also ends with the spec, before its clients have been replaced. */
+/**
+ * Warns if a service loses a network alias. The alias stops resolving as soon as the spec changes, before the clients
+ * have been replaced.
+ */
 function aliasWarnings(change: ServingChange, all: readonly ServingChange[]): string[] {
   const { name, live, desired } = change;
   const aliasesOf = (spec: ServiceSpec) => new Set(taskNetworks(spec).flatMap(({ Aliases = [] }) => Aliases));

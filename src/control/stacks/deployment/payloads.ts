@@ -1,3 +1,8 @@
+/**
+ * Secrets and configs, together called payloads, are immutable. A stack therefore creates a new version of one for each
+ * new content.
+ */
+
 import { type ConfigSpec, equalCanonical, type PayloadKind, payloadOf } from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';

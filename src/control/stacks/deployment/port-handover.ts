@@ -1,4 +1,7 @@
-/** A renamed service needs the published ports of its old self, which must keep running to serve its routes. */
+/**
+ * A rename creates a new service and removes the old one. The new service needs the published ports first, while the
+ * old one must keep running to serve its HTTP routes. The old service is therefore updated to give up only its ports.
+ */
 import {
   fixedPorts,
   type PortConfig,

@@ -13,7 +13,10 @@ import type { Readiness } from './readiness.ts';
 /** How long a deployment may make no progress unless the user says otherwise. Kubernetes has the same default. */
 export const DEFAULT_TIMEOUT_MS = 600_000;
 
-/** A message can quote a container, and the stack has one for each service. */
+/**
+ * Limits the size of the stack object, which stores a message for each service. A message can quote a container's
+ * output.
+ */
 const MAX_MESSAGE_CHARACTERS = 400;
 
 export function initialProgress(
@@ -66,7 +69,10 @@ export function withState(
   };
 }
 
-/** Restarts the deadline after progress or a suspension, and stops it during a suspension. */
+/**
+ * Updates the time from which the deployment's deadline counts. Progress restarts it. It does not run during a
+ * suspension, such as the wait for a user to promote a canary.
+ */
 export function withProgressTime(
   deployment: Deployment,
   { hasProgressed, isSuspended }: { readonly hasProgressed: boolean; readonly isSuspended: boolean },

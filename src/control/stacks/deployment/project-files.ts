@@ -1,4 +1,8 @@
-/** Each task that starts brings the project's files in its volumes to the version of its spec, so the services that share one must agree. */
+/**
+ * A writable bind mount of a project directory becomes a volume. Before a task starts, its node updates the project's
+ * files in that volume to the version in the task's spec. Services that share the volume must therefore have the same
+ * version.
+ */
 import {
   type ProjectDirectory,
   projectDirectories,

@@ -59,7 +59,7 @@ export function assessService(view: View, service: Service, now: Instant): Readi
 export function observeService(view: View, service: Service, observation: Observation): Readiness {
   const { replicas, desired, scanned } = replicasOf(view, service, observation);
   const { Canary } = service.Internal;
-  // The stable replicas beside a canary say nothing about the new version, whether they run or fail.
+  // During a canary, the replicas with the old version say nothing about the new one, whether they run or fail.
   const updated =
     Canary === undefined ? replicas : replicas.filter(({ task }) => Canary.Slots.includes(task?.Slot ?? 0));
   const ready = Math.min(desired, countAt(updated, isJob(service.Spec) ? 'settled' : 'ready'));
@@ -78,7 +78,10 @@ export function observeService(view: View, service: Service, observation: Observ
   return { ...counts, ...commonStage(view, service, replicas, desired) };
 }
 
-/** Describes an update that does not replace all replicas for now, because of its budget or its canary. */
+/**
+ * Describes an update that is waiting, either because too many replicas are unavailable or for the promotion of its
+ * canary.
+ */
 function describeUpdatePause(
   view: View,
   service: Service,

@@ -138,7 +138,9 @@ function checkMembers(
   }
 }
 
-/** Validation requires IDs. The real ones are known only when the request meets the store. */
+/**
+ * Fills in names as placeholder IDs, because validation requires IDs. The real ones are looked up in the store later.
+ */
 function withNamesAsIds(spec: ServiceSpec): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec;
   if (container === undefined) return spec;

@@ -32,7 +32,7 @@ export interface RolloutState {
   /** Why new tasks cannot reach an unchanged service. The release neither writes a service nor succeeds meanwhile. */
   readonly disconnections: ReadonlyMap<string, string>;
   readonly entries: ReadonlyMap<string, ServiceProgress>;
-  /** A service that still waits at a gate has none. */
+  /** It has no entry for a service that the deployment has not started yet. */
   readonly readiness: ReadonlyMap<string, Readiness>;
   /** The services that are not ready through no fault of the release. */
   readonly tolerated: ReadonlySet<string>;
@@ -40,7 +40,7 @@ export interface RolloutState {
   readonly handingOver: ReadonlySet<string>;
 }
 
-/** Only the step itself records what it finds and does. */
+/** The state as the running step holds it. The functions that only decide get the read-only form. */
 export interface MutableRolloutState extends RolloutState {
   readonly entries: Map<string, ServiceProgress>;
   readonly readiness: Map<string, Readiness>;

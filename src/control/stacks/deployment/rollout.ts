@@ -82,7 +82,8 @@ export class RolloutStep {
     for (const name of state.handingOver) {
       const { size } = state.handingOver;
       this.#advance(name);
-      // It takes volumes too, as in an exchange. Their users have now joined the handover, which opens its gate.
+      // This service gives up a volume and also takes one, as when two services exchange theirs. The first call has
+      // added the other service to `handingOver`, so this one no longer has to wait for it.
       if (state.handingOver.size > size) this.#advance(name);
     }
     if (this.#conflicts.size > 0) this.#resolveConflicts();
@@ -138,7 +139,7 @@ export class RolloutStep {
         this.#remove(entry, prerequisite.live);
         break;
       case 'release-ports':
-        // Like a rollback, this write has no canary.
+        // The service only gives up ports, so it is written as in a rollback, which skips the canary.
         this.#write(entry, prerequisite.desired, true);
         break;
       case 'hand-over':

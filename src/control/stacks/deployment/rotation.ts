@@ -1,3 +1,8 @@
+/**
+ * A rotation gives a secret or config new content without a deployment. It creates a new version, and updates the
+ * services that use an older one.
+ */
+
 import { assert, compareText } from '../../../base/index.ts';
 import {
   type Author,
@@ -234,7 +239,8 @@ function rotatedService(view: View, service: Service, spec: ServiceSpec, context
   } as const;
   const { transaction, warnings } = serviceUpdate(view, service, request, context);
   const { JobStatus } = service;
-  // A new iteration would run a migration again. The job gets the new content with its next run.
+  // Updating a job normally runs it again, which could repeat a migration. The job gets the new content with its next
+  // run instead.
   const withoutRun = (updated: Service): Service => {
     if (isJob(spec) && JobStatus) return { ...updated, JobStatus };
     return mayKeepCompletion(view, service)

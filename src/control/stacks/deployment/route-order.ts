@@ -25,7 +25,7 @@ import { nameOfSpec } from './find.ts';
 import { predecessorsOf } from './handover.ts';
 import { about } from './request.ts';
 
-/** Returns the owners according to a revision. */
+/** Returns a function that finds the service to which a revision routes a host name and path. */
 export function plannedRouteOwners(services: readonly RevisionService[]): RouteOwners {
   return routeOwners(services.map(({ Spec }) => Spec));
 }
@@ -39,7 +39,9 @@ export class RouteOrder {
   readonly #live: ReadonlyMap<string, Service>;
   readonly #desired: ReadonlyMap<string, RevisionService>;
   readonly #successors = new Map<string, Set<string>>();
-  /** The services that wait for a successor, but whose containers are already those of the revision. */
+  /**
+   * The services that wait for another one to take over their routes, but whose containers already match the revision.
+   */
   readonly #upToDate = new Set<string>();
 
   /** @param unwritten The names of the services that the deployment has yet to change. */
@@ -65,7 +67,8 @@ export class RouteOrder {
       // A broken route has no requests to protect, and the update may be its repair.
       if (workingTasks(view, service, route).length > 0) moves.push({ from, to, route });
     }
-    // The last move of a cycle is left unordered, so the moves that tolerate that come last.
+    // If routes move in a cycle, the move that is added last cannot be ordered, and its old service must serve the
+    // route with new tasks. The moves for which that works are therefore added last.
     for (const { from, to, route } of moves) if (!canRetain(desired.get(from), route)) this.#addMove(from, to);
     for (const { from, to, route } of moves) if (canRetain(desired.get(from), route)) this.#addMove(from, to);
   }
@@ -83,7 +86,7 @@ export class RouteOrder {
   #addMove(from: string, to: string): void {
     const [live, desired] = [this.#live.get(from), this.#desired.get(from)];
     if (live === undefined || desired === undefined) return;
-    // Without a route, its tasks leave the ingress network, so it could not retain anything.
+    // The tasks of a service without routes leave the ingress network, so they could not keep serving an old route.
     const losesAllRoutes = httpRoutes(desired.Spec.Labels).length === 0;
     if (losesAllRoutes && haveSameContainers(live.Spec, specFor(live, desired)) && hasPin(live, desired))
       this.#upToDate.add(from);
@@ -174,7 +177,10 @@ function moveWarnings(view: View, order: RouteOrder, { name, live, desired }: Se
     });
 }
 
-/** A service that must be updated before its successor keeps the requests, but its new version may no longer handle them. */
+/**
+ * Warns if a service must be updated before another one takes over its route. It keeps getting those requests
+ * meanwhile, but its new version may no longer handle them.
+ */
 function splitWarnings(
   view: View,
   order: RouteOrder,

@@ -1,6 +1,6 @@
 /**
- * Gives a host name or a path to its next service when that service is ready. One transaction changes both services, so
- * an address never has two services, and never none. See docs/decisions/57-http-ingress.md.
+ * Moves an address, which is a host name with a path, to its next service when that service is ready. One transaction
+ * changes both services, so an address always has exactly one. See docs/decisions/57-http-ingress.md.
  */
 import type { Instant } from '../../../base/index.ts';
 import {
@@ -99,7 +99,8 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
 }
 
 /**
- * If the address is still in the service's labels, it is withheld, so that a rollback can return it.
+ * Returns a service that no longer serves an address. If its labels still have the address, it is listed in `Withheld`,
+ * so that a rollback can return it.
  *
  * @param kept The parts of the address that the service continues to serve.
  */
@@ -179,7 +180,10 @@ class TransferGoal {
     return hasRouteAddress(httpRoutes(spec?.Labels), address);
   }
 
-  /** A deployment waits for all replicas and their monitor period. Without one, nothing would end that wait. */
+  /**
+   * Reports whether a service can take over an address. During a deployment, all its replicas must be stable.
+   * Otherwise, it only has to serve the address, because no deadline would end the wait for the other replicas.
+   */
   #isReady(service: Service, address: RouteAddress): boolean {
     const isStopped = serviceModeKind(service.Spec) === 'replicated' && desiredReplicas(service.Spec) === 0;
     if (this.#revision === undefined) return isStopped || this.#worksFor(service, address);

@@ -39,13 +39,16 @@ function mayComplete(spec: ServiceSpec): boolean {
   return !isServer && !isJob(spec) && spec.TaskTemplate?.RestartPolicy === undefined;
 }
 
-/** Returns the next value of `ServiceProgress.RetriesUntil`. */
+/**
+ * Returns the store time until which a service may crash and restart without failing the deployment, because its
+ * dependencies may still be starting. Returns `undefined` if it gets no such retry period.
+ */
 export function retryDeadline(
   state: RolloutState,
   { Name, StartedAt, RetriesUntil }: ServiceProgress,
 ): Instant | undefined {
   const { now } = state;
-  // Only the step that starts a service can begin its period.
+  // A retry period can begin only in the step of the deployment that starts the service.
   if (StartedAt !== now && RetriesUntil === undefined) return undefined;
   if (!hasComposeStartup(state.desired.get(Name)?.Spec ?? {})) return undefined;
   if (RetriesUntil !== undefined && now >= RetriesUntil) return RetriesUntil;
@@ -60,7 +63,7 @@ export function retryDeadline(
   return isRenewalDue && awaitsCheck ? now + RETRY_PERIOD_MS : RetriesUntil;
 }
 
-/** Includes the indirect dependencies. */
+/** Returns the direct and indirect dependencies of a service. */
 function dependenciesOf({ desired }: RolloutState, name: string): string[] {
   const reached = new Set([name]);
   for (const each of reached) for (const { Service } of desired.get(each)?.DependsOn ?? []) reached.add(Service);
@@ -83,7 +86,10 @@ function isKnownToBeUp(state: RolloutState, name: string): boolean {
   return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
 }
 
-/** This reveals a health check in the image, which the managers do not know. */
+/**
+ * Reports whether another service depends on this one with `service_healthy`. That implies a health check in the image,
+ * which the spec does not show.
+ */
 function isAwaitedAsHealthy({ desired }: RolloutState, name: string): boolean {
   const dependencies = [...desired.values()].flatMap(({ DependsOn }) => DependsOn);
   return dependencies.some(({ Service, Condition }) => Service === name && Condition === 'healthy');

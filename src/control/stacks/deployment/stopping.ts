@@ -5,7 +5,7 @@ import { servicesOfStack } from './find.ts';
 
 export interface StoppingTasks {
   readonly count: number;
-  /** The longest time that one of them may take, or 0. */
+  /** The longest time that one of the tasks may take to stop, in milliseconds, or 0 if there are none. */
   readonly graceMs: number;
 }
 

@@ -48,7 +48,10 @@ import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData } from './volumes.ts';
 import { staysCompleted, writeService } from './write-service.ts';
 
-/** A port can pass through this many services in one deployment. The limit bounds the cost of a request. */
+/**
+ * How often the dry run tries a write whose port or route another service has yet to give up. It bounds the cost of a
+ * request.
+ */
 const MAX_REHEARSAL_ROUNDS = 3;
 
 export interface SubmitOptions extends WriteContext {
@@ -104,7 +107,8 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
 
   const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: candidate.kept });
   const tracksData = origin === 'deploy' && !candidate.kept?.size;
-  // Such a deployment gets a revision even if it changes nothing, because that ends the warning in the status.
+  // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
+  // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
   if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
     const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
@@ -174,8 +178,8 @@ interface NewRevision {
 }
 
 /**
- * Numbers the revisions that a submission stores. A fallback without a number is adopted first, as the revision before the
- * candidate's. `runningRevision` is the number of the fallback in either case.
+ * Numbers the revisions that a submission stores. If the state to roll back to is not a stored revision yet, it is
+ * stored first, just before the proposed one. `runningRevision` is the number of that state in either case.
  */
 function newRevisions(
   { view, content, origin, copyOf }: Candidate,
@@ -301,7 +305,10 @@ function chooseFallback(
   return { number: undefined, content: liveContent(view, name, current?.content) };
 }
 
-/** A deployment that names an anonymous volume has taken the data out of it, so its rollback must mount the named one too. */
+/**
+ * Adds the volumes that this deployment names to the revision that a failure returns to. The data moves from an
+ * anonymous volume into the named one, so a rollback must mount the named one too.
+ */
 function withAdoptedData({ view, content }: Candidate, fallback: Fallback | undefined): Fallback | undefined {
   if (fallback === undefined) return undefined;
   const specs = new Map(content.Services.map(({ Spec }) => [Spec.Name, Spec]));
@@ -314,7 +321,7 @@ function withAdoptedData({ view, content }: Candidate, fallback: Fallback | unde
   return isUnchanged ? fallback : { number: undefined, content: { ...fallback.content, Services } };
 }
 
-/** A one-off task would keep the networks and secrets of its stack from being removed. */
+/** Throws if a stack has a task of `ruche run`, which would keep its networks and secrets from being removed. */
 function checkNoRuns(view: View, name: string): void {
   const run = [...view.find('service', 'stack', name)].find(({ Internal }) => Internal.Run !== undefined);
   if (run === undefined) return;
@@ -332,14 +339,19 @@ function isStackReady(view: View, name: string, now: number): boolean {
   return services.every((service) => assessService(view, service, now).state === 'settled');
 }
 
-/** Dependencies change no service, but a later rollback follows them. */
+/**
+ * Reports whether two revisions have the same dependencies. A difference changes no service, but it needs a new
+ * revision, because a later rollback follows them.
+ */
 function hasSameOrder(a: RevisionContent, b: RevisionContent): boolean {
   const orderOf = ({ Services }: RevisionContent) =>
     Services.map(({ Spec, DependsOn }) => JSON.stringify([Spec.Name, DependsOn])).sort();
   return JSON.stringify(orderOf(a)) === JSON.stringify(orderOf(b));
 }
 
-/** The revision that runs is kept however many deployments fail after it. */
+/**
+ * Returns the entries to drop from the history. The revision that runs is kept, however many deployments fail after it.
+ */
 function expiredRecords(records: readonly RevisionRecord[], running: number | undefined): readonly RevisionRecord[] {
   const surplus = Math.max(0, records.length - KEPT_REVISIONS);
   return records.filter((record) => record.Number !== running).slice(0, surplus);
@@ -369,7 +381,7 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
     const written = about(`service ${name}`, () => writeService(staged, { ...request, routeOwners }, context));
     const { Canary } = written.service.Internal;
     if (Canary !== undefined && !isRollback) canaries.set(name, Canary.Slots.length);
-    // A rule can name a service that is written later.
+    // An affinity rule that matches nothing yet may name a service that is written later.
     warnings.push(...written.warnings.filter(({ code }) => code !== 'affinity-unmatched'));
     // The allocator will release the ports that the new spec no longer publishes.
     const { Endpoint: _allocated, ...object } = written.service;
@@ -397,7 +409,9 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
   return { warnings, canaries };
 }
 
-/** Below the feature level of 0.4, a renamed service conflicts with its old self, which is removed only after the new one runs. */
+/**
+ * Adds advice to the error about a conflict, if the other service is one that the deployment removes only at its end.
+ */
 function withRemovalAdvice(error: RucheError, changes: readonly ServiceChange[]): RucheError {
   const owner = changes.find(({ name, action }) => action === 'remove' && name === error.params.service);
   if (owner === undefined) return error;

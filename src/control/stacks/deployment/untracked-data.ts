@@ -1,4 +1,8 @@
-/** Finds the stacks that still have services of `docker stack deploy`. Only a deployment reads their images, and it needs a restart to name a volume. */
+/**
+ * Finds the stacks whose services still have the specs from `docker stack deploy`, so that their data may be
+ * unprotected. Only `ruche deploy` can fix that, because it must read the images and restart the tasks to name their
+ * anonymous volumes.
+ */
 import { formatList } from '../../../base/index.ts';
 import {
   dataMounts,
@@ -33,7 +37,7 @@ function mayHaveUntrackedData(spec: ServiceSpec): boolean {
   return desiredReplicas(spec) === 1 || potentialDataMounts(spec).length > dataMounts(spec).length;
 }
 
-/** Returns a line of `ruche status` for each such stack. */
+/** Returns a line of `ruche status` for each stack that may have unprotected data. */
 export function untrackedDataWarnings(
   view: View,
   permissions: Permissions | undefined,

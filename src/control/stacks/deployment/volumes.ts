@@ -48,7 +48,10 @@ export function mayHaveConvertedData(view: View, live: Service, older: RevisionS
   });
 }
 
-/** A database can convert its files and still never become healthy, so the running state is not the criterion. */
+/**
+ * Reports whether a task's container may have started. The state `running` would be too strict, because a database can
+ * convert its files and still never become healthy.
+ */
 function mayHaveStarted(task: Task): boolean {
   const { State, ContainerStatus, Probes } = task.Status;
   if (State === 'rejected') return false;

@@ -47,7 +47,8 @@ export function writeService(
   const request = {
     credentials: desired.Credentials,
     pin: desired.Pin,
-    // A revision without a pin has never run the upload that the service has now, and it may have more privileges.
+    // The live service may run an image that a user has uploaded. A revision that pins no image must not inherit it,
+    // because the revision may have more privileges than that image has ever had.
     discardsUpload: true,
     permissions: undefined,
     isAccepted: true,
@@ -84,7 +85,10 @@ export function hasStopped(view: View, id: ServiceId): boolean {
   return true;
 }
 
-/** A rollback runs no job, and it keeps `ruche.image.watch` from deploying the image again that it has left. */
+/**
+ * Adjusts an updated service for a rollback. A job does not run again, and `ruche.image.watch` does not redeploy the
+ * image that was rolled back.
+ */
 function asRollback(view: View, service: Service, before: Service | undefined, desired: RevisionService): Service {
   if (before === undefined) return withoutRun(service, undefined);
   const restored = withRolledBackImage(withPreviousImage(service, before), before);
@@ -113,8 +117,8 @@ export function staysCompleted(view: View, live: Service, { Spec, Pin }: Revisio
 }
 
 /**
- * A revision has no pin if its tag could not be resolved. Resolving the tag now
- * would replace the old tasks that have survived the failed deployment.
+ * Restores the previous image of a service whose revision pins none, because its tag could not be resolved then.
+ * Resolving the tag now would replace the old tasks that have survived the failed deployment.
  */
 function withPreviousImage(service: Service, before: Service): Service {
   const { Image, ...internal } = service.Internal;
@@ -125,7 +129,9 @@ function withPreviousImage(service: Service, before: Service): Service {
   return { ...service, Internal: { ...internal, ...(PreviousImage && { Image: PreviousImage }) } };
 }
 
-/** The new iteration of a job still stops the tasks of the previous one. */
+/**
+ * Marks the new iteration of a job as skipped. It starts no tasks, but it still stops those of the previous iteration.
+ */
 function withoutRun(service: Service, before: Service | undefined): Service {
   if (service.JobStatus === undefined) return service;
   const { JobIteration } = service.JobStatus;

@@ -1,3 +1,7 @@
+/**
+ * Creates a run, which is the temporary job behind `ruche run`. Its one task has the settings of an existing service.
+ */
+
 import { assert } from '../../../base/index.ts';
 import {
   type ContainerSpec,
@@ -116,7 +120,8 @@ function runContainer(origin: ContainerSpec, request: RunRequest): ContainerSpec
   return {
     ...kept,
     ...program,
-    // Only enabled labels are copied, because the creation enables all that it finds.
+    // A `ruche.container.*` label takes effect only if it was authorized, which `EnabledLabels` records. The other ones
+    // are not copied, because creating the run would enable them.
     Labels: {
       ...pick(origin.Labels, (label) => label === STACK_LABEL),
       ...pick(enabledLabels(origin), (label) => isContainerOption(label) || label === PROJECT_DIRECTORIES_LABEL),

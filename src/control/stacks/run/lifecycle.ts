@@ -1,3 +1,5 @@
+/** Starts and renews a run, which is the temporary job behind `ruche run`. It expires unless its client renews it. */
+
 import type { Instant } from '../../../base/index.ts';
 import { RUN_LEASE_MS, type Run, type Service, type Task } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';

@@ -9,7 +9,7 @@ import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
 
-/** Creates the loop that removes the runs whose clients have stopped renewing them. */
+/** Creates the loop that removes the temporary jobs of `ruche run` once their clients stop renewing them. */
 export function runExpiryLoop(): Loop {
   const runs = new Worklist<ServiceId>('run-expiry');
   /** No client can renew a run while there is no leader, so a new leader gives each run a full lease. */

@@ -86,7 +86,10 @@ function knownReplicas(view: View, service: Service): Replica[] {
   });
 }
 
-/** A service that has never run, such as a backup tool without replicas, can share the volume of another one. */
+/**
+ * Finds a service's volumes through the other services of its stack. One that has never run, such as a backup tool
+ * without replicas, can share their volumes.
+ */
 function sitesInStack(view: View, service: Service): Replica[] {
   const slot = firstSlot(service);
   const data = locateReplica(view, service, slot ?? 1);

@@ -1,3 +1,7 @@
+/**
+ * A hold keeps the tasks of some slots stopped while an operation, such as a move or a restore, works on their data.
+ */
+
 import type { Instant } from '../../../base/index.ts';
 import { isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
@@ -43,7 +47,10 @@ export function findHold(view: View, slot: SlotKey): VolumeHold | undefined {
   return ofStack.some(({ Spec }) => Spec.ExemptSlot === slot) ? undefined : ofStack[0];
 }
 
-/** Returns the slots that a hold names, and those that its stack has now, including exempt ones. */
+/**
+ * Returns the slots that a hold lists. For a hold on a whole stack, it adds all current slots of that stack, even those
+ * that the hold exempts.
+ */
 export function slotsOfHold(view: View, { Spec: { Slots, Stack } }: VolumeHold): Set<SlotKey> {
   const services = Stack === undefined ? [] : [...view.find('service', 'stack', Stack)];
   const ofStack = services.flatMap(({ ID }) => Array.from(view.tasksOfService(ID), slotKeyOf));
@@ -65,7 +72,7 @@ export function holdStatus(view: View, owner: string): HoldStatus | undefined {
   const stopping: Task[] = [];
   const unreachable: Task[] = [];
   for (const key of slotsOfHold(view, hold)) {
-    // If holds overlap, this is the one that the loop acts on.
+    // Several holds can cover a slot. The loop that stops the tasks uses the one from `findHold`, so this must too.
     const effective = findHold(view, key);
     if (effective === undefined) continue;
     const { serviceId, slotRef } = parseSlotKey(key);
@@ -79,8 +86,9 @@ export function holdStatus(view: View, owner: string): HoldStatus | undefined {
 }
 
 /**
- * Reports whether the scheduler keeps a task pending for a hold. It may have queued a task that is older than the hold, so such a task
- * must be replaced even if it is unassigned. An object without a version is uncommitted, and therefore the newest.
+ * Reports whether the scheduler keeps a task pending because of a hold. That is certain only for a task that is newer
+ * than the hold. The scheduler may already have queued an older task, so that task must be replaced even if it is
+ * unassigned. An object with version 0 is uncommitted, and therefore the newest.
  */
 export function isWaiting(task: Task, hold: VolumeHold): boolean {
   if (isAssigned(task)) return false;

@@ -4,7 +4,7 @@
  * 1. Commit `holdCreation` together with the state of your operation. The hold loop shuts down the slots' tasks and creates their
  *    replacements, which the scheduler leaves pending. It does the same with any task that an update or a restart adds.
  * 2. Wait until `holdStatus` has no stopping task. A change of a task or a node can end the wait.
- * 3. Commit `holdRelease`. Add `slotRelocation` to the same transaction if the replacements must start on another node.
+ * 3. Commit `holdRelease`. Add `dataRelocation` to the same transaction if the replacements must start on another node.
  * 4. Report success only when `resumptionOf` says that the replicas have settled.
  *
  * A hold has no deadline, and it survives a change of leader. Its owner must release it on every path, and must give the user a way

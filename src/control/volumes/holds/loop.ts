@@ -29,7 +29,10 @@ import { findHold, isWaiting, slotsOfHold } from './hold.ts';
 /** Creates the loop that replaces the tasks of held slots with tasks that wait. */
 export function holdLoop(): Loop {
   const keys = new Worklist<SlotKey>('holds');
-  /** Its one key stands for a change of the holds. It goes first, because a slot must not be decided twice in one pass. */
+  /**
+   * This list has a single key, which is queued when any hold changes. It is processed before the slots, because a slot
+   * must not be decided twice in one pass.
+   */
   const holds = new Worklist<'changed'>('holds');
   /** The services that may be held. The changes of all other tasks are ignored. */
   const tracked = new Set<string>();

@@ -14,8 +14,9 @@ export type Resumption =
   | { readonly state: 'failed'; readonly reason: string };
 
 /**
- * Says how some replicas have fared since an operation released its hold on them. The operation has succeeded once they have
- * settled. A replica that was removed or scaled away meanwhile has nothing to start.
+ * Reports whether some replicas have started again since a move or a restore released the hold that kept them stopped.
+ * The operation has succeeded once each of them is stable or has completed. A replica that was removed or scaled away
+ * meanwhile has nothing to start.
  *
  * @param since The store time of the release.
  */

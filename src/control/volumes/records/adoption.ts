@@ -1,4 +1,7 @@
-/** Gives records to data that is already in use, such as a host path whose service now requires it. No task restarts. */
+/**
+ * Creates volume records for data that tasks already use, without restarting them. For example, a host path needs a
+ * record once its service gets `ruche.volume.affinity=require`.
+ */
 
 import { bindingOf, type Service, type Task, volumeAffinityOf } from '../../../model/index.ts';
 import { replaceTask, type SlotKey } from '../../replicas/tasks/index.ts';
@@ -8,7 +11,7 @@ import { namedAfter, volumeUses } from './uses.ts';
 /**
  * Adopts the data of a slot, and reports whether there was any to adopt.
  *
- * @param last The newest task that has run. It gets bindings, so that its data is adopted only once.
+ * @param last The newest task that has run. The records are added to its expected volumes, so that its data is adopted only once.
  */
 export function adoptSlot(writes: RecordWrites, service: Service, key: SlotKey, last: Task | undefined): boolean {
   const { view } = writes;

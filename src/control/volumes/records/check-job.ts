@@ -1,3 +1,8 @@
+/**
+ * Checks that each node still has the data that the volume records place there. A node recognizes that data by its
+ * mark, which is the record's ID and generation as saved on the node's own disk.
+ */
+
 import { compareText } from '../../../base/index.ts';
 import {
   bindingOf,
@@ -17,19 +22,22 @@ import { activeDumpRestores, changedOperation, findLockHolder } from './operatio
 import { isLeftBehind, RecordWrites, tasksOfRecord } from './records.ts';
 
 const CHECK_INTERVAL_MS = 60_000;
-/** A problem blocks deployments, so its end must be noticed soon. */
+/**
+ * The interval for a node with a missing or wrong volume. That blocks deployments, so a repair must be noticed soon.
+ */
 const PROBLEM_INTERVAL_MS = 5_000;
-/** The other results are stored after the next check, which the changed input starts at once. */
+/** Limits the size of a transaction. Writing the records starts another check, which stores the remaining results. */
 const MAX_WRITES_PER_CHECK = 100;
 /**
- * Half of what a node may report. A forged generation must allow for later moves and restores. Otherwise, every response of the
- * volume's next node would be invalid, and none of that node's volumes would be checked.
+ * The highest generation that a record takes over from a node. It is half of the largest value that is valid in a
+ * response, so later moves and restores can still raise a forged generation. Otherwise, every response of the volume's
+ * next node would be invalid, and none of that node's volumes would be checked.
  */
 const MAX_ADOPTED_GENERATION = 2 ** 30;
 
 /** The I/O of the checks. Both methods are safe to repeat. */
 export interface VolumeCheckIo {
-  /** Has a node mark the unmarked volumes, and returns what it has found for each binding, in order. */
+  /** Has a node mark the unmarked volumes, and returns what it has found for each of `volumes`, in order. */
   check(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<readonly VolumeCheck[]>;
   /** Has a node mark its copies of these volumes as outdated, unless they have at least the given generation. */
   supersede(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<void>;
@@ -110,7 +118,10 @@ function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
   return [...records].sort((a, b) => compareText(a.ID, b.ID));
 }
 
-/** The previous copy stays valid while a dump is loaded, because the replica returns to it after a failure. */
+/**
+ * Returns the records of which a node has an outdated copy. It omits those into which a database dump is being loaded,
+ * because the replica returns to the previous copy if that fails.
+ */
 function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
   const loading = activeDumpRestores(view).flatMap(locksOf);
   return sortedById(view.find('volumeRecord', 'oldCopy', nodeId)).filter(
@@ -118,7 +129,10 @@ function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
   );
 }
 
-/** A volume that is about to be created, or whose data is being replaced, would give a false alarm. */
+/**
+ * Returns the records to check on a node. It omits volumes that are about to be created, or whose data is being
+ * replaced, because they would raise a false alarm.
+ */
 function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
   return sortedById(view.find('volumeRecord', 'node', nodeId)).filter(({ Name, State, Claims, Replaces }) => {
     const isAwaited = State === 'new' && (Claims.length > 0 || Replaces !== undefined);

@@ -1,4 +1,8 @@
-/** Keeps the claims of records in line with the tasks that have run, and with the specs of their services. */
+/**
+ * A claim is an entry in a volume record that names a replica which writes to the volume. It is pending from the
+ * assignment of a task until that task has run. This file confirms claims, and releases those that are no longer
+ * needed.
+ */
 
 import {
   dataMounts,
@@ -52,13 +56,16 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
   const { NodeID } = last;
   const bound = (last.Internal.Volumes ?? []).flatMap(({ Name }) => findVolumeRecord(view, NodeID, Name) ?? []);
   const records = bound.filter((record) => isWrittenBy(view, service, key, record));
-  // A task that has ended says nothing about a later move, restore or reset.
+  // The data may have been moved, restored or reset since a task ended, so such a task only confirms pending claims.
   const isCurrent = isLive(last) && !isTerminal(last.Status.State);
   if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
   writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
 }
 
-/** Notes that a task has run with a new record. A node marks a required volume before it starts the container. */
+/**
+ * Takes a record out of the state `new` after a task has run with it. For a required volume, the node has saved the
+ * record's ID before starting the container, so it is `marked`. Other data is marked at the node's next volume check.
+ */
 export function confirmFirstUse(writes: RecordWrites, { ID, Name, IsRequired }: VolumeBinding): void {
   const record = writes.view.get('volumeRecord', ID);
   if (record?.State === 'new')
@@ -94,7 +101,8 @@ export function updateRecordClaims(
       .map(({ Target = '' }) => volumeOriginOf(spec, Target)),
   );
   if (Origin !== undefined) writes.update(record, { Origin });
-  // A service that only prefers the volume lifts the protection only if it belongs to the volume's own stack.
+  // `IsRequired` protects the data from being forgotten or pruned. Any service can set it, but only a service of the
+  // volume's own stack can clear it.
   if (users.some((spec) => volumeAffinityOf(spec) === 'require')) writes.update(record, { IsRequired: true });
   else if (users.some(({ Labels }) => Labels?.[STACK_LABEL] === record.Stack))
     writes.update(record, { IsRequired: false });
@@ -121,7 +129,10 @@ function isWrittenBy(view: View, service: Service, key: SlotKey, { NodeID, Name 
   return uses.some(({ name, isWritable }) => isWritable && name === Name);
 }
 
-/** Reports whether the records lag behind what is known about a task's slot. The loop of the records has a limited budget in each pass. */
+/**
+ * Reports whether the claims of a task's slot still need an update. They can lag behind the tasks, because the loop
+ * that updates them does a limited amount of work in each pass.
+ */
 export function areClaimsOutdated(view: View, task: Task, context: WriteContext): boolean {
   const writes = new RecordWrites(view, context);
   updateSlotClaims(writes, slotKeyOf(task));

@@ -1,4 +1,4 @@
-/** The two ways in which a user gives data up. */
+/** The two commands by which a user gives up data: `ruche volume rm` and `ruche volume reset`. */
 
 import { formatList } from '../../../base/index.ts';
 import {
@@ -89,7 +89,8 @@ export function volumeReset(
     if (existing !== undefined && existing.Claims.length > 0)
       throw refused(`${describeVolumeRecord(view, existing)} has the data of another replica; choose another node`);
     const fields = { ...namedAfter({ name: Name, stack: record.Stack }), ...placeOf(target), Claims, IsRequired };
-    // The node has dropped its mark. A copy that was left behind there keeps its ID, and so its backups.
+    // The caller has made the target node forget which record its volume belongs to. If the store has an intact record
+    // for that volume, it is reused, because backups are found by the record's ID.
     const isKnown = existing !== undefined && existing.State !== 'new' && existing.Problem === undefined;
     if (isKnown) writes.update(existing, { Claims, IsRequired, State: 'unmarked', Released: undefined });
     else

@@ -1,4 +1,7 @@
-/** The mounts that stand in for anonymous volumes and for the volumes of images. `nameImplicitVolumes` chooses them. */
+/**
+ * An implicit volume is a named volume that a deployment mounts in place of an anonymous volume or a `VOLUME` of the
+ * image, so that the data outlives the container. This file adds such mounts to specs.
+ */
 import {
   dataMounts,
   isIgnoredMount,
@@ -44,7 +47,10 @@ export function keepImplicitVolumes(
   return canHaveData ? withImplicitMounts(next, missing) : next;
 }
 
-/** Data ties the tasks to their node, and the old task must stop before the new one opens it. */
+/**
+ * Adds mounts of implicit volumes to a spec, with the settings that data needs: the tasks stay on their node, and the
+ * old task stops before the new one opens the volume.
+ */
 export function withImplicitMounts(spec: ServiceSpec, added: readonly Mount[]): ServiceSpec {
   if (added.length === 0) return spec;
   const { TaskTemplate, UpdateConfig, RollbackConfig } = spec;

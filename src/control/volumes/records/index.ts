@@ -1,4 +1,11 @@
-/** Tracks which node has which data, and which replicas use it. See docs/decisions/80-volume-records.md. */
+/**
+ * Tracks which node has which data, and which replicas use it. See docs/decisions/80-volume-records.md.
+ *
+ * - A record is the store's entry for one volume or host path on one node.
+ * - A claim is an entry in a record that names a replica which writes to the volume.
+ * - A mark is the record's ID and generation, as the node has saved them on its own disk.
+ * - A location is a node with the names of a replica's volumes there. It is computed, and not stored.
+ */
 
 export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
 export { areClaimsOutdated } from './claims.ts';

@@ -98,7 +98,7 @@ function mountsLocalVolumes(view: View, task: Task): boolean {
   return dataMounts(effectiveSpec(view, task)).length > 0;
 }
 
-/** A short job may complete before its agent reports it as running. */
+/** Reports whether a task has ever run. A short job may complete before its agent reports it as running. */
 export function hasRun(task: Task): boolean {
   return runningSince(task) !== undefined || task.Status.State === 'complete';
 }

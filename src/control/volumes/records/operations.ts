@@ -1,4 +1,7 @@
-/** Finds volume operations, whichever version's tables they are in. See `model/volume/legacy-operations.ts`. */
+/**
+ * Finds volume operations, which are moves, restores and imports. Version 0.4 stored moves and restores in tables of
+ * their own, so these functions read those tables too.
+ */
 import {
   fromLegacyMove,
   fromLegacyRestore,
@@ -38,7 +41,10 @@ export function findOperation(view: View, id: string): VolumeOperation | undefin
   return view.get('volumeOperation', id) ?? legacyOperations(view).find(({ ID }) => ID === id);
 }
 
-/** Returns `undefined` for a change of any other object. */
+/**
+ * Returns the operation before and after a change in the store, or `undefined` if the change is to another kind of
+ * object.
+ */
 export function changedOperation({ table, before, after }: Changed) {
   if (table === 'volumeMove')
     return { before: before && fromLegacyMove(before), after: after && fromLegacyMove(after) };
@@ -67,7 +73,10 @@ export function activeRestores(view: View): VolumeOperation[] {
   return activeOperations(view).filter(({ Spec }) => Spec.Source.Kind !== 'node');
 }
 
-/** Returns the operation that has one of the locks. See `locksOf`. */
+/**
+ * Returns the operation that has one of the locks. A lock is a key for something that only one operation may change at
+ * a time, such as a volume on a node.
+ */
 export function findLockHolder(view: View, locks: readonly string[]): VolumeOperation | undefined {
   return activeOperations(view).find((operation) => locksOf(operation).some((lock) => locks.includes(lock)));
 }
@@ -81,8 +90,9 @@ export function requireUnlocked(view: View, locks: readonly string[]): void {
 }
 
 /**
- * Returns a restore or an import of a volume that a task would begin to use. Its plan does not cover that task, which would otherwise
- * start with the old data or an empty volume, and keep it.
+ * Returns a restore or an import that a task must wait for, because the task would begin to use its volume. The
+ * operation stops only the replicas that used the volume when it was planned. Any other task would start with the old
+ * data or an empty volume, and keep it.
  */
 export function findAwaitedRestore(view: View, task: Task): VolumeOperation | undefined {
   const restores = activeRestores(view);

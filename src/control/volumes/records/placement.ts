@@ -1,4 +1,7 @@
-/** Which records a task must follow, and how it is bound to them when it gets a node. */
+/**
+ * Tells the scheduler which node has the data of a task, and updates the volume records when the task gets a node.
+ * Several nodes can have a volume of the same name. Each of these copies has its own record and its own data.
+ */
 
 import { compareText } from '../../../base/index.ts';
 import {
@@ -61,11 +64,14 @@ export function dataQueryOf(view: View, task: Task): DataQuery {
   return { spec: effectiveSpec(view, task), key: slotKeyOf(task), usesOn: (node) => volumeUses(view, task, node) };
 }
 
-/** Finds the data of a replica. Its own claims decide. For a volume that it does not claim yet, it takes an existing copy if one is available. */
+/**
+ * Finds the data of a replica. The records that already list the replica in their claims decide the node. For any other
+ * volume that it mounts, it takes an existing copy if one is available.
+ */
 export function locateData(view: View, query: DataQuery): DataPlacement {
   const isMounted = ({ NodeID, Name }: VolumeRecord) => {
     const node = view.get('node', NodeID);
-    // The names on a node that was removed are unknown.
+    // A volume's name can be a template that depends on the node, which cannot be expanded for a removed node.
     return node === undefined || query.usesOn(node).some(({ name }) => name === Name);
   };
   const own = recordsOfSlot(view, query.key).filter(isMounted);
@@ -116,14 +122,14 @@ function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRe
       claim.ServiceID === serviceId &&
       claimKey(record, claim) !== key &&
       [...view.tasksOfSlot(serviceId, claim.Slot ?? 0)].some(isLive);
-    // Each node has its own copy for the replicas of one service.
+    // Replicas of one service do not follow each other to a volume, unless that volume is external.
     if (!record.IsExternal && record.Claims.some(isActiveSibling)) return false;
     const sharers = record.Claims.filter(
       ({ ServiceID }) => ServiceID !== serviceId && view.get('service', ServiceID) !== undefined,
     );
     // As in Swarm, services that merely use the same name do not attract each other.
     if (!isRequired) return sharers.length === 0 && record.State !== 'new' && satisfiesConstraints(view, spec, record);
-    // No copy of a global service is better than another.
+    // A global service has a copy on each of its nodes, so its copies give no reason to prefer one node.
     if (sharers.length > 0 && sharers.every(({ Slot }) => Slot === undefined)) return false;
     // Services that are kept on different nodes can use the same path for different data.
     const isOfOthers = sharers.length > 0 || record.Stack !== use.stack;
@@ -132,7 +138,10 @@ function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRe
   });
 }
 
-/** A host path is shared with the paths above and below it in its own stack, and otherwise with the same path in another stack. */
+/**
+ * Returns the records, on any node, that may have the data of a mount. For a host path, it prefers the same path in the
+ * same stack, then the paths above and below it in that stack, and then the same path in other stacks.
+ */
 export function copiesOf(view: View, { name, stack }: VolumeUse): VolumeRecord[] {
   const namesakes = [...view.find('volumeRecord', 'volume', name)];
   if (!isHostPath(name)) return namesakes;
@@ -142,7 +151,10 @@ export function copiesOf(view: View, { name, stack }: VolumeUse): VolumeRecord[]
   return [own, nested].find((records) => records.length > 0) ?? namesakes;
 }
 
-/** A task that has ended without ever running ties nothing to its node, where it may be unable to start. One that has not ended may be running. */
+/**
+ * Reports whether a task may have written to a volume. A task that has not ended counts, because it may be running. One
+ * that ended without running does not, because it would tie its replica to a node on which it may be unable to start.
+ */
 export function mayHaveData(view: View, record: VolumeRecord): boolean {
   return record.State !== 'new' || record.Replaces !== undefined || tasksOfRecord(view, record).length > 0;
 }
@@ -195,8 +207,8 @@ export function findFormerWriter(view: View, successor: Task, records: readonly 
 }
 
 /**
- * Returns a task with the bindings for its node, and the writes that must commit with its assignment. The first use of a name on a node
- * creates the record.
+ * Returns a task with the list of volumes that it expects on `node`, and the writes that must commit with its
+ * assignment. They create the missing records of its writable mounts, and add the task's pending claims.
  */
 export function bindVolumes(
   view: View,
@@ -219,9 +231,11 @@ export function bindVolumes(
     const existing = findVolumeRecord(view, node.ID, use.name);
     if (existing === undefined ? !use.isWritable : isForeign(existing, use)) continue;
     if (existing !== undefined) preconditions.push(unchanged('volumeRecord', existing));
-    // The user may have deleted what a failed first attempt has left, and the node would then miss it under the old ID.
+    // An earlier task got this record but never ran. The user may have deleted its volume since, and the node would
+    // report that as missing data under the old ID, so the record is replaced.
     const isAbandoned = use.isWritable && existing?.Claims.length === 0 && !mayHaveData(view, existing);
-    // The node may have been a member before, and what it has kept is outdated.
+    // With `ruche.volume.rebuild`, a replica that has lost its node copies the data from the other replicas. Whatever
+    // this node has kept from an earlier replica is outdated.
     const StartsEmpty = isRebuilt && use.isWritable && !isHostPath(use.name) && !existing?.Claims.length;
     const reused = isAbandoned || StartsEmpty ? undefined : existing;
     const fields = { ...namedAfter(use), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };

@@ -13,7 +13,7 @@ import { hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
 export function volumeRecordProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
   return [...view.list('volumeRecord')].flatMap((record) => {
     const { ID, Stack } = record;
-    // The recovery reports its own progress.
+    // This data is being restored after the loss of its node, and the status has separate lines for that.
     if (isInRecovery(view, record) && view.get('node', record.NodeID) === undefined) return [];
     const Message = permissions?.views(Stack) === false ? undefined : describeRecordProblem(view, record);
     return Message === undefined ? [] : [{ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }];

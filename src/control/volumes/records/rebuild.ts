@@ -1,4 +1,7 @@
-/** The rules for services with `ruche.volume.rebuild`, whose members have copies of the same data. See docs/decisions/95-postgres-recipe.md. */
+/**
+ * The rules for services with `ruche.volume.rebuild`. Their replicas are the members of a replicated database, so a
+ * member that starts empty copies the data from the others. See docs/decisions/95-postgres-recipe.md.
+ */
 
 import { type Node, rebuildsVolumes, type Service, type Task, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';

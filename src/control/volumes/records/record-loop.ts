@@ -25,9 +25,15 @@ class RecordLoop implements Loop {
   readonly #slots = new Worklist<SlotKey>(NAME);
   readonly #records = new Worklist<string>(NAME);
   readonly #lists = [this.#services, this.#scaled, this.#removedNodes, this.#slots, this.#records];
-  /** The services that have had recorded mounts. The changes of all other services and their tasks are ignored. */
+  /**
+   * The services that have mounted a volume or host path that gets a record. Changes of all other services and their
+   * tasks are ignored.
+   */
   readonly #tracked = new Set<ServiceId>();
-  /** The bindings of tasks that have run with a new record. They are kept until that is committed, because the task can be deleted first. */
+  /**
+   * The volumes whose records are still `new` although a task has run with them. Each stays here until the update of
+   * its record has committed, because the task can be deleted first.
+   */
   readonly #firstUses = new Map<string, VolumeBinding>();
 
   start(view: View): Steps {
@@ -120,7 +126,10 @@ class RecordLoop implements Loop {
     }
   }
 
-  /** The change may be the revert of a dropped write, so the slots whose claims differ are examined again. */
+  /**
+   * Queues the work for a changed record. The change may undo a write of this loop that failed to commit, so the slots
+   * whose claims differ are examined again.
+   */
   #markRecord(id: string, before: VolumeRecord | undefined, after: VolumeRecord | undefined): void {
     this.#records.mark(id);
     const record = after ?? before;

@@ -1,4 +1,7 @@
-/** Queries and writes of volume records. */
+/**
+ * Queries and writes of volume records. A record stands for one volume or host path on one node. Its claims name the
+ * replicas that write to it, and a claim is pending until its replica has run there.
+ */
 
 import { assert, compareText } from '../../../base/index.ts';
 import {
@@ -23,7 +26,9 @@ import { StagedView } from '../../runtime/staged-view.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 
-/** A record is rewritten for each new claim. Further replicas on its node use the volume without a claim. */
+/**
+ * Limits the size of a record, which is rewritten for each new claim. Further replicas use the volume without a claim.
+ */
 const MAX_CLAIMS = 1_000;
 
 export function findVolumeRecord(view: View, nodeId: NodeId, name: string): VolumeRecord | undefined {
@@ -59,7 +64,10 @@ export function describeVolumeRecord(view: View, record: VolumeRecord): string {
   return `${describeVolumes([record.Name])} on ${hostnameOfData(view, record)}`;
 }
 
-/** A recovery restores the volumes of a replica one by one, so the replica keeps its claims on those that are still missing. */
+/**
+ * Reports whether a record's data is to be restored after the loss of a node or of the cluster. The volumes of a
+ * replica are restored one by one, so the replica must keep its claims on those that are still missing.
+ */
 export function isInRecovery(view: View, { ID }: VolumeRecord): boolean {
   return [...view.find('recovery', 'record', ID)].length > 0;
 }
@@ -150,7 +158,10 @@ export class RecordWrites {
     else this.update(record, { Claims: [...others, claimOf(key)], Released: undefined });
   }
 
-  /** Removes the claim of a slot. A replica that has never run with existing data does not change how that data was released. */
+  /**
+   * Removes the claim of a slot. If no confirmed claim remains, the reason is stored in `Released`. Removing a pending
+   * claim on existing data leaves that field alone, because the replica never used the data.
+   */
   release({ ID }: VolumeRecord, key: SlotKey, Reason: VolumeRelease['Reason']): void {
     const record = this.#current(ID);
     const claim = findClaim(record, key);

@@ -17,7 +17,7 @@ import { namedAfter, replicaUses } from './uses.ts';
 /** Data that a move or a restore has put on a node. */
 export interface RelocatedVolume {
   readonly volume: VolumeReference;
-  /** The record that the data continues. Without one, it gets a new record. */
+  /** The record that the data had before the move or the restore. Without one, it gets a new record. */
   readonly record: VolumeRecord | undefined;
   /** The ID for a new record, if the data has had one before. */
   readonly formerId?: string | undefined;
@@ -26,7 +26,9 @@ export interface RelocatedVolume {
 interface Relocation {
   readonly nodeId: NodeId;
   readonly relocated: readonly RelocatedVolume[];
-  /** The slots that start on the node afterward. They must be held until the transaction commits. */
+  /**
+   * The slots that start on the node afterward. The caller must keep their tasks stopped until the transaction commits.
+   */
   readonly slots: VolumeOperation['Spec']['MovedSlots'];
 }
 
@@ -70,7 +72,8 @@ function recordRelocation(writes: RecordWrites, { volume, record, formerId }: Re
     Generation: record.Generation + 1,
     OldCopies,
     Problem: undefined,
-    // A recovery also brings back the copies that a scale-down has released, and those must not compete with the data in use.
+    // Disaster recovery also restores the volumes of replicas that were scaled away. They stay released, so that the
+    // scheduler prefers the data that was in use.
     Released: isInRecovery(writes.view, record) ? record.Released : undefined,
   });
 }

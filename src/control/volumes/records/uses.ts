@@ -21,9 +21,9 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
-/** A volume or a host path that a task or a replica mounts. */
+/** A volume or a host path that a task or a replica mounts, with the templates in its name expanded. */
 export interface VolumeUse {
-  /** The name of its record. */
+  /** The name of the volume, or the host path. Its volume record has the same name. */
   readonly name: string;
   readonly isWritable: boolean;
   /** The stack that declares it. An external volume has none. */
@@ -85,13 +85,16 @@ function usesOf(spec: ServiceSpec, context: TemplateContext): VolumeUse[] {
   }));
 }
 
-/** Reports whether a node would refuse a use, because the volume belongs to another stack. See `checkStackVolume`. */
+/**
+ * Reports whether a node would reject a mount, because the volume belongs to another stack. This must agree with
+ * `checkStackVolume`, which the node runs.
+ */
 export function isForeign({ Stack: owner }: Pick<VolumeRecord, 'Stack'>, { name, stack }: VolumeUse): boolean {
   if (owner === undefined || stack === undefined || owner === stack) return false;
   return name.startsWith(`${stack}_`) || name.startsWith(`${owner}_`);
 }
 
-/** Returns the fields that a new record takes from its first use. */
+/** Returns the name and the stack for a new volume record, from the mount that creates it. */
 export function namedAfter({ name, stack }: Pick<VolumeUse, 'name' | 'stack'>): Pick<VolumeRecord, 'Name' | 'Stack'> {
   return { Name: name, ...(stack !== undefined && { Stack: stack }) };
 }
