@@ -12,11 +12,11 @@ import { RaftThread } from '../../src/replication/index.ts';
 import type { Peers } from '../../src/rpc/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
 import { DATA_KEY_BYTES } from '../../src/wal/index.ts';
-import type { Member } from '../../test/support/ca/fixtures.ts';
+import type { CertifiedNode } from '../../test/support/ca/fixtures.ts';
 
 /** The first message that a manager process receives. */
 export interface ManagerOptions {
-  readonly member: Member;
+  readonly member: CertifiedNode;
   readonly port: number;
   readonly logDirectory: string;
   readonly cluster: Cluster;

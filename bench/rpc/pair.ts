@@ -5,7 +5,7 @@ import { clientOptions, peerCertificate, serverOptions } from '../../src/ca/inde
 import { systemRandom } from '../../src/daemon/system.ts';
 import { systemClock } from '../../src/os/index.ts';
 import { type CallMethod, listenTls, opaque, Peers, type StreamMethod, tlsNetwork } from '../../src/rpc/index.ts';
-import { clusterWithRoot, type Member, member } from '../../test/support/ca/fixtures.ts';
+import { type CertifiedNode, clusterWithRoot, member } from '../../test/support/ca/fixtures.ts';
 
 const clock = systemClock();
 
@@ -42,7 +42,7 @@ export async function connectPair() {
   const target = server.node.ID;
   const readCertificate: Parameters<typeof tlsNetwork>[0]['readCertificate'] = (socket) =>
     peerCertificate(socket, server.roots);
-  const createPeers = ({ node, credentials, roots }: Member, addressOf: () => string | undefined): Peers => {
+  const createPeers = ({ node, credentials, roots }: CertifiedNode, addressOf: () => string | undefined): Peers => {
     const fail = (details: unknown): never => {
       throw new Error(`unexpected RPC failure: ${JSON.stringify(details)}`);
     };

@@ -3,6 +3,7 @@ import type {
   ContainerCommand,
   ContainerId,
   EndpointRecord,
+  ExpectedVolume,
   NetworkId,
   NodeId,
   NodeNetworkAttachment,
@@ -14,7 +15,6 @@ import type {
   TaskId,
   TunnelKey,
   UnreachablePeers,
-  VolumeBinding,
   VolumeCheck,
 } from '../model/index.ts';
 import type { AssignedTask } from '../rpc/index.ts';
@@ -248,7 +248,7 @@ export interface AgentStateStorage {
 }
 
 /** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. It applies `StartsEmpty`. */
-export type CheckVolume = (binding: VolumeBinding, signal: AbortSignal) => Promise<VolumeCheck>;
+export type CheckVolume = (expected: ExpectedVolume, signal: AbortSignal) => Promise<VolumeCheck>;
 
 /** Runs a command in a container, yields its output, and returns its exit code. An abort need not end the process. */
 export type Exec = (

@@ -2,12 +2,12 @@ import type { Duplex } from 'node:stream';
 import type { AnonymousData, RepositoryAccess } from '../control/index.ts';
 import type {
   BackupSnapshot,
+  ExpectedVolume,
   FileComparison,
   FileComparisonRequest,
   FileVersions,
   NodeId,
   ProjectFileSet,
-  VolumeBinding,
   VolumeCheck,
   VolumeReference,
 } from '../model/index.ts';
@@ -29,7 +29,11 @@ export interface VolumesPort {
   /** Runs the operation that a manager sends on this connection. It never rejects. */
   serveTransfer(connection: Duplex): Promise<void>;
   listVolumes(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<readonly ReportedVolume[]>;
-  checkVolumes(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<readonly VolumeCheck[]>;
+  checkVolumes(
+    nodeId: NodeId,
+    volumes: readonly ExpectedVolume[],
+    signal: AbortSignal,
+  ): Promise<readonly VolumeCheck[]>;
   /** Returns those of some host paths that a node has. */
   findPaths(
     nodeId: NodeId,

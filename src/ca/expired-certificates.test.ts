@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { clusterWithRoot, DAY, type Member, member, runHandshake } from '../../test/support/ca/fixtures.ts';
+import { type CertifiedNode, clusterWithRoot, DAY, member, runHandshake } from '../../test/support/ca/fixtures.ts';
 import type { Node, NodeId } from '../model/index.ts';
 import { certify, recordCertificateUse } from './issue.ts';
 import { createJoinToken, isRootOfToken } from './join-token.ts';
@@ -27,12 +27,15 @@ test('recovers after 100 days offline: managers connect with expired certificate
   ];
 
   /** Performs a handshake and returns how the manager `server` verifies the caller. */
-  const call = async (server: Member, caller: Member, context: Partial<VerifyOptions> = {}) => {
+  const call = async (server: CertifiedNode, caller: CertifiedNode, context: Partial<VerifyOptions> = {}) => {
     const handshake = await runHandshake(server, caller);
     return { ...handshake, verdict: verifyPeer(handshake.client, store, { now, ...context }) };
   };
   /** Issues a new certificate to the caller and returns the caller with that certificate installed. */
-  const renew = async (caller: Member, { client: presented }: Awaited<ReturnType<typeof call>>): Promise<Member> => {
+  const renew = async (
+    caller: CertifiedNode,
+    { client: presented }: Awaited<ReturnType<typeof call>>,
+  ): Promise<CertifiedNode> => {
     const { request, privateKey } = await newSigningRequest();
     const node = nodes.get(caller.node.ID) ?? caller.node;
     const issued = await certify({ cluster, node, request, now, ...(presented && { presented }) });
@@ -71,7 +74,7 @@ test('does not trust a server that only relays the root certificate to a joining
   const manager = await member(cluster, 'm', 'manager', now);
   const impostor = await member(await clusterWithRoot(now), 'm', 'manager', now);
   expect(isRootOfToken(token, root)).toBe(true);
-  const isManager = async (server: Member) =>
+  const isManager = async (server: CertifiedNode) =>
     verifyManager((await runHandshake(server, { roots: [root] })).server, undefined, now).isAccepted;
   expect(await isManager(impostor)).toBe(false);
   expect(await isManager(manager)).toBe(true);

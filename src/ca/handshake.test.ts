@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { clusterWithRoot, DAY, HOUR, type Member, member, runHandshake } from '../../test/support/ca/fixtures.ts';
+import {
+  type CertifiedNode,
+  clusterWithRoot,
+  DAY,
+  HOUR,
+  member,
+  runHandshake,
+} from '../../test/support/ca/fixtures.ts';
 import { verifyManager, verifyPeer } from './verify-peer.ts';
 
 /** TLS handshakes use the system clock. */
@@ -67,7 +74,7 @@ describe('TLS handshake', () => {
     const cluster = await clusterWithRoot(now);
     const manager = await member(cluster, 'm', 'manager', now);
     const [worker, thief] = [await member(cluster, 'w', 'worker', now), await member(cluster, 't', 'worker', now)];
-    const stolen: Member = {
+    const stolen: CertifiedNode = {
       ...worker,
       credentials: { ...thief.credentials, certificate: worker.credentials.certificate },
     };

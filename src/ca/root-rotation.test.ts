@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import {
+  type CertifiedNode,
   clusterWithRoot,
   DAY,
   foreignRoot,
-  type Member,
   member,
   runHandshake,
 } from '../../test/support/ca/fixtures.ts';
@@ -26,7 +26,7 @@ const now = Date.now();
 /** A cluster with a store, the leader's rotation loop, and nodes that renew on request unless they are offline. */
 class TestCluster {
   readonly store = new Store();
-  readonly members = new Map<string, Member>();
+  readonly members = new Map<string, CertifiedNode>();
   readonly offline = new Set<string>();
   readonly #loop = rootRotationLoop();
   readonly #random = new SeededRandom(1);
@@ -50,7 +50,7 @@ class TestCluster {
     return cluster;
   }
 
-  member(letter: string): Member {
+  member(letter: string): CertifiedNode {
     const found = this.members.get(letter);
     if (found === undefined) throw new Error('no such member');
     return { ...found, node: this.store.get('node', letter.repeat(25) as NodeId) ?? found.node };
@@ -87,7 +87,7 @@ class TestCluster {
     for (let steps = 0; steps < 4; steps++) await this.step();
   }
 
-  async #syncMember(letter: string, existing: Member): Promise<void> {
+  async #syncMember(letter: string, existing: CertifiedNode): Promise<void> {
     const { node } = this.member(letter);
     const roots = trustedRoots(this.cluster);
     this.members.set(letter, { ...existing, roots });

@@ -38,14 +38,14 @@ const MAX_ADDRESSES = 32;
 const MAX_MISSED_PROBES = 2;
 
 /** One IP address of an endpoint. */
-interface Candidate {
+interface ResolvedEndpoint {
   readonly address: RemoteAddress;
   /** Whether its certificate covers its own URL, which the docker CLI requires. It is set by the TLS handshake. */
   isCertified: boolean;
 }
 
 interface Answer {
-  readonly candidate: Candidate;
+  readonly target: ResolvedEndpoint;
   readonly session: SessionInfo | undefined;
 }
 
@@ -76,10 +76,10 @@ class ManagerChoice implements Failover {
   /** The address that the user has given. A certificate that covers it is valid for all managers. */
   readonly #home: URL;
   /** The same address always has the same object, so that its connections are reused. */
-  readonly #candidates = new Map<string, Candidate>();
+  readonly #targets = new Map<string, ResolvedEndpoint>();
   readonly #watches = new Map<RemoteAddress, SilenceWatch>();
   #urls: readonly URL[];
-  #chosen: Candidate | undefined;
+  #chosen: ResolvedEndpoint | undefined;
   #choosing: Promise<RemoteAddress> | undefined;
   #hasReportedContextError = false;
 
@@ -125,14 +125,14 @@ class ManagerChoice implements Failover {
       failures.set(url.host, error);
       throw error;
     };
-    const probe = async (candidate: Candidate): Promise<Answer> => {
-      const answer = await this.#probe(candidate, signal).catch(fail(candidate.address.url));
+    const probe = async (target: ResolvedEndpoint): Promise<Answer> => {
+      const answer = await this.#probe(target, signal).catch(fail(target.address.url));
       if (answer.session !== undefined && answer.session.HasLeader !== false) return answer;
       fallback.resolve(answer);
       throw clientError('manager-unusable');
     };
     const resolve = (url: URL) => this.#resolve(url).catch(fail(url));
-    const probeAll = async (candidates: Promise<readonly Candidate[]>) => Promise.any((await candidates).map(probe));
+    const probeAll = async (targets: Promise<readonly ResolvedEndpoint[]>) => Promise.any((await targets).map(probe));
 
     try {
       const chosen = this.#chosen;
@@ -158,42 +158,42 @@ class ManagerChoice implements Failover {
     }
   }
 
-  async #resolve(url: URL): Promise<Candidate[]> {
+  async #resolve(url: URL): Promise<ResolvedEndpoint[]> {
     const found = await lookup(hostOf(url), { all: true }).catch((cause: unknown) => {
       throw clientError('daemon-unreachable', { address: url.href, cause });
     });
     return found.map(({ address: ip }) => {
       const key = `${url.href} ${ip}`;
-      const candidate = this.#candidates.get(key) ?? this.#newCandidate(url, ip);
-      this.#candidates.set(key, candidate);
-      return candidate;
+      const target = this.#targets.get(key) ?? this.#newTarget(url, ip);
+      this.#targets.set(key, target);
+      return target;
     });
   }
 
-  #newCandidate(url: URL, ip: string): Candidate {
+  #newTarget(url: URL, ip: string): ResolvedEndpoint {
     const { tls, token } = this.#origin;
     // Public CAs certify whoever holds an IP address now, and that may no longer be a manager.
     const trustsOwnName = tls?.ca !== undefined || isIP(hostOf(url)) === 0;
     const verify = (_host: string, certificate: PeerCertificate) => {
-      candidate.isCertified = trustsOwnName && checkServerIdentity(hostOf(url), certificate) === undefined;
-      return candidate.isCertified ? undefined : checkServerIdentity(hostOf(this.#home), certificate);
+      target.isCertified = trustsOwnName && checkServerIdentity(hostOf(url), certificate) === undefined;
+      return target.isCertified ? undefined : checkServerIdentity(hostOf(this.#home), certificate);
     };
     const address = { url, ip, token, tls: { ...tls, checkServerIdentity: verify } };
-    const candidate: Candidate = { address, isCertified: false };
-    return candidate;
+    const target: ResolvedEndpoint = { address, isCertified: false };
+    return target;
   }
 
   /** A manager that rejects the credential has no session. The command's own request then reports the reason. */
-  async #probe(candidate: Candidate, signal: AbortSignal): Promise<Answer> {
+  async #probe(target: ResolvedEndpoint, signal: AbortSignal): Promise<Answer> {
     const timeoutMs = this.#timing.probeTimeoutMs;
-    const response = await callApi(candidate.address, v1('GET /session'), { signal, timeoutMs });
-    return { candidate, session: response.ok ? response.body : undefined };
+    const response = await callApi(target.address, v1('GET /session'), { signal, timeoutMs });
+    return { target, session: response.ok ? response.body : undefined };
   }
 
-  #adopt({ candidate, session }: Answer): RemoteAddress {
-    const { url } = candidate.address;
+  #adopt({ target, session }: Answer): RemoteAddress {
+    const { url } = target.address;
     const previous = this.current?.url ?? this.#origin.url;
-    this.#chosen = candidate;
+    this.#chosen = target;
     if (previous.href !== url.href) this.#report(`The manager at ${previous.host} is unavailable. Using ${url.host}.`);
     // A manager without a leader may have an outdated list.
     if (session?.HasLeader && session.URLs !== undefined) {
@@ -201,11 +201,11 @@ class ManagerChoice implements Failover {
       const given = this.#origin.context === undefined ? (this.#origin.alternatives ?? []) : [];
       this.#urls = distinct([this.#home, ...given, url, ...reported]);
     }
-    this.#updateContext(candidate);
-    return candidate.address;
+    this.#updateContext(target);
+    return target.address;
   }
 
-  #updateContext({ address: { url }, isCertified }: Candidate): void {
+  #updateContext({ address: { url }, isCertified }: ResolvedEndpoint): void {
     const { context } = this.#origin;
     if (context === undefined) return;
     try {

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
+  type ArchiveEntry,
   buildArchive,
   dockerSaveArchive,
   inChunks,
-  type Member,
   member,
   readMembers,
 } from '../../test/support/images/archive.ts';
@@ -257,7 +257,7 @@ describe('load', () => {
     expect(images.inspect('busybox').Id).toBe(id);
   });
 
-  test.each<[string, Member[], string]>([
+  test.each<[string, ArchiveEntry[], string]>([
     ['without a manifest', [member('a')], 'neither manifest.json nor index.json'],
     [
       'with a missing layer',

@@ -668,7 +668,7 @@ export {
   revisionOrigins,
   type ServiceAction,
   type ServiceProgress,
-  type StackVolumeSite,
+  type StackVolumeLocation,
   type StoredStack,
   serviceActions,
   stackId,
@@ -759,6 +759,7 @@ export {
 export { fromLegacyMove, fromLegacyRestore, toLegacyMove, toLegacyRestore } from './volume/legacy-operations.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
+export type { VolumeLocation } from './volume/volume-location.ts';
 export {
   type DumpSource,
   derivedVolumeName,
@@ -781,11 +782,11 @@ export {
   volumesOfOperation,
 } from './volume/volume-operation.ts';
 export {
-  bindingOf,
   claimKey,
   describeVolumeProblem,
+  type ExpectedVolume,
+  expectedVolumeOf,
   IMPLICIT_VOLUME_LABEL,
-  type VolumeBinding,
   type VolumeCheck,
   type VolumeClaim,
   type VolumeOrigin,
@@ -794,4 +795,3 @@ export {
   volumeRecordName,
 } from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';
-export type { VolumeSite } from './volume/volume-site.ts';

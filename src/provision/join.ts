@@ -39,7 +39,7 @@ export interface CreateOptions extends JoinOptions {
   readonly beforeChanges?: (manager: Machine | undefined) => Promise<void>;
 }
 
-interface Candidate extends CheckedMachine {
+interface JoiningMachine extends CheckedMachine {
   readonly address: string;
   /** Defined if the machine was already in a cluster. */
   readonly membership: Membership | undefined;
@@ -88,8 +88,8 @@ export async function prepareMachines(
   targets: readonly string[],
   options: CreateOptions,
 ): Promise<PreparedMachines> {
-  const isActiveManager = ({ membership }: Candidate) => membership?.ControlAvailable === true;
-  const candidates = await checkCandidates(session, targets, options);
+  const isActiveManager = ({ membership }: JoiningMachine) => membership?.ControlAvailable === true;
+  const candidates = await checkJoiningMachines(session, targets, options);
   candidates.sort((a, b) => trueFirst(isActiveManager(a), isActiveManager(b)));
   const [first] = candidates;
   if (first === undefined) throw provisionError('ssh-target-invalid', { target: '' });
@@ -102,7 +102,7 @@ export async function prepareMachines(
   // The settings of a new cluster are known, so a blocked port is found before it exists.
   const isNew = !exists && options.encryption !== undefined;
   if (isNew)
-    await verifyCandidates(candidates, managers, {
+    await verifyConnectivity(candidates, managers, {
       port: DEFAULT_DATA_PATH_PORT,
       isEncrypted: options.encryption === true,
     });
@@ -111,7 +111,7 @@ export async function prepareMachines(
     address: first.address,
     hasCluster: exists,
     async join(availability) {
-      if (!isNew) await verifyCandidates(candidates, managers, await readNetwork(machine.daemon));
+      if (!isNew) await verifyConnectivity(candidates, managers, await readNetwork(machine.daemon));
       await joinAll(machine.daemon, candidates, managers, availability);
       return [machine, ...managers.slice(1).map((manager) => manager.machine)];
     },
@@ -128,7 +128,7 @@ export async function addNodes(
   // This rejects a user who cannot add nodes before anything is installed.
   await readJoinTokens(cluster);
   const nodes = await listNodes(cluster);
-  const candidates = await checkCandidates(session, targets, options);
+  const candidates = await checkJoiningMachines(session, targets, options);
   const others = nodes
     .filter((node) => healthProblem(node) === undefined && !isListed(node, candidates))
     .sort((a, b) => trueFirst(isManager(a), isManager(b)));
@@ -141,7 +141,7 @@ export async function addNodes(
   }
   await installAll(candidates, cluster, options.packages);
   const managers = options.role === 'manager' ? candidates : [];
-  await verifyCandidates(candidates, managers, await readNetwork(cluster), peers);
+  await verifyConnectivity(candidates, managers, await readNetwork(cluster), peers);
   await joinAll(cluster, candidates, managers, 'active');
 }
 
@@ -156,9 +156,9 @@ async function readNetwork(cluster: DaemonAddress): Promise<ClusterNetwork> {
 }
 
 /** Checks that the candidates can exchange the cluster's traffic with each other and with `existing`. It changes nothing. */
-async function verifyCandidates(
-  candidates: readonly Candidate[],
-  managers: readonly Candidate[],
+async function verifyConnectivity(
+  candidates: readonly JoiningMachine[],
+  managers: readonly JoiningMachine[],
   network: ClusterNetwork,
   existing: readonly Peer[] = [],
 ): Promise<void> {
@@ -173,23 +173,23 @@ async function verifyCandidates(
   await verifyDataPath([...existing, ...peers], network);
 }
 
-const isListed = (node: Node, candidates: readonly Candidate[]) =>
+const isListed = (node: Node, candidates: readonly JoiningMachine[]) =>
   candidates.some(({ membership }) => membership?.NodeID === node.ID);
 
 /** A node joins as a paused worker, and it gets its label and its tasks only after its identity and its paths have been verified. */
 const isUnverified = ({ Spec }: Node) => Spec.Availability === 'pause' && Spec.Labels?.[SSH_LABEL] === undefined;
 
-const nodeFields = ({ address }: Pick<Candidate, 'address'>) => ({
+const nodeFields = ({ address }: Pick<JoiningMachine, 'address'>) => ({
   ListenAddr: DEFAULT_LISTEN_ADDR,
   AdvertiseAddr: address,
   Availability: 'pause',
 });
 
-async function checkCandidates(
+async function checkJoiningMachines(
   session: SshSession,
   targets: readonly string[],
   options: JoinOptions,
-): Promise<Candidate[]> {
+): Promise<JoiningMachine[]> {
   const addresses = new Map<string, string>();
   return mapAll(await mapAll(targets, (target) => session.connect(target), 1), async (machine) => {
     const checked = await checkMachine(machine, options.packages);
@@ -237,7 +237,7 @@ async function chooseAddress(machine: Machine, advertise: string | undefined): P
 /** Checks that a manager's cluster is the one that the command describes, and not one that was named by mistake. */
 async function requireSameCluster(
   manager: Machine,
-  candidates: readonly Candidate[],
+  candidates: readonly JoiningMachine[],
   { defaultAddrPool, managers, encryption }: CreateOptions,
 ): Promise<void> {
   const nodes = await listNodes(manager.daemon);
@@ -265,7 +265,7 @@ async function requireSameCluster(
 
 /** Installs Ruche on the machines that are in no cluster. The others must belong to `cluster`. */
 async function installAll(
-  candidates: readonly Candidate[],
+  candidates: readonly JoiningMachine[],
   cluster: DaemonAddress | undefined,
   { version }: Packages,
 ): Promise<void> {
@@ -287,8 +287,8 @@ async function installAll(
 
 async function joinAll(
   cluster: DaemonAddress,
-  candidates: readonly Candidate[],
-  managers: readonly Candidate[],
+  candidates: readonly JoiningMachine[],
+  managers: readonly JoiningMachine[],
   Availability: 'active' | 'pause',
 ): Promise<void> {
   const { Worker: JoinToken } = await readJoinTokens(cluster);

@@ -1,6 +1,6 @@
 import { type Clock, withTimeout } from '../base/index.ts';
 import { findVolumeRecord, hostnameOfData } from '../control/index.ts';
-import { bindingOf, describeVolumeProblem, type NodeId, type VolumeRecord } from '../model/index.ts';
+import { describeVolumeProblem, expectedVolumeOf, type NodeId, type VolumeRecord } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { refused } from './errors.ts';
 import type { VolumeTransport } from './transport/transport.ts';
@@ -20,7 +20,9 @@ export async function requireRecordedData(
 ): Promise<VolumeRecord[]> {
   const records = names.flatMap((name) => findVolumeRecord(view, nodeId, name) ?? []);
   const deadline = { timeoutMs: CHECK_TIMEOUT_MS, what: 'checking the volumes', signal };
-  const checks = await withTimeout(clock, deadline, (inner) => transport.check(nodeId, records.map(bindingOf), inner));
+  const checks = await withTimeout(clock, deadline, (inner) =>
+    transport.check(nodeId, records.map(expectedVolumeOf), inner),
+  );
   for (const [at, record] of records.entries()) {
     const problem = checks[at]?.problem;
     if (problem !== undefined) throw refused(describeVolumeProblem(record.Name, hostnameOfData(view, record), problem));

@@ -10,7 +10,7 @@ import { encryptBackup, type NodeKeys, openBackup, readKeyFile, writeKeyFile } f
 import { type ContainerRecord, decodeRecord, encodeRecord } from '../../src/engine/embedded/containers/record.ts';
 import { decodeVolumeRecord, type VolumeRecord } from '../../src/engine/embedded/volumes/volume-record.ts';
 import { kindNames } from '../../src/model/index.ts';
-import { type Member, readMember, writeMember } from '../../src/node/lifecycle/member-file.ts';
+import { type MemberFile, readMember, writeMember } from '../../src/node/lifecycle/member-file.ts';
 import { type Configuration, decodeConfiguration, encodeConfiguration } from '../../src/raft/configuration.ts';
 import type { Entry as RaftEntry } from '../../src/raft/index.ts';
 import { decodeMessage, encodeMessage, type MemberMessage } from '../../src/replication/driver/message-codec.ts';
@@ -318,7 +318,7 @@ goldenValues(
   (bytes) => decodeState(bytes).record,
 );
 
-const member: Member = {
+const member: MemberFile = {
   nodeId,
   role: 'manager',
   advertiseHost: '192.0.2.1',

@@ -10,7 +10,7 @@ import type { ContainerRecord } from '../../src/engine/embedded/containers/recor
 import type { VolumeRecord } from '../../src/engine/embedded/volumes/volume-record.ts';
 import type { excerptMethod } from '../../src/history/index.ts';
 import type { KindObjects } from '../../src/model/index.ts';
-import type { Member } from '../../src/node/lifecycle/member-file.ts';
+import type { MemberFile } from '../../src/node/lifecycle/member-file.ts';
 import type { NodeMethod } from '../../src/rpc/index.ts';
 import { clusterMethods } from '../../src/rpc/protocol/cluster-methods.ts';
 import type { Precondition } from '../../src/store/index.ts';
@@ -23,7 +23,7 @@ export interface PersistedTypes {
   others: {
     precondition: Precondition;
     agentState: StateChange;
-    memberFile: Member;
+    memberFile: MemberFile;
     containerRecord: ContainerRecord;
     volumeRecord: VolumeRecord;
   };

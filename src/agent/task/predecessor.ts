@@ -41,7 +41,7 @@ function hasStarted({ machine: { container } }: Entry): boolean {
 function findRequiredVolume({ task }: Entry, { task: other, template, machine }: Entry): string | undefined {
   const isSameSlot = other.ServiceID === task.ServiceID && other.Slot === task.Slot;
   if (!isSameSlot && !isToBeRemoved(machine)) return undefined;
-  // A task has no bindings if its mounts did not count as data when it was placed.
+  // A task lists no expected volumes if its mounts did not count as data when it was placed.
   const mounts = template?.Spec.ContainerSpec?.Mounts ?? [];
   const names = other.Volumes?.map(({ Name }) => Name) ?? mounts.map(dataNameOf);
   return task.Volumes?.find(({ Name }) => names.includes(Name))?.Name;

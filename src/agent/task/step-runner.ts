@@ -4,6 +4,7 @@ import {
   type ContainerId,
   cdiDeviceNames,
   describeVolumeProblem,
+  type ExpectedVolume,
   hasComposeStartup,
   type ImagePin,
   isHostPath,
@@ -20,7 +21,6 @@ import {
   TASK_ID_LABEL,
   type TaskId,
   type TaskTemplate,
-  type VolumeBinding,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
@@ -501,14 +501,14 @@ export class StepRunner {
   }
 
   /** Throws a retryable error unless this node has the data that a task expects. An engine would create an empty volume instead. */
-  async #requireData(bindings: readonly VolumeBinding[], signal: AbortSignal): Promise<void> {
+  async #requireData(expectedVolumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<void> {
     const { clock, checkVolume } = this.#options;
     if (checkVolume === undefined) return;
-    for (const binding of bindings) {
-      const deadline = { what: `checking volume ${binding.Name}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
-      const { problem } = await withDeadline(clock, deadline, (inner) => checkVolume(binding, inner));
-      if (problem === undefined || (problem === 'missing' && binding.State === 'new')) continue;
-      throw agentError('volume-unavailable', { reason: describeVolumeProblem(binding.Name, 'this node', problem) });
+    for (const expected of expectedVolumes) {
+      const deadline = { what: `checking volume ${expected.Name}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
+      const { problem } = await withDeadline(clock, deadline, (inner) => checkVolume(expected, inner));
+      if (problem === undefined || (problem === 'missing' && expected.State === 'new')) continue;
+      throw agentError('volume-unavailable', { reason: describeVolumeProblem(expected.Name, 'this node', problem) });
     }
   }
 
@@ -541,8 +541,8 @@ export class StepRunner {
 }
 
 /** A new volume exists once its container does, and it must be marked before anything writes to it. A host path may appear only at the start. */
-function asCreated(binding: VolumeBinding): VolumeBinding {
-  return binding.State === 'new' && !isHostPath(binding.Name) ? { ...binding, State: 'unmarked' } : binding;
+function asCreated(expected: ExpectedVolume): ExpectedVolume {
+  return expected.State === 'new' && !isHostPath(expected.Name) ? { ...expected, State: 'unmarked' } : expected;
 }
 
 function networksOf({ NetworksAttachments = [] }: AssignedTask): readonly NetworkId[] {

@@ -5,9 +5,9 @@
 
 import { formatList } from '../../base/index.ts';
 import {
-  type Candidate,
   contentOf,
   mayKeepPreviousSpec,
+  type ProposedRevision,
   payloadsOf,
   servicesOfStack,
   stackOf,
@@ -68,42 +68,42 @@ export function authorizeNetworks(
 }
 
 /**
- * Checks everything that the deployment of a candidate can write or remove, as the Docker API would check each request.
+ * Checks everything that the deployment of a proposed revision can write or remove, as the Docker API would check each request.
  * That includes unchanged services, because the deployment and its rollback may have to write them.
  *
- * @param view The store without the candidate's preparations.
+ * @param view The store without the proposed revision's preparations.
  * @param fallback The revision that an automatic rollback would restore. A user can make a deployment fail on purpose.
  */
-export function authorizeCandidate(
+export function authorizeProposedRevision(
   view: View,
   permissions: Permissions | undefined,
-  candidate: Candidate,
+  proposed: ProposedRevision,
   fallback: RevisionContent | undefined,
 ): void {
-  const { stack, content } = candidate;
+  const { stack, content } = proposed;
   const live = servicesOfStack(view, stack);
   // A rollback restores the images that its specs ran, or else it resolves their tags again.
-  if (candidate.origin === 'deploy')
+  if (proposed.origin === 'deploy')
     for (const { Spec, Pin } of content.Services) {
       const service = live.get(Spec.Name ?? '');
-      if (service !== undefined) checkKeptUpload(candidate.view, service, Spec, { pin: Pin });
+      if (service !== undefined) checkKeptUpload(proposed.view, service, Spec, { pin: Pin });
     }
-  checkOverriddenFiles(candidate);
+  checkOverriddenFiles(proposed);
   if (permissions === undefined || permissions.isAdmin) return;
-  const authority = authorityOf(candidate.view, permissions);
+  const authority = authorityOf(proposed.view, permissions);
   for (const { Spec } of content.Services) {
     // The spec is in its stored form, so it says itself which of its container labels take effect.
     const requirements = serviceRequirements(authority, Spec, false, Spec);
     (live.has(Spec.Name ?? '') ? check : checkNew)(authority, `service ${Spec.Name}`, Spec, requirements);
   }
   for (const { Kind, ID, Name } of content.Payloads) {
-    const created = view.get(Kind, ID) === undefined ? candidate.view.get(Kind, ID) : undefined;
+    const created = view.get(Kind, ID) === undefined ? proposed.view.get(Kind, ID) : undefined;
     if (created !== undefined) checkNew(authority, `${Kind} ${Name}`, created.Spec, payloadRequirements(created.Spec));
   }
-  for (const { Spec } of droppedNetworks(view, candidate, fallback))
+  for (const { Spec } of droppedNetworks(view, proposed, fallback))
     check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
   const specsOf = (services: Iterable<Pick<Service, 'Spec'>>) => Array.from(services, ({ Spec }) => Spec);
-  checkStackLimits(candidate.view, specsOf(live.values()), specsOf(content.Services));
+  checkStackLimits(proposed.view, specsOf(live.values()), specsOf(content.Services));
   authorizeRollback(view, permissions, stack, fallback);
   checkPreviousSpecs(authorityOf(view, permissions), live, content);
   checkStackClaims(view, permissions, stack, specsOf(content.Services));
@@ -113,7 +113,7 @@ export function authorizeCandidate(
  * Rejects a revision in which an operator's rotation replaces the file of a service that has privileges beyond theirs. The
  * rotation itself was checked only against the services of that time, and the file may be a script.
  */
-function checkOverriddenFiles({ view, content, overriddenFiles }: Candidate): void {
+function checkOverriddenFiles({ view, content, overriddenFiles }: ProposedRevision): void {
   if (overriddenFiles.size === 0) return;
   for (const { Spec } of content.Services)
     for (const { Kind, ID, Name } of payloadsOf(view, Spec)) {
@@ -130,7 +130,7 @@ function checkOverriddenFiles({ view, content, overriddenFiles }: Candidate): vo
 /** Returns the networks that the cleanup after a successful deployment would remove. */
 function droppedNetworks(
   view: View,
-  { stack, origin, content }: Candidate,
+  { stack, origin, content }: ProposedRevision,
   fallback: RevisionContent | undefined,
 ): Network[] {
   const networks = [...view.find('network', 'stack', stack)];

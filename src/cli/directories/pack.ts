@@ -10,7 +10,7 @@ import type { Scan } from './scan.ts';
 /** A larger directory is spread over 16 layers, so that a change of one file sends and stores only a small part again. */
 const MAX_SINGLE_LAYER_BYTES = 4 * 1024 * 1024;
 
-interface Member {
+interface ContentFile {
   readonly name: string;
   readonly sizeBytes: number;
   read(): AsyncIterable<Buffer> | Iterable<Buffer>;
@@ -22,13 +22,13 @@ export async function packDirectory(stack: string, { entries, sources }: Scan): 
   const sizes = new Map(
     entries.filter(({ kind }) => kind === 'file').map(({ content, sizeBytes }) => [content, sizeBytes]),
   );
-  const members = Array.from(sources, ([name, file]) => ({
+  const contentFiles = Array.from(sources, ([name, file]) => ({
     name,
     sizeBytes: sizes.get(name) ?? 0,
     read: () => readUnchanged(file, name),
   }));
-  const isLarge = members.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > MAX_SINGLE_LAYER_BYTES;
-  const groups = [...Map.groupBy(members, ({ name }) => (isLarge ? name[0] : '')).values()];
+  const isLarge = contentFiles.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > MAX_SINGLE_LAYER_BYTES;
+  const groups = [...Map.groupBy(contentFiles, ({ name }) => (isLarge ? name[0] : '')).values()];
   const indexes = new Map(groups.flatMap((group, at) => group.map(({ name }) => [name, { layer: at + 1 }] as const)));
 
   const manifest: ProjectManifest = {
@@ -45,12 +45,12 @@ export async function packDirectory(stack: string, { entries, sources }: Scan): 
   return { id: computeDigest(config), names: [], platform: 'linux/unknown', config, layers };
 }
 
-async function layerOf(members: readonly Member[]): Promise<SavedLayer> {
+async function layerOf(contentFiles: readonly ContentFile[]): Promise<SavedLayer> {
   async function* read(): AsyncGenerator<Buffer> {
-    for (const member of members) {
-      yield encodeHeader({ ...BARE_HEADER, name: member.name, sizeBytes: member.sizeBytes });
-      yield* member.read();
-      yield padding(member.sizeBytes);
+    for (const contentFile of contentFiles) {
+      yield encodeHeader({ ...BARE_HEADER, name: contentFile.name, sizeBytes: contentFile.sizeBytes });
+      yield* contentFile.read();
+      yield padding(contentFile.sizeBytes);
     }
     yield END_OF_ARCHIVE;
   }

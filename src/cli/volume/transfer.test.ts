@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { buildArchive, inChunks, type Member, member } from '../../../test/support/images/archive.ts';
+import { type ArchiveEntry, buildArchive, inChunks, member } from '../../../test/support/images/archive.ts';
 import { saveExport } from './export-destination.ts';
 import { openImportSource } from './import-source.ts';
 
@@ -14,7 +14,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(root, { recursive: true }));
 
-const save = (name: string, members: readonly Member[]) =>
+const save = (name: string, members: readonly ArchiveEntry[]) =>
   saveExport(join(root, name), inChunks(buildArchive(members)), never);
 
 test.each([
@@ -39,7 +39,7 @@ test.each(['out', 'out.tar', 'out.tgz'])('an export to %s that fails at its very
   expect(await readdir(root)).toEqual([]);
 });
 
-test.each<[string, Member[]]>([
+test.each<[string, ArchiveEntry[]]>([
   ['a path outside', [member('../../marker')]],
   ['a write through a link', [member('up -> ../..'), member('up/marker')]],
   ['a setuid file', [{ name: 'shell', mode: 0o4755 }]],

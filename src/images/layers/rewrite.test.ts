@@ -1,11 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { buildArchive, inChunks, type Member, member, readMembers } from '../../../test/support/images/archive.ts';
+import {
+  type ArchiveEntry,
+  buildArchive,
+  inChunks,
+  member,
+  readMembers,
+} from '../../../test/support/images/archive.ts';
 import { randomCases } from '../../../test/support/tier.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from './limits.ts';
 import { type LayerInfo, rewriteLayer } from './rewrite.ts';
 
-async function rewrite(members: readonly Member[], limits: Partial<LayerLimits> = {}) {
+async function rewrite(members: readonly ArchiveEntry[], limits: Partial<LayerLimits> = {}) {
   const info: LayerInfo = { entries: 0, sizeBytes: 0, isOpaque: false };
   const source = inChunks(buildArchive(members));
   const written = await readMembers(rewriteLayer(source, { ...DEFAULT_LAYER_LIMITS, ...limits }, info));
@@ -224,7 +230,7 @@ const hostile = fc.record({
     name.map((target) => `/${target}`),
     fc.constant('../../../../tmp'),
   ),
-}) as fc.Arbitrary<Member>;
+}) as fc.Arbitrary<ArchiveEntry>;
 
 test('never emits an entry that traverses a symlink or escapes the root, for any archive', async () => {
   await fc.assert(

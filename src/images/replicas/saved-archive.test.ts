@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { buildArchive, dockerSaveArchive, inChunks, type Member } from '../../../test/support/images/archive.ts';
+import { type ArchiveEntry, buildArchive, dockerSaveArchive, inChunks } from '../../../test/support/images/archive.ts';
 import { computeDigest } from '../digest.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { blobPath } from '../operations/archive-writer.ts';
@@ -19,7 +19,7 @@ test('reads the legacy format of docker save, also compressed', async () => {
 });
 
 test('reads all platforms that a multi-platform archive has, and skips attestations', async () => {
-  const members: Member[] = [];
+  const members: ArchiveEntry[] = [];
   const blob = (mediaType: string, content: Buffer | object) => {
     const body = Buffer.isBuffer(content) ? content : Buffer.from(JSON.stringify(content));
     members.push({ name: blobPath(computeDigest(body)), body });

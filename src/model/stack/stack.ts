@@ -122,7 +122,7 @@ export interface Deployment {
 }
 
 /** The node on which a replica last used a local volume. */
-export interface StackVolumeSite {
+export interface StackVolumeLocation {
   readonly Name: string;
   readonly Service: string;
   readonly Slot: number;

@@ -5,7 +5,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
 import { parseInstant } from '../timestamp.ts';
-import type { VolumeBinding } from '../volume/volume-record.ts';
+import type { ExpectedVolume } from '../volume/volume-record.ts';
 import type { TaskErrorReason, TaskReason } from './reasons.ts';
 import { type DesiredState, isTerminal, type TaskState } from './states.ts';
 
@@ -143,7 +143,7 @@ export interface TaskInternal extends InternalMeta {
   /** Set by the scheduler. It is not part of the status, because the agent's reports replace the status. */
   readonly VolumeNotice?: VolumeNotice;
   /** The data that the task uses on its node. It is set when the task is assigned, or when its volumes are adopted. */
-  readonly Volumes?: readonly VolumeBinding[];
+  readonly Volumes?: readonly ExpectedVolume[];
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

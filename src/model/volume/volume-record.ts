@@ -85,18 +85,25 @@ export interface VolumeRecord extends Meta {
   readonly Internal: InternalMeta;
 }
 
-/** Tells a node which data is expected under a name. A node enforces the binding of a task only if it is required. */
-export interface VolumeBinding
+/** Tells a node which data is expected under a name. It keeps a task from starting only if `IsRequired` is set. */
+export interface ExpectedVolume
   extends Pick<VolumeRecord, 'ID' | 'Name' | 'Generation' | 'State' | 'IsRequired' | 'StartsEmpty'> {
   /** The task is about to load a dump, so it must initialize its data instead of waiting for other members. */
   readonly AwaitsDump?: true;
 }
 
-export function bindingOf({ ID, Name, Generation, State, IsRequired, StartsEmpty }: VolumeRecord): VolumeBinding {
+export function expectedVolumeOf({
+  ID,
+  Name,
+  Generation,
+  State,
+  IsRequired,
+  StartsEmpty,
+}: VolumeRecord): ExpectedVolume {
   return { ID, Name, Generation, State, IsRequired, ...(State === 'new' && StartsEmpty && { StartsEmpty }) };
 }
 
-/** What a node has found for a binding. */
+/** What a node has found in place of an expected volume. */
 export interface VolumeCheck {
   readonly problem?: VolumeProblem;
   /** The generation on the node. It is ahead of the record's after an older state of the cluster has been restored. */

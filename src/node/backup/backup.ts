@@ -36,7 +36,7 @@ import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
 import { hostInterfaces, withPort } from '../address.ts';
 import type { NodeConfig } from '../context.ts';
 import { interfaceOf } from '../lifecycle/address-change.ts';
-import { type Member, writeMember } from '../lifecycle/member-file.ts';
+import { type MemberFile, writeMember } from '../lifecycle/member-file.ts';
 import { rucheVersion } from '../lifecycle/node-description.ts';
 import { exists, SwarmDirectory } from '../lifecycle/swarm-directory.ts';
 import type { SwarmNode } from '../lifecycle/swarm-node.ts';
@@ -79,7 +79,7 @@ export interface RestoreOptions {
   readonly passphrase: string;
   readonly configuration: Pick<NodeConfig, 'stateDirectory'>;
   /** The advertise and listen addresses of the restored manager. */
-  readonly addresses: Pick<Member, 'advertiseHost' | 'advertisePort' | 'listenHost' | 'listenPort'>;
+  readonly addresses: Pick<MemberFile, 'advertiseHost' | 'advertisePort' | 'listenHost' | 'listenPort'>;
   readonly wall: Pick<Clock, 'now'>;
   readonly random: Random;
   /** Replace a former manager even if the other managers are still running. */

@@ -36,7 +36,7 @@ import { requestRenewal } from './certificate-requests.ts';
 import { isTokenOf } from './join.ts';
 import { ManagerComponent } from './manager-component.ts';
 import { MemberConnections } from './member-connections.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 import { MemberImages } from './member-images.ts';
 import { MemberMonitors } from './member-monitors.ts';
 import { applyConfiguration, dataPathOf, withInternal, withLastResult } from './node-description.ts';
@@ -54,13 +54,13 @@ export interface MemberHooks {
   /** Called when the node has been removed from the cluster. */
   readonly onRemoved: (reason: string) => void;
   /** Writes the member file. The write is durable when the promise resolves. */
-  readonly persist: (member: Member) => Promise<void>;
+  readonly persist: (member: MemberFile) => Promise<void>;
 }
 
 export interface ActiveMemberOptions extends MemberHooks {
   readonly context: MemberContext;
   readonly directory: SwarmDirectory;
-  readonly member: Member;
+  readonly member: MemberFile;
   /** The first Raft entry, if this node is bootstrapping a new swarm. */
   readonly bootstrap?: Transaction | undefined;
   /** Required if the manager's keys are locked. */
@@ -108,7 +108,7 @@ export class ActiveMember {
   readonly #roles: RoleReconciler<ManagerComponent>;
   readonly #images: MemberImages;
   readonly #monitors: MemberMonitors;
-  #member: Member;
+  #member: MemberFile;
   #agent: Agent | undefined;
   #proxy: IngressProxy | undefined;
   /** The latest desired role and issuer from the cluster, for the certificate renewer. */
@@ -277,7 +277,7 @@ export class ActiveMember {
     return active;
   }
 
-  get member(): Member {
+  get member(): MemberFile {
     return this.#member;
   }
 
@@ -519,7 +519,7 @@ export class ActiveMember {
     this.#onClusterUpdate?.();
   }
 
-  #persist(change: Partial<Member>): Promise<void> {
+  #persist(change: Partial<MemberFile>): Promise<void> {
     this.#member = { ...this.#member, ...change };
     this.#hasBeenWorker ||= change.role === 'worker';
     return this.#options.persist(this.#member);

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../model/index.ts';
 import { interfaceOf, withCurrentAddress } from './address-change.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 
 const on = (name: string, ...addresses: string[]) => addresses.map((address) => ({ name, address, isLoopback: false }));
 
-const member: Member = {
+const member: MemberFile = {
   nodeId: 'node' as NodeId,
   role: 'manager',
   advertiseHost: '10.0.0.1',

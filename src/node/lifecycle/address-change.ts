@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { hostInterfaces } from '../address.ts';
 import type { MemberContext } from '../member-context.ts';
-import { type Member, writeMember } from './member-file.ts';
+import { type MemberFile, writeMember } from './member-file.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
 type Interfaces = ReturnType<typeof hostInterfaces>;
@@ -11,15 +11,15 @@ type Interfaces = ReturnType<typeof hostInterfaces>;
  * later start with a different engine is rejected.
  */
 export async function refreshMember(
-  member: Member,
+  member: MemberFile,
   { memberFile }: SwarmDirectory,
   { configuration, log }: MemberContext,
-): Promise<Member> {
+): Promise<MemberFile> {
   const moved = withCurrentAddress(member, hostInterfaces());
   if (moved === member && member.engine !== undefined) return member;
   if (moved !== member)
     log.warn({ from: member.advertiseHost, to: moved.advertiseHost }, 'the advertise address of this node has changed');
-  const updated: Member = { engine: configuration.engine, ...moved };
+  const updated: MemberFile = { engine: configuration.engine, ...moved };
   await writeMember(memberFile, updated);
   return updated;
 }
@@ -34,7 +34,7 @@ export function interfaceOf(host: string, interfaces: Interfaces): string | unde
 }
 
 /** Returns the member with its interface's current address if the advertised one is gone, or else the same object. */
-export function withCurrentAddress(member: Member, interfaces: Interfaces): Member {
+export function withCurrentAddress(member: MemberFile, interfaces: Interfaces): MemberFile {
   const { advertiseHost: former, advertiseInterface, listenHost, dataPathHost } = member;
   if (interfaces.some(({ address }) => address === former)) return member;
   const host = soleAddress(advertiseInterface, isIP(former), interfaces);

@@ -5,7 +5,7 @@ import { uniqueListenAddress } from '../../../test/support/node/listen-address.t
 import { commitChange, initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
 import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import type { NodeId } from '../../model/index.ts';
-import { type Member, readMember, writeMember } from './member-file.ts';
+import { type MemberFile, readMember, writeMember } from './member-file.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();
@@ -122,7 +122,7 @@ test('a worker whose only manager has moved rejoins with its node ID when given 
   expect(first.manager()?.view().count('node')).toBe(2);
 });
 
-async function changeMember(hostname: string, change: Partial<Member>): Promise<void> {
+async function changeMember(hostname: string, change: Partial<MemberFile>): Promise<void> {
   const file = join(nodes.directory, hostname, 'swarm', 'member.json');
   await writeMember(file, { ...((await readMember(file)) ?? expect.unreachable('no member')), ...change });
 }

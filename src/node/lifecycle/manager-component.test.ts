@@ -4,7 +4,7 @@ import { cluster, clusterObject, nodeObject, put, write } from '../../../test/su
 import type { NodeId } from '../../model/index.ts';
 import { Store } from '../../store/index.ts';
 import { coalescedReadBarrier, disconnectRevoked, trackFeatureLevel } from './manager-component.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 
 test('persists the feature level when it rises, but not when an older level is replayed', () => {
   const store = new Store();
@@ -13,10 +13,10 @@ test('persists the feature level when it rises, but not when an older level is r
     const Internal = { ...cluster.Internal, FeatureLevel, FeatureVersion: `0.${FeatureLevel}.0` };
     write(store, [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }]);
   };
-  const [persisted, messages]: [Partial<Member>[], string[]] = [[], []];
+  const [persisted, messages]: [Partial<MemberFile>[], string[]] = [[], []];
   const record = (_fields: unknown, event: string) => messages.push(event);
   const addresses = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
-  const member: Member = { nodeId: 'n' as NodeId, role: 'manager', ...addresses, managers: [], featureLevel: 2 };
+  const member: MemberFile = { nodeId: 'n' as NodeId, role: 'manager', ...addresses, managers: [], featureLevel: 2 };
   const manager = { view: () => store, watch: store.onCommit.bind(store) };
   trackFeatureLevel(manager, member, {
     persist: async (change) => void persisted.push(change),

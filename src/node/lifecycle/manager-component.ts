@@ -14,12 +14,12 @@ import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
 import type { MemberContext } from '../member-context.ts';
 import { openApiTunnel } from './api-tunnels.ts';
 import { createLeaderIo, type TaskLogs, tailReader } from './leader-io.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
 export interface ManagerComponentOptions {
-  readonly member: Member;
+  readonly member: MemberFile;
   readonly directory: SwarmDirectory;
   readonly identity: NodeIdentity;
   readonly peers: Peers;
@@ -32,7 +32,7 @@ export interface ManagerComponentOptions {
   readonly bootstrap?: Transaction | undefined;
   readonly onCommit: (commit: Commit) => void;
   /** Persists a change to the member file. */
-  readonly persist: (change: Partial<Member>) => Promise<void>;
+  readonly persist: (change: Partial<MemberFile>) => Promise<void>;
   /** Called when this manager has been removed from the Raft cluster. */
   readonly onRemoved: () => void;
   /** Called when the store has caught up with the cluster and there is a leader. */
@@ -275,7 +275,7 @@ function openManager(
 }
 
 interface FeatureLevelOptions {
-  readonly persist: (change: Partial<Member>) => Promise<void>;
+  readonly persist: (change: Partial<MemberFile>) => Promise<void>;
   readonly log: Pick<ManagerLog, 'info' | 'warn'>;
 }
 
@@ -285,7 +285,7 @@ interface FeatureLevelOptions {
  */
 export function trackFeatureLevel(
   manager: Pick<Manager, 'view' | 'watch'>,
-  member: Member,
+  member: MemberFile,
   { persist, log }: FeatureLevelOptions,
 ): void {
   let persistedLevel = member.featureLevel ?? 0;

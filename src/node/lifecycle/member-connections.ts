@@ -13,15 +13,15 @@ import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transp
 import { identifyManager } from './join.ts';
 import { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent } from './manager-component.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 
 export interface MemberConnectionsOptions {
   readonly context: MemberContext;
   readonly identity: NodeIdentity;
-  readonly member: () => Member;
+  readonly member: () => MemberFile;
   /** Returns the manager component, while this node runs one. */
   readonly component: () => ManagerComponent | undefined;
-  readonly persist: (change: Partial<Member>) => Promise<void>;
+  readonly persist: (change: Partial<MemberFile>) => Promise<void>;
 }
 
 /** A member's connections to other nodes. It decides which peers are accepted, and which manager the agent uses. */

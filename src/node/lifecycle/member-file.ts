@@ -7,7 +7,7 @@ import type { NodeConfig } from '../context.ts';
 import { nodeError } from '../errors.ts';
 
 /** The contents of the member file. A node without this file is not a member. `swarm init` writes it last. */
-export interface Member {
+export interface MemberFile {
   readonly nodeId: NodeId;
   readonly role: NodeRole;
   /** The address, without a port, at which other nodes reach this one. */
@@ -43,14 +43,14 @@ export interface Member {
 // The file is a JSON object: {"version":2,"nodeId":…}
 const VERSION = 2;
 
-type Fields = { readonly [K in keyof Member]?: unknown } & { readonly version?: unknown };
+type Fields = { readonly [K in keyof MemberFile]?: unknown } & { readonly version?: unknown };
 
 /**
  * Reads the member file. Returns `undefined` if this node is not in a swarm.
  *
  * @throws {RucheError} `state-unreadable` if the file is unreadable or invalid, or `state-version` for another format.
  */
-export async function readMember(path: string): Promise<Member | undefined> {
+export async function readMember(path: string): Promise<MemberFile | undefined> {
   const fields = await readFields(path);
   if (fields === undefined) return undefined;
   const { version, ...member } = fields;
@@ -59,7 +59,7 @@ export async function readMember(path: string): Promise<Member | undefined> {
   const invalid = checks.find(([name, isValid]) => !isValid(fields[name]));
   if (invalid !== undefined)
     throw osError('state-unreadable', { file: path, reason: `field ${invalid[0]} is missing or invalid` });
-  return member as Member; // Every field has been validated.
+  return member as MemberFile; // Every field has been validated.
 }
 
 /** Reads only the node ID, from a member file of any format version. A leave needs it to find the node's containers. */
@@ -106,7 +106,7 @@ function isManager(value: unknown): boolean {
 }
 
 /** Durably writes the member file, which makes this node a member. */
-export async function writeMember(path: string, member: Member): Promise<void> {
+export async function writeMember(path: string, member: MemberFile): Promise<void> {
   await replaceFile(path, `${JSON.stringify({ version: VERSION, ...member })}\n`);
 }
 
@@ -120,7 +120,7 @@ export class MemberFileWriter {
   }
 
   /** Resolves when `member` is durable. */
-  write(member: Member): Promise<void> {
+  write(member: MemberFile): Promise<void> {
     const written = this.#pending.then(() => writeMember(this.#path, member));
     // The caller receives the error, and later writes still run.
     this.#pending = written.catch(() => undefined);

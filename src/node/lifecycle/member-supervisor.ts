@@ -5,7 +5,7 @@ import { nodeError } from '../errors.ts';
 import type { MemberContext } from '../member-context.ts';
 import { ActiveMember, type ActiveMemberOptions, type MemberHooks } from './active-member.ts';
 import { refreshMember } from './address-change.ts';
-import { type Member, MemberFileWriter, readMember, writeMember } from './member-file.ts';
+import { type MemberFile, MemberFileWriter, readMember, writeMember } from './member-file.ts';
 import type { NewMember } from './new-member.ts';
 import type { OperationLock } from './operation-lock.ts';
 import { retryCondition, StartRetry } from './start-retry.ts';
@@ -69,7 +69,7 @@ export class MemberSupervisor {
 
   /** Starts the member that the member file describes. Rejects only for a wrong unlock key; any other failure becomes the node's state. */
   async resume(unlockKey?: string): Promise<void> {
-    let member: Member | undefined;
+    let member: MemberFile | undefined;
     try {
       member = await readMember(this.#directory.memberFile);
       if (member !== undefined) {
@@ -94,7 +94,7 @@ export class MemberSupervisor {
    *
    * @param prepare Creates the swarm or joins it. It runs after the disk space check, so a node with a full disk never contacts the swarm.
    */
-  async enroll(prepare: () => Promise<NewMember>): Promise<Member> {
+  async enroll(prepare: () => Promise<NewMember>): Promise<MemberFile> {
     // Unusable or locked state counts too, because it still contains the node's keys.
     if (this.#state.kind !== 'inactive') throw apiError('already-in-swarm');
     const directory = this.#directory;
@@ -137,7 +137,7 @@ export class MemberSupervisor {
   }
 
   /** Stops `running`, rewrites its member file with `update`, and starts it again. Once the file is written, the change survives a crash. */
-  async restart(running: ActiveMember, update: (member: Member) => Member): Promise<void> {
+  async restart(running: ActiveMember, update: (member: MemberFile) => MemberFile): Promise<void> {
     const { unlockKey } = running;
     await this.#directory.checkDiskSpace();
     try {
@@ -168,7 +168,10 @@ export class MemberSupervisor {
     await this.#memberFile.flush();
   }
 
-  async #start(member: Member, options: Pick<ActiveMemberOptions, 'bootstrap' | 'unlockKey'>): Promise<ActiveMember> {
+  async #start(
+    member: MemberFile,
+    options: Pick<ActiveMemberOptions, 'bootstrap' | 'unlockKey'>,
+  ): Promise<ActiveMember> {
     const starting: Promise<ActiveMember> = ActiveMember.start({
       context: this.#context,
       directory: this.#directory,
@@ -191,13 +194,13 @@ export class MemberSupervisor {
   }
 
   /** Skips the write during a leave, which removes the file, and during an init, which writes it as its last step. */
-  #persist(member: Member): Promise<void> {
+  #persist(member: MemberFile): Promise<void> {
     const { current } = this.#operations;
     return current === 'leave' || current === 'init' ? Promise.resolve() : this.#memberFile.write(member);
   }
 
   /** Enters the error state, and schedules a retry if the cause is temporary (the disk or the listen address is unavailable). */
-  #handleStartFailure(error: unknown, member: Member | undefined, unlockKey: string | undefined): void {
+  #handleStartFailure(error: unknown, member: MemberFile | undefined, unlockKey: string | undefined): void {
     const condition = retryCondition(error);
     const reason =
       messageOf(error) + (condition === undefined ? '' : `: this node will start automatically when ${condition}`);

@@ -31,14 +31,14 @@ import { nodeError } from '../errors.ts';
 import type { MemberContext } from '../member-context.ts';
 import { interfaceOf } from './address-change.ts';
 import { joinAt } from './join.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 import { applyConfiguration, withInternal } from './node-description.ts';
 
 type Context = Pick<MemberContext, 'clock' | 'wall' | 'random' | 'log' | 'configuration'>;
 
 /** The state of a new member. `bootstrap` is the first Raft entry if the node creates a swarm. */
 export interface NewMember {
-  readonly member: Member;
+  readonly member: MemberFile;
   readonly keys: NodeKeys;
   readonly bootstrap?: Transaction;
 }
@@ -144,7 +144,7 @@ export async function joinSwarm(
   // The node has joined, so the MTU check runs in the background.
   void warnOnLowPathMtu({ manager: splitAddress(remote).host, localAddress: dataPathHost ?? address }, context.log);
   const host = { host: address, port: advertise?.port ?? listen.port };
-  const member: Member = {
+  const member: MemberFile = {
     ...addressFields(nodeId, { advertise: host, listen, ...(dataPathHost !== undefined && { dataPathHost }) }),
     role: parseNodeCertificate(certificate)?.role ?? 'worker',
     ...(advertise === undefined && { usesObservedAddress: true }),
@@ -158,15 +158,18 @@ export async function joinSwarm(
 
 /** Returns the member with force-new-cluster pending and with the addresses from the init request. */
 export function withForceNewCluster(
-  { dataPathHost: _former, ...member }: Member,
+  { dataPathHost: _former, ...member }: MemberFile,
   init: ResolvedInit,
   epoch: number,
-): Member {
+): MemberFile {
   return { ...member, ...addressFields(member.nodeId, init), managers: [], forceNewCluster: true, epoch };
 }
 
 /** Rejects a request to reconnect `member` that names other addresses than the member has. */
-export function requireSameAddresses(member: Member, { request, listen, advertise, dataPathHost }: ResolvedJoin): void {
+export function requireSameAddresses(
+  member: MemberFile,
+  { request, listen, advertise, dataPathHost }: ResolvedJoin,
+): void {
   const requireSame = (option: string, requested: string, current: string): void => {
     if (requested !== current) throw nodeError('rejoin-address-changed', { option, current });
   };
@@ -180,7 +183,7 @@ export function requireSameAddresses(member: Member, { request, listen, advertis
 }
 
 /** Returns a member's listen, advertise and data path addresses. */
-export function memberAddresses(member: Member): NodeAddresses {
+export function memberAddresses(member: MemberFile): NodeAddresses {
   const { advertiseHost, advertisePort, listenHost, listenPort, dataPathHost } = member;
   return {
     listen: { host: listenHost, port: listenPort },
@@ -192,7 +195,7 @@ export function memberAddresses(member: Member): NodeAddresses {
 function addressFields(
   nodeId: NodeId,
   { advertise, listen, dataPathHost }: NodeAddresses,
-): Omit<Member, 'role' | 'managers'> {
+): Omit<MemberFile, 'role' | 'managers'> {
   return {
     nodeId,
     advertiseHost: advertise.host,

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
 import { initAt, TestNodes } from '../../../test/support/node/nodes.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
-import { type Member, writeMember } from './member-file.ts';
+import { type MemberFile, writeMember } from './member-file.ts';
 import { requireSameEngine, requireSupportedLevel } from './preflight.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 
@@ -17,7 +17,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(stateDirectory, { recursive: true }));
 
-const member: Member = {
+const member: MemberFile = {
   nodeId: 'n'.repeat(25) as NodeId,
   role: 'manager',
   advertiseHost: '10.0.0.1',

@@ -2,7 +2,7 @@ import { RucheError } from '../../base/index.ts';
 import { featureLevelError, requireReadableState } from '../../model/index.ts';
 import type { NodeConfig } from '../context.ts';
 import { nodeError } from '../errors.ts';
-import { type Member, readMember } from './member-file.ts';
+import { type MemberFile, readMember } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 
@@ -38,7 +38,7 @@ export async function requireSupportedLevel(stateDirectory: string, version: str
   if (levelError !== undefined && !mayHaveRisen) throw levelError;
 }
 
-async function readIfValid(file: string): Promise<Member | undefined> {
+async function readIfValid(file: string): Promise<MemberFile | undefined> {
   try {
     return await readMember(file);
   } catch (error) {

@@ -7,7 +7,7 @@ import type { NodeId, NodeRole } from '../../model/index.ts';
 import { nodeRole } from '../../rpc/index.ts';
 import { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent } from './manager-component.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 import { RoleReconciler, type RoleReconcilerOptions } from './role-reconciler.ts';
 
 const nodeId = 'self' as NodeId;
@@ -21,7 +21,7 @@ async function start(role: NodeRole) {
   const world = { certifiedRole: role, roleByQuorum: 'manager' as NodeRole | undefined, canStart: true, evict: ignore };
   const managers = [{ nodeId: 'other' as NodeId, address: '192.0.2.2:2377' }];
   const addresses = { advertiseHost: '192.0.2.1', advertisePort: 2377, listenHost: '0.0.0.0', listenPort: 2377 };
-  let member: Member = { nodeId, role, epoch: 1, managers, ...addresses };
+  let member: MemberFile = { nodeId, role, epoch: 1, managers, ...addresses };
 
   // The local store always lists this node as a manager.
   const store = cluster();

@@ -7,7 +7,7 @@ import type { NodeIdentity } from '../identity/node-identity.ts';
 import type { MemberContext } from '../member-context.ts';
 import type { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent, ManagerComponentOptions } from './manager-component.ts';
-import type { Member } from './member-file.ts';
+import type { MemberFile } from './member-file.ts';
 import { confirmedRole, resignViaPeers } from './role-requests.ts';
 import { retryCondition } from './start-retry.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
@@ -43,7 +43,7 @@ export interface RoleReconcilerOptions<Component = RunningComponent>
   readonly startManager: (
     options: Pick<ManagerComponentOptions, 'member' | 'managers' | 'bootstrap' | 'onRemoved' | 'onCurrent'>,
   ) => Promise<Component>;
-  readonly member: () => Member;
+  readonly member: () => MemberFile;
   readonly knownManagers: KnownManagers;
   /** Called after the manager component has stopped and the Raft log has been removed. */
   readonly onDemoted: () => void;

@@ -14,7 +14,7 @@ import { stopIngressProxy } from '../runtime/ingress.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { defaultPidsLimit } from '../runtime/pids-limit.ts';
 import { TmpfsFiles } from '../runtime/tmpfs-files.ts';
-import { type Member, readMember, readNodeId } from './member-file.ts';
+import { type MemberFile, readMember, readNodeId } from './member-file.ts';
 import { resignViaPeers } from './role-requests.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
@@ -114,7 +114,7 @@ async function resignFromStoredState(context: MemberContext, directory: SwarmDir
 }
 
 /** Reads the member from whichever of its files is still readable. */
-async function readStoredMember(directory: SwarmDirectory): Promise<Member | undefined> {
+async function readStoredMember(directory: SwarmDirectory): Promise<MemberFile | undefined> {
   for (const file of [directory.leavingFile, directory.memberFile]) {
     const member = await readMember(file).catch(() => undefined);
     if (member !== undefined) return member;

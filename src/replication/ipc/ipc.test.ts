@@ -102,11 +102,11 @@ async function start(
   return { log, store, storeThread, wal, fatal, logger };
 }
 
-type Member = Awaited<ReturnType<typeof start>>;
+type StartedMember = Awaited<ReturnType<typeof start>>;
 
-async function startCluster(ids: readonly string[], options: StartOptions = {}): Promise<Member[]> {
+async function startCluster(ids: readonly string[], options: StartOptions = {}): Promise<StartedMember[]> {
   const network = new TestNetwork();
-  const members: Member[] = [];
+  const members: StartedMember[] = [];
   for (const id of ids) {
     const member = await start(network, id, options);
     await member.log.opened;
@@ -126,7 +126,7 @@ async function startCluster(ids: readonly string[], options: StartOptions = {}):
 
 test('a proposal is applied when it resolves, and survives a restart', async () => {
   const [first] = await startCluster(['n1']);
-  const { log, store, wal } = first as Member;
+  const { log, store, wal } = first as StartedMember;
   await waitFor(() => log.leadership().role === 'leader');
   const positions = await Promise.all([log.propose(entry(1), true), log.propose(entry(2))]);
   expect(positions.map(({ index }) => index)).toEqual([positions[0].index, positions[0].index + 1]);
@@ -149,7 +149,7 @@ test('entries are not applied while the state machine is paused', async () => {
       return machine;
     },
   });
-  const { log, store } = first as Member;
+  const { log, store } = first as StartedMember;
   await waitFor(() => log.leadership().role === 'leader');
   const releases = [machine?.pause(), machine?.pause()];
   const proposed = log.propose(entry(1));
@@ -165,7 +165,7 @@ test('entries are not applied while the state machine is paused', async () => {
 
 test('a snapshot is written and restored through the channel', async () => {
   const [first] = await startCluster(['n1'], { interval: 5 });
-  const { log, wal } = first as Member;
+  const { log, wal } = first as StartedMember;
   for (let number = 1; number <= 12; number++) await log.propose(entry(number, 'x'.repeat(100_000)));
   await waitFor(() => wal.snapshots > 0);
   await log.close();
@@ -177,7 +177,7 @@ test('a snapshot is written and restored through the channel', async () => {
 
 test('startup fails with entry-not-applied if the store cannot apply an entry', async () => {
   const [first] = await startCluster(['n1']);
-  const { log, wal } = first as Member;
+  const { log, wal } = first as StartedMember;
   // Writing the second entry persists the commit index of the first.
   for (const number of [1, 2]) await log.propose(entry(number));
   await log.close();
@@ -207,7 +207,7 @@ test('startup fails without hanging if the WAL cannot be read', async () => {
 
 test('a disk failure stops both the server and the client', async () => {
   const [first] = await startCluster(['n1']);
-  const { log, wal, fatal } = first as Member;
+  const { log, wal, fatal } = first as StartedMember;
   wal.mode = 'broken' satisfies DiskMode;
   await expect(log.propose(entry(1))).rejects.toMatchObject({ code: 'outcome-unknown' });
   await settle(12);
@@ -217,7 +217,7 @@ test('a disk failure stops both the server and the client', async () => {
 
 test('a leader whose store is blocked for 4 s keeps leadership, and loses it after 6 s', async () => {
   const members = await startCluster(['n1', 'n2', 'n3']);
-  const [first, second] = members as [Member, Member, Member];
+  const [first, second] = members as [StartedMember, StartedMember, StartedMember];
   const { term } = second.log.leadership();
   first.storeThread.isStuck = true;
   const proposed = second.log.propose(entry(1));

@@ -1,6 +1,6 @@
 // The messages between agents and managers. To add one, see docs/checklists/new-message.md.
 import type { Static, TSchema } from 'typebox';
-import { equalCanonical, type GenericResource, type VolumeBinding } from '../../model/index.ts';
+import { type ExpectedVolume, equalCanonical, type GenericResource } from '../../model/index.ts';
 import {
   endpointRecord,
   ipAddress,
@@ -53,7 +53,7 @@ const assignedTask = object(
     /** Set on the tasks of replicated jobs, whose slots start at 0. */
     HasSlot: bool,
     /** The required data of the task. */
-    Volumes: list(plainObject<VolumeBinding>()),
+    Volumes: list(plainObject<ExpectedVolume>()),
     /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
   },

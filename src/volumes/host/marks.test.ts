@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { VolumeBinding } from '../../model/index.ts';
+import type { ExpectedVolume } from '../../model/index.ts';
 import { type VolumeMark, VolumeMarks } from './marks.ts';
 
 const never = new AbortController().signal;
-const binding = { ID: 'a', Name: 'data', Generation: 1, State: 'marked', IsRequired: true } as const;
+const expectedVolume = { ID: 'a', Name: 'data', Generation: 1, State: 'marked', IsRequired: true } as const;
 
 /** Returns a node that has marked its volume. */
 async function markedNode() {
@@ -14,8 +14,8 @@ async function markedNode() {
     remove: async () => void Object.assign(disk, { mark: undefined }),
     fingerprint: async () => disk.fingerprint,
   });
-  const problem = async (change: Partial<VolumeBinding> = {}) =>
-    (await marks.check({ ...binding, ...change }, never)).problem;
+  const problem = async (change: Partial<ExpectedVolume> = {}) =>
+    (await marks.check({ ...expectedVolume, ...change }, never)).problem;
   expect([await problem(), await problem({ State: 'unmarked' }), await problem()]).toEqual([
     'replaced',
     undefined,
@@ -38,7 +38,7 @@ test.each([
 
 test('refuses a superseded copy to an older state and to a new record, but not to a later generation', async () => {
   const { marks, problem } = await markedNode();
-  await marks.supersede({ ...binding, Generation: 2 }, never);
+  await marks.supersede({ ...expectedVolume, Generation: 2 }, never);
   for (const change of [{}, { State: 'unmarked' }, { ID: 'b', State: 'new' }, { ID: 'b', State: 'unmarked' }] as const)
     expect(await problem(change)).toBe('superseded');
   expect(await marks.isProtected('data', never)).toBe(false);
@@ -48,6 +48,6 @@ test('refuses a superseded copy to an older state and to a new record, but not t
 test('ignores a late request to supersede data that has returned, and reports its generation to an older state', async () => {
   const { marks, problem } = await markedNode();
   await problem({ Generation: 3, State: 'unmarked' });
-  await marks.supersede({ ...binding, Generation: 2 }, never);
-  expect(await marks.check(binding, never)).toEqual({ generation: 3 });
+  await marks.supersede({ ...expectedVolume, Generation: 2 }, never);
+  expect(await marks.check(expectedVolume, never)).toEqual({ generation: 3 });
 });

@@ -1,10 +1,10 @@
 import { Semaphore } from '../../base/index.ts';
-import { equalCanonical, type VolumeBinding, type VolumeCheck } from '../../model/index.ts';
+import { type ExpectedVolume, equalCanonical, type VolumeCheck } from '../../model/index.ts';
 
 const UNKNOWN_ID = '';
 
 /** What a node has noted about one of its volumes. It is not a label, because engines cannot add one to an existing volume. */
-export interface VolumeMark extends Pick<VolumeBinding, 'ID' | 'Name' | 'Generation' | 'IsRequired'> {
+export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Generation' | 'IsRequired'> {
   /** It differs for a volume that was deleted and created again. */
   readonly Fingerprint: string;
   /** A later generation is on another node. */
@@ -30,8 +30,8 @@ export class VolumeMarks {
     this.#storage = storage;
   }
 
-  /** Compares a volume with a binding, and marks it if the binding is `unmarked`. A `new` volume that does not exist is `missing` too. */
-  async check({ State, ID, Name, Generation, IsRequired }: VolumeBinding, signal: AbortSignal): Promise<VolumeCheck> {
+  /** Compares a volume with what is expected, and marks it if the expected state is `unmarked`. A `new` volume that does not exist is `missing` too. */
+  async check({ State, ID, Name, Generation, IsRequired }: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
     const expected = { ID, Name, Generation, IsRequired };
     const Fingerprint = await this.#storage.fingerprint(expected.Name, signal);
     return await this.#lock.run(async (): Promise<VolumeCheck> => {
@@ -50,7 +50,7 @@ export class VolumeMarks {
   }
 
   /** Marks this node's copy as older than `current`, which is on another node. */
-  async supersede(current: VolumeBinding, signal: AbortSignal): Promise<void> {
+  async supersede(current: ExpectedVolume, signal: AbortSignal): Promise<void> {
     const { ID, Name, Generation } = current;
     const found = await this.#storage.fingerprint(Name, signal);
     await this.#lock.run(async () => {

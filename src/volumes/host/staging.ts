@@ -9,7 +9,7 @@ import { chmod, chown, mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { normalizeTar } from '../../images/tar/index.ts';
-import { derivedVolumeName, normalPath, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
+import { derivedVolumeName, type ExpectedVolume, normalPath, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
   isEmptyHostDirectory,
@@ -267,17 +267,17 @@ export async function setAside(
   engines: HostEngines,
   limits: SpaceLimits,
   marks: VolumeMarks,
-  binding: VolumeBinding,
+  expectedVolume: ExpectedVolume,
   signal: AbortSignal,
 ): Promise<void> {
-  const { ID: operationId, Name } = binding;
+  const { ID: operationId, Name } = expectedVolume;
   const found = await engines.engine.findVolume(Name, signal);
-  if (found === undefined || (await marks.markOf(Name, signal))?.ID === binding.ID) return;
+  if (found === undefined || (await marks.markOf(Name, signal))?.ID === expectedVolume.ID) return;
   const volume = { Name, Labels: found.labels ?? {} };
   const receipt = await stageEmpty(engines, limits, { operationId, volume, sizeBytes: 0 }, signal);
   const result = await swap(engines, marks, { operationId, volumes: [{ volume, receipt }], startsEmpty: true }, signal);
   if ('refusal' in result) throw refused(result.refusal);
-  await marks.check({ ...binding, State: 'unmarked' }, signal);
+  await marks.check({ ...expectedVolume, State: 'unmarked' }, signal);
 }
 
 async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal): Promise<void> {

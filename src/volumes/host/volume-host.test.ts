@@ -392,7 +392,7 @@ test(
   async () => {
     const { host, engines, pathOf } = await open();
     vi.spyOn(engines.volumes, 'containersOf').mockResolvedValue([]);
-    const binding = {
+    const expectedVolume = {
       ID: 'next',
       Name: volume.Name,
       Generation: 1,
@@ -400,9 +400,9 @@ test(
       IsRequired: true,
       StartsEmpty: true,
     } as const;
-    expect(await host.checkForTask(binding, never)).toEqual({});
+    expect(await host.checkForTask(expectedVolume, never)).toEqual({});
     await writeFile(join(pathOf(volume.Name), 'copied'), '');
-    expect(await host.checkForTask(binding, never)).toEqual({});
+    expect(await host.checkForTask(expectedVolume, never)).toEqual({});
     expect(await readdir(pathOf(volume.Name))).toEqual(['copied']);
     expect(await readdir(pathOf('shop_data-before-next'))).toEqual(['old']);
   },

@@ -3,11 +3,11 @@ import { type Clock, type Log, unreachable } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
+  type ExpectedVolume,
   isHostPath,
   isNodeLocal,
   STACK_LABEL,
   VOLUME_CLAIM_LABEL,
-  type VolumeBinding,
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -155,13 +155,15 @@ export class VolumeHost {
     }
   }
 
-  /** Compares a volume with the binding of a task that is about to use it. If it must start empty, its former data is set aside first. */
-  async checkForTask(binding: VolumeBinding, signal: AbortSignal): Promise<VolumeCheck> {
-    if (binding.State === 'new' && binding.StartsEmpty)
+  /** Compares a volume with what a starting task expects. If it must start empty, its former data is set aside first. */
+  async checkForTask(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
+    if (expectedVolume.State === 'new' && expectedVolume.StartsEmpty)
       await resultOf(
-        this.#step(binding.ID, signal, (inner) => setAside(this.#engines, this.#limits, this.marks, binding, inner)),
+        this.#step(expectedVolume.ID, signal, (inner) =>
+          setAside(this.#engines, this.#limits, this.marks, expectedVolume, inner),
+        ),
       );
-    return await this.marks.check(binding, signal);
+    return await this.marks.check(expectedVolume, signal);
   }
 
   /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */

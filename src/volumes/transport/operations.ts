@@ -2,9 +2,9 @@
 import * as Type from 'typebox';
 import type { TaskImage } from '../../agent/index.ts';
 import {
+  type ExpectedVolume,
   type FileComparisonRequest,
   VOLUME_NAME,
-  type VolumeBinding,
   type VolumeReference,
 } from '../../model/index.ts';
 
@@ -77,7 +77,7 @@ export type VolumeRequest =
   | { readonly operation: 'measure' | 'digest'; readonly volume: VolumeReference }
   | { readonly operation: 'send'; readonly volume: VolumeReference; readonly pass: SyncPass }
   | ({ readonly operation: 'receive' } & SyncRequest)
-  | { readonly operation: 'check' | 'supersede'; readonly volumes: readonly VolumeBinding[] }
+  | { readonly operation: 'check' | 'supersede'; readonly volumes: readonly ExpectedVolume[] }
   | { readonly operation: 'forget'; readonly volume: VolumeReference; readonly deletesData: boolean }
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }

@@ -16,6 +16,7 @@ import { type Duplex, PassThrough, Readable } from 'node:stream';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
 import { volumeTransfer } from '../../contract/index.ts';
 import {
+  type ExpectedVolume,
   type FileComparison,
   type FileComparisonRequest,
   type FileVersions,
@@ -23,7 +24,6 @@ import {
   type Node,
   type NodeId,
   nameOf,
-  type VolumeBinding,
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -59,7 +59,7 @@ type Bytes = AsyncIterable<Uint8Array>;
 const CONNECT_ATTEMPTS = 10;
 const CONNECT_RETRY_MS = 1_000;
 /** It keeps a request below the size limit of a message. */
-const MAX_BINDINGS_PER_REQUEST = 100;
+const MAX_VOLUMES_PER_CHECK = 100;
 const RELAY_QUEUE_CHUNKS = 2;
 const HEARTBEAT_MS = PAUSE_LEASE_MS / 6;
 
@@ -91,11 +91,11 @@ export class VolumeTransport {
     }));
   }
 
-  /** Returns what a node has for each binding, in order. See `VolumeMarks`. */
-  async check(nodeId: NodeId, bindings: readonly VolumeBinding[], signal: AbortSignal): Promise<VolumeCheck[]> {
+  /** Returns what a node has for each expected volume, in order. See `VolumeMarks`. */
+  async check(nodeId: NodeId, expectedVolumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<VolumeCheck[]> {
     const checks: VolumeCheck[] = [];
-    for (let at = 0; at < bindings.length; at += MAX_BINDINGS_PER_REQUEST) {
-      const volumes = bindings.slice(at, at + MAX_BINDINGS_PER_REQUEST);
+    for (let at = 0; at < expectedVolumes.length; at += MAX_VOLUMES_PER_CHECK) {
+      const volumes = expectedVolumes.slice(at, at + MAX_VOLUMES_PER_CHECK);
       const found = await this.#result(nodeId, { operation: 'check', volumes }, signal);
       if (found.length !== volumes.length) throw this.#invalidResult(nodeId);
       checks.push(...found);
@@ -104,9 +104,9 @@ export class VolumeTransport {
   }
 
   /** Has a node mark its copies of these volumes as outdated. */
-  async supersede(nodeId: NodeId, bindings: readonly VolumeBinding[], signal: AbortSignal): Promise<void> {
-    for (const binding of bindings)
-      await resultOf(this.#call(nodeId, { operation: 'supersede', volumes: [binding] }, signal));
+  async supersede(nodeId: NodeId, expectedVolumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<void> {
+    for (const expectedVolume of expectedVolumes)
+      await resultOf(this.#call(nodeId, { operation: 'supersede', volumes: [expectedVolume] }, signal));
   }
 
   /** Returns those of some host paths that a node has. */

@@ -10,7 +10,7 @@ import { computeDigest } from '../../../src/images/digest.ts';
 import { DEFAULT_LAYER_LIMITS } from '../../../src/images/layers/limits.ts';
 import { unpackLayer } from '../../../src/images/layers/unpack.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { buildArchive, type Member, member } from '../../support/images/archive.ts';
+import { type ArchiveEntry, buildArchive, member } from '../../support/images/archive.ts';
 import { neverAborted, singleChunk, type TestStore, testStore } from '../../support/images/store.ts';
 import { bundleProgram } from '../../support/program.ts';
 
@@ -285,13 +285,13 @@ describe('an archive cannot write outside its layer directory', () => {
     fc.constant('JAIL/etc/secret'),
     fc.constant('JAIL'),
   );
-  // The cast is needed because fast-check infers wider types than `Member` allows.
+  // The cast is needed because fast-check infers wider types than `ArchiveEntry` allows.
   const hostile = fc.record({
     name: path,
     kind,
     linkName: target,
     mode: fc.constantFrom(0o644, 0o777, 0o4755, 0),
-  }) as fc.Arbitrary<Member>;
+  }) as fc.Arbitrary<ArchiveEntry>;
 
   test('with links, ".." segments, whiteouts and devices', async () => {
     const before = await snapshotOutsideLayer();

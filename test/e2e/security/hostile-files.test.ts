@@ -7,10 +7,10 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import {
+  type ArchiveEntry,
   buildArchive,
   dockerSaveArchive,
   inChunks,
-  type Member,
   member,
   readMembers,
 } from '../../support/images/archive.ts';
@@ -116,10 +116,10 @@ const linkTarget = fc.oneof(
 );
 
 /** Returns the members of a directory. Their names are unique, so that most archives are valid. */
-function directoryContents(depth: number): fc.Arbitrary<Member[]> {
+function directoryContents(depth: number): fc.Arbitrary<ArchiveEntry[]> {
   const leaf = fc.oneof(
-    { arbitrary: linkTarget.map((linkName): Member[] => [{ name: '', kind: 'symlink', linkName }]), weight: 3 },
-    fc.constantFrom<Member[]>(
+    { arbitrary: linkTarget.map((linkName): ArchiveEntry[] => [{ name: '', kind: 'symlink', linkName }]), weight: 3 },
+    fc.constantFrom<ArchiveEntry[]>(
       [{ name: '', mode: 0o4755, body: `#!/bin/sh\necho >${host}/ran\n` }],
       [{ name: '', kind: 'fifo' }],
       [{ name: '', kind: 'characterDevice', deviceMajor: 1, deviceMinor: 5 }],
@@ -129,7 +129,7 @@ function directoryContents(depth: number): fc.Arbitrary<Member[]> {
   const directory = () =>
     fc
       .tuple(directoryContents(depth - 1), fc.nat(5))
-      .map(([members, opacity]): Member[] => [
+      .map(([members, opacity]): ArchiveEntry[] => [
         { name: '', kind: 'directory', mode: 0o755 },
         ...(opacity === 0 ? [{ name: '/.wh..wh..opq' }] : []),
         ...members.map((each) => ({ ...each, name: `/${each.name}` })),
@@ -143,7 +143,7 @@ function directoryContents(depth: number): fc.Arbitrary<Member[]> {
 }
 
 /** A tree with a hard link to one of its files or symlinks. */
-const tree = directoryContents(2).map((members): Member[] => {
+const tree = directoryContents(2).map((members): ArchiveEntry[] => {
   const target = members.find(({ kind, name }) => kind === 'symlink' || (kind === undefined && !name.includes('.wh.')));
   return target === undefined ? members : [...members, { name: 'hard', kind: 'hardLink', linkName: target.name }];
 });

@@ -77,6 +77,7 @@ function appendAndCheckLedgers(world: World, view: View | undefined, host: Host)
     if (lost.size > 0) world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
     if (!isDatabase) continue;
     acknowledged.set(volume, [...expected, world.timeline.now]);
-    for (const binding of task.Internal.Volumes ?? []) lastEntries.set(generationKey(binding), world.timeline.now);
+    for (const expectedVolume of task.Internal.Volumes ?? [])
+      lastEntries.set(generationKey(expectedVolume), world.timeline.now);
   }
 }

@@ -1,4 +1,4 @@
-import { dataQueryOf, findVolumeSite, locateData } from '../../../src/control/index.ts';
+import { dataQueryOf, findVolumeLocation, locateData } from '../../../src/control/index.ts';
 import {
   isTerminal,
   type Node,
@@ -134,7 +134,7 @@ function hasVolume(view: View, task: Task): boolean {
 export function requiredDataNode(view: View, task: Task): NodeId | undefined {
   const service = view.get('service', task.ServiceID);
   const data = locateData(view, dataQueryOf(view, task));
-  const location = data.kind === 'anywhere' ? findVolumeSite(view, task.ServiceID, task.Slot) : data.records[0];
+  const location = data.kind === 'anywhere' ? findVolumeLocation(view, task.ServiceID, task.Slot) : data.records[0];
   if (service === undefined || location === undefined || !hasVolume(view, task)) return undefined;
   const affinity = volumeAffinityOf(service.Spec);
   if (affinity !== 'prefer') return affinity === 'require' ? location.NodeID : undefined;

@@ -18,7 +18,7 @@ import {
   volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { bindingOf, DEFAULT_RETENTION, type Node, newId, volumesOfOperation } from '../../../src/model/index.ts';
+import { DEFAULT_RETENTION, expectedVolumeOf, type Node, newId, volumesOfOperation } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { DataAction } from '../plan/request.ts';
 import { randomStream } from '../virtual/index.ts';
@@ -129,12 +129,15 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
   }
 }
 
-/** Sends each node the binding that a task would have after an older state of the cluster was restored. */
+/** Sends each node the volume that a task would expect after an older state of the cluster was restored. */
 async function checkOutdatedCopies(world: World): Promise<void> {
   for (const record of [...(world.view()?.find('volumeRecord', 'stack', DATA_STACK) ?? [])]) {
     for (const { name, nodeId, data } of world.hosts.values()) {
       if (nodeId === record.NodeID || record.OldCopies?.includes(nodeId)) continue;
-      const { generation } = await data.marks.check({ ...bindingOf(record), Generation: 1, State: 'marked' }, never);
+      const { generation } = await data.marks.check(
+        { ...expectedVolumeOf(record), Generation: 1, State: 'marked' },
+        never,
+      );
       if (generation !== undefined && generation <= record.Generation)
         world.fail('data-survives', `${name} would start a task on its outdated copy of ${record.Name}`);
     }

@@ -1,14 +1,14 @@
 import { type Instant, type Random, RucheError } from '../../../src/base/index.ts';
 import {
   acceptStackRequest,
-  type Candidate,
-  type CandidateContext,
   cancelDeployment,
-  candidateOfRequest,
-  candidateOfRevision,
   controlError,
   decideSubmission,
-  removalCandidate,
+  type ProposedRevision,
+  proposeRemoval,
+  proposeRequest,
+  proposeRollback,
+  type RevisionContext,
   rollbackTarget,
   runToCompletion,
   withComposeStartup,
@@ -100,9 +100,9 @@ export async function sendStackAction(
     if (!outcome.applied) throw storeError('concurrent-update', { object: 'the stack' });
   };
   const decide = (view: View, now: Instant) => {
-    const candidate = candidateOf(view, action, { now, random, permissions: undefined, visible: (all) => all });
+    const proposed = propose(view, action, { now, random, permissions: undefined, visible: (all) => all });
     const options = { now, random, user: undefined, timeoutMs: STACK_TIMEOUT_MS, authorize: () => undefined };
-    return { preparations: candidate.preparations, transaction: decideSubmission(candidate, options).transaction };
+    return { preparations: proposed.preparations, transaction: decideSubmission(proposed, options).transaction };
   };
   try {
     await process.receive(manager.readBarrier());
@@ -123,14 +123,14 @@ export async function sendStackAction(
   }
 }
 
-function candidateOf(view: View, action: StackAction, context: CandidateContext): Candidate {
+function propose(view: View, action: StackAction, context: RevisionContext): ProposedRevision {
   if (action.kind === 'deploy') {
     const request = runToCompletion(acceptStackRequest(action.stack, requestOf(action.stack, action.services)));
-    return withComposeStartup(candidateOfRequest(view, request, context));
+    return withComposeStartup(proposeRequest(view, request, context));
   }
   const stack = findStack(view, action.stack);
-  if (action.kind === 'remove') return removalCandidate(view, action.stack);
-  return candidateOfRevision(view, stack, rollbackTarget(view, stack, undefined), context);
+  if (action.kind === 'remove') return proposeRemoval(view, action.stack);
+  return proposeRollback(view, stack, rollbackTarget(view, stack, undefined), context);
 }
 
 /** The stack has one secret. Its file name changes with its content, which lets `secrets-where-needed` check the version. */

@@ -10,11 +10,11 @@ import {
 import {
   type BackupSnapshot,
   CLUSTER_BACKUP,
+  type ExpectedVolume,
   type NodeId,
   nameOf,
   STACK_LABEL,
   sourceAs,
-  type VolumeBinding,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
@@ -35,7 +35,7 @@ interface SimulatedSnapshot extends BackupSnapshot {
   readonly expectedEntry: number | undefined;
 }
 
-export function generationKey(volume: Pick<VolumeBinding, 'ID' | 'Generation'> | undefined): string {
+export function generationKey(volume: Pick<ExpectedVolume, 'ID' | 'Generation'> | undefined): string {
   return `${volume?.ID}/${volume?.Generation}`;
 }
 

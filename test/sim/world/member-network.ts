@@ -8,18 +8,18 @@ import type { Link } from './link.ts';
 /** Time until a connection that has stopped delivering is closed and reestablished. */
 const DEAD_CONNECTION_TIMEOUT = ms(5_000);
 
-interface Member {
+interface MemberEndpoint {
   readonly id: NodeId;
   readonly process: Process;
   readonly link: Link;
   listener: MemberListener | undefined;
   /** Outgoing connections by channel and receiver. This avoids building a string key for every heartbeat. */
-  readonly outgoing: Readonly<Record<MemberChannel, Map<Member, MemberConnection>>>;
+  readonly outgoing: Readonly<Record<MemberChannel, Map<MemberEndpoint, MemberConnection>>>;
 }
 
 interface MemberConnection {
-  readonly from: Member;
-  readonly to: Member;
+  readonly from: MemberEndpoint;
+  readonly to: MemberEndpoint;
   readonly channelName: MemberChannel;
   readonly channel: Channel;
 }
@@ -35,7 +35,7 @@ export interface MemberNetworkOptions {
  */
 export class MemberNetwork {
   readonly #options: MemberNetworkOptions;
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, MemberEndpoint>();
   readonly #connections = new Map<string, MemberConnection>();
   /** Number of active faults that block each pair of sender and receiver. */
   readonly #blocks = new Map<string, number>();
@@ -47,7 +47,7 @@ export class MemberNetwork {
   /** Returns the transport for a starting manager, replacing any previous instance with the same ID. */
   join(id: NodeId, process: Process, link: Link): MemberTransport {
     this.#leave(id);
-    const member: Member = {
+    const member: MemberEndpoint = {
       id,
       process,
       link,
@@ -101,7 +101,7 @@ export class MemberNetwork {
     for (const [key, { from, to }] of [...this.#connections]) if (from === member || to === member) this.#break(key);
   }
 
-  #send(from: Member, toId: string, channelName: MemberChannel, bytes: Uint8Array): void {
+  #send(from: MemberEndpoint, toId: string, channelName: MemberChannel, bytes: Uint8Array): void {
     const to = this.#members.get(toId);
     if (to === undefined) {
       this.#options.count('member message to unknown peer');
@@ -115,7 +115,7 @@ export class MemberNetwork {
     connection.channel.send({ kind: 'message', bytes });
   }
 
-  #getOrConnect(from: Member, to: Member, channelName: MemberChannel): MemberConnection {
+  #getOrConnect(from: MemberEndpoint, to: MemberEndpoint, channelName: MemberChannel): MemberConnection {
     const key = `${from.id} ${to.id} ${channelName}`;
     const existing = this.#connections.get(key);
     if (existing !== undefined) return existing;

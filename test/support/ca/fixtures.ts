@@ -112,14 +112,14 @@ export async function clusterWithRoot(now: Instant, customRoot?: KeyedCertificat
 }
 
 /** A node with its certificate and trusted roots. */
-export interface Member {
+export interface CertifiedNode {
   readonly node: Node;
   readonly credentials: KeyedCertificate;
   readonly roots: readonly string[];
 }
 
 /** Creates a node whose ID repeats `letter`, with a 90-day certificate issued at `now`. */
-export async function member(cluster: Cluster, letter: string, role: NodeRole, now: Instant): Promise<Member> {
+export async function member(cluster: Cluster, letter: string, role: NodeRole, now: Instant): Promise<CertifiedNode> {
   const nodeId = letter.repeat(25) as NodeId;
   const { RootCACert: certificate, RootCAKey: privateKey } = cluster.Internal;
   const identity = { nodeId, clusterId: cluster.ID, role };
@@ -141,8 +141,8 @@ export async function member(cluster: Cluster, letter: string, role: NodeRole, n
 
 /** Performs a real TLS handshake on loopback and returns the certificate that each side presented. */
 export async function runHandshake(
-  server: Pick<Member, 'credentials' | 'roots'>,
-  client: Pick<Member, 'roots'> & Partial<Pick<Member, 'credentials'>>,
+  server: Pick<CertifiedNode, 'credentials' | 'roots'>,
+  client: Pick<CertifiedNode, 'roots'> & Partial<Pick<CertifiedNode, 'credentials'>>,
 ): Promise<{ readonly server: ServerCertificate; readonly client: PeerCertificate | undefined }> {
   const listener = createServer(serverOptions(server.credentials, server.roots));
   const clientCertificate = new Promise<PeerCertificate | undefined>((resolve, reject) => {

@@ -2,14 +2,14 @@ import { hash } from 'node:crypto';
 import { expect } from 'vitest';
 import {
   acceptStackRequest,
-  type Candidate,
-  type CandidateContext,
   cancelDeployment,
-  candidateOfRequest,
-  candidateOfRevision,
   decideSubmission,
   latestRecord,
-  removalCandidate,
+  type ProposedRevision,
+  proposeRemoval,
+  proposeRequest,
+  proposeRollback,
+  type RevisionContext,
   rollbackTarget,
   type Submission,
   servicesOfStack,
@@ -103,7 +103,7 @@ export class StackWorld extends World {
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
     return this.#submit(
-      (context) => withComposeStartup(candidateOfRequest(this.view, { ...accepted, services }, context)),
+      (context) => withComposeStartup(proposeRequest(this.view, { ...accepted, services }, context)),
       timeoutMs,
     );
   }
@@ -116,7 +116,7 @@ export class StackWorld extends World {
   startRollback(number?: number): Submission {
     const requested = this.stack.History.find((record) => record.Number === number);
     const target = rollbackTarget(this.view, this.stack, requested);
-    return this.#submit((context) => candidateOfRevision(this.view, this.stack, target, context));
+    return this.#submit((context) => proposeRollback(this.view, this.stack, target, context));
   }
 
   rollBack(number?: number): RevisionRecord {
@@ -125,7 +125,7 @@ export class StackWorld extends World {
   }
 
   remove(): void {
-    this.#submit(() => removalCandidate(this.view, 'shop'));
+    this.#submit(() => proposeRemoval(this.view, 'shop'));
     this.run(30);
   }
 
@@ -143,12 +143,12 @@ export class StackWorld extends World {
     return this.record;
   }
 
-  #submit(candidateOf: (context: CandidateContext) => Candidate, timeoutMs?: number): Submission {
+  #submit(propose: (context: RevisionContext) => ProposedRevision, timeoutMs?: number): Submission {
     const context = { now: this.clock.now(), random: this.random, permissions: undefined };
     const decide = () => {
-      const candidate = candidateOf({ ...context, visible: (view) => view });
+      const proposed = propose({ ...context, visible: (view) => view });
       const options = { ...context, user: 'alice', timeoutMs, authorize: () => undefined };
-      return { preparations: candidate.preparations, submission: decideSubmission(candidate, options) };
+      return { preparations: proposed.preparations, submission: decideSubmission(proposed, options) };
     };
     this.apply(decide().preparations);
     const { preparations, submission } = decide();

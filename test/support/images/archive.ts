@@ -4,13 +4,13 @@ import { BARE_HEADER, type TarHeader, type TarKind } from '../../../src/images/t
 import { readTar } from '../../../src/images/tar/reader.ts';
 
 /** A tar archive member. Omitted header fields get default values. */
-export interface Member extends Partial<Omit<TarHeader, 'sizeBytes'>> {
+export interface ArchiveEntry extends Partial<Omit<TarHeader, 'sizeBytes'>> {
   readonly name: string;
   readonly body?: string | Buffer;
 }
 
 /** Builds a tar archive in memory. It does not validate the members, so tests can build malformed archives. */
-export function buildArchive(members: readonly Member[]): Buffer {
+export function buildArchive(members: readonly ArchiveEntry[]): Buffer {
   const blocks = members.flatMap(({ body = '', ...member }) => {
     const bytes = Buffer.from(body);
     const header: TarHeader = { ...DEFAULT_HEADER, ...member, sizeBytes: bytes.length };
@@ -23,7 +23,7 @@ export function buildArchive(members: readonly Member[]): Buffer {
  * Parses a shorthand for a member: `dir/` is a directory, `a -> b` is a symbolic link, `a => b` is a hard link, and
  * anything else is a file.
  */
-export function member(shorthand: string): Member {
+export function member(shorthand: string): ArchiveEntry {
   const [, link, arrow, target] = /^(.*?) (->|=>) (.*)$/.exec(shorthand) ?? [];
   if (link !== undefined && target !== undefined) {
     return { name: link, kind: arrow === '->' ? 'symlink' : 'hardLink', linkName: target };
@@ -45,7 +45,7 @@ export function dockerSaveArchive(
     rootfs: { type: 'layers', diff_ids: layers.map(computeDigest) },
   });
   const id = computeDigest(document);
-  const files: Member[] = layers.map((layer, at) => ({ name: `${at}/layer.tar`, body: layer }));
+  const files: ArchiveEntry[] = layers.map((layer, at) => ({ name: `${at}/layer.tar`, body: layer }));
   const manifest = [
     { Config: `${digestHex(id)}.json`, RepoTags: tags, Layers: layers.map((_, at) => `${at}/layer.tar`) },
   ];

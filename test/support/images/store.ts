@@ -8,7 +8,7 @@ import { type Images, openImages } from '../../../src/images/images.ts';
 import type { ImagesOptions } from '../../../src/images/options.ts';
 import type { RegistrySettings } from '../../../src/images/registry/settings.ts';
 import { ManualClock } from '../base/manual-clock.ts';
-import { buildArchive, type Member } from './archive.ts';
+import { type ArchiveEntry, buildArchive } from './archive.ts';
 
 /** A clock whose timers fire immediately. It records each requested delay in `waits`. */
 class InstantClock implements Clock {
@@ -66,7 +66,7 @@ export async function testStore(): Promise<TestStore> {
 }
 
 /** Builds a layer and returns both the plain tar and the gzipped blob that a registry serves. */
-export function buildLayer(members: readonly Member[]): { readonly plain: Buffer; readonly blob: Buffer } {
+export function buildLayer(members: readonly ArchiveEntry[]): { readonly plain: Buffer; readonly blob: Buffer } {
   const plain = buildArchive(members);
   return { plain, blob: gzipSync(plain) };
 }

@@ -7,14 +7,14 @@ import type { TlsCredentials } from '../../../src/rpc/transport/tls/credentials.
 import { type ListenOptions, listenTls, type TlsListener } from '../../../src/rpc/transport/tls/listen.ts';
 import { tlsNetwork } from '../../../src/rpc/transport/tls/network.ts';
 import { ManualClock } from '../base/manual-clock.ts';
-import { clusterWithRoot, type Member, member } from '../ca/fixtures.ts';
+import { type CertifiedNode, clusterWithRoot, member } from '../ca/fixtures.ts';
 import { basePeersOptions, type RecordedEvents } from './cluster.ts';
 
 /** Returns the ID of the test node with this one-letter name. */
 export const idOf = (letter: string): NodeId => letter.repeat(25) as NodeId;
 
 /** Trusted roots and an optional certificate with its key. */
-export type Identity = Pick<Member, 'roots'> & Partial<Pick<Member, 'credentials'>>;
+export type Identity = Pick<CertifiedNode, 'roots'> & Partial<Pick<CertifiedNode, 'credentials'>>;
 
 export function tlsCredentialsOf({ credentials, roots }: Identity): TlsCredentials {
   return {
@@ -24,7 +24,7 @@ export function tlsCredentialsOf({ credentials, roots }: Identity): TlsCredentia
 }
 
 /** Returns the options for a listener with this identity. */
-export function listenOptionsFor({ credentials, roots }: Pick<Member, 'credentials' | 'roots'>, clock: Clock) {
+export function listenOptionsFor({ credentials, roots }: Pick<CertifiedNode, 'credentials' | 'roots'>, clock: Clock) {
   const readCertificate: ListenOptions['readCertificate'] = (socket) => peerCertificate(socket, roots);
   return { host: '127.0.0.1', port: 0, options: serverOptions(credentials, roots), readCertificate, clock };
 }
@@ -39,7 +39,7 @@ export async function tlsCluster(roles: Readonly<Record<string, NodeRole>>) {
   const clock = new ManualClock(now);
   const events: RecordedEvents = { rejections: [], failures: [] };
   const nodes = new Map<string, Node>();
-  const members = new Map<string, Member>();
+  const members = new Map<string, CertifiedNode>();
   for (const [letter, role] of Object.entries(roles)) {
     const created = await member(cluster, letter, role, now);
     members.set(letter, created);
@@ -68,7 +68,7 @@ export async function tlsCluster(roles: Readonly<Record<string, NodeRole>>) {
     open.push(peers);
     return peers;
   };
-  const memberOf = (letter: string): Member => {
+  const memberOf = (letter: string): CertifiedNode => {
     const found = members.get(letter);
     if (found === undefined) throw new Error(`unknown test node ${letter}`);
     return found;

@@ -12,7 +12,7 @@ import {
   matchesRevision,
   servicesOfStack,
   stackOf,
-  stackVolumeSites,
+  stackVolumeLocations,
 } from '../../../control/index.ts';
 import {
   type Deployment,
@@ -53,7 +53,7 @@ export function describeStack(view: View, stack: StoredStack): StackInfo {
     ...summarizeStack(view, Spec.Name),
     Modified: Current !== undefined && !matchesRevision(view, Spec.Name, contentOf(view, stack, Current)),
     History: History.map(describeRecord),
-    Volumes: [...stackVolumeSites(view, Spec.Name)],
+    Volumes: [...stackVolumeLocations(view, Spec.Name)],
   };
 }
 

@@ -18,26 +18,26 @@ export type FitChecker = (plan: Plan, decision: Decision, signal: AbortSignal) =
 
 export function fitChecker({ swarm, clock, random }: ApiPorts): FitChecker {
   const forecasts = new Semaphore(MAX_CONCURRENT_FORECASTS);
-  const predict = async ({ candidate, submission }: Decision, signal: AbortSignal) => {
+  const predict = async ({ proposed, submission }: Decision, signal: AbortSignal) => {
     const manager = requireManager(swarm);
     const forecast = await runInSlices(Forecast.of(manager.view(), manager.storeNow(), random), signal);
-    return runInSlices(predictFit(forecast, candidate, submission.changes), signal);
+    return runInSlices(predictFit(forecast, proposed, submission.changes), signal);
   };
   return async (plan, decision, signal) => {
-    if (plan.Unchanged || decision.candidate.origin === 'removal') return plan;
+    if (plan.Unchanged || decision.proposed.origin === 'removal') return plan;
     const unknown = (Reason: string): Plan => ({ ...plan, Fit: { State: 'unknown', Reason, Unplaced: [] } });
     const newTasks = plan.Changes.reduce((sum, { Tasks }) => sum + Tasks.Started + Tasks.Replaced, 0);
     if (newTasks > MAX_NEW_TASKS) return unknown(`the deployment starts more than ${MAX_NEW_TASKS} tasks`);
     try {
       const deadline = { what: 'the forecast', timeoutMs: FORECAST_TIMEOUT_MS, signal };
-      const { unplaced, stopsFirst, lostData, sites } = await withTimeout(clock, deadline, (inner) =>
+      const { unplaced, stopsFirst, lostData, locations } = await withTimeout(clock, deadline, (inner) =>
         forecasts.run(() => predict(decision, inner), inner),
       );
       const Unplaced = Array.from(unplaced, ([Service, Reason]) => ({ Service, Reason }));
       const Fit = {
         State: Unplaced.length === 0 ? 'fits' : 'does-not-fit',
         Unplaced,
-        ...(sites.length > 0 && { Volumes: [...sites] }),
+        ...(locations.length > 0 && { Volumes: [...locations] }),
       } as const;
       const fallbacks = stopsFirst.map(
         (name) => `${name}: a new task does not fit beside the old one, so the update stops the old task first`,

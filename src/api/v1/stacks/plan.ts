@@ -2,12 +2,12 @@ import { hash } from 'node:crypto';
 import type { FieldChange, Plan } from '../../../contract/index.ts';
 import {
   asRevisionService,
-  type Candidate,
   contentOf,
   dataAtRisk,
   dataLeftBehind,
   describePlannedData,
   manualChanges,
+  type ProposedRevision,
   type ServiceChange,
   type Submission,
   taskEffects,
@@ -26,9 +26,9 @@ import { compareFields } from './fields.ts';
 
 /** A decision about a request, and the state on which it was made. */
 export interface Decision {
-  /** The store without the candidate's preparations. */
+  /** The store without the proposed revision's preparations. */
   readonly view: View;
-  readonly candidate: Candidate;
+  readonly proposed: ProposedRevision;
   readonly submission: Submission;
 }
 
@@ -36,11 +36,11 @@ export interface Decision {
  * Identifies what a decision takes from the cluster and from registries. With the same request, an equal fingerprint means
  * an equal plan. It covers nothing of the request itself, so it reveals no secret, and the preparations do not change it.
  */
-export function fingerprintOf({ candidate, submission }: Decision): string {
-  const { Networks, Payloads } = candidate.content;
+export function fingerprintOf({ proposed, submission }: Decision): string {
+  const { Networks, Payloads } = proposed.content;
   const inputs = [
     submission.revision,
-    candidate.copyOf,
+    proposed.copyOf,
     submission.changes.map(({ name, action, live, desired }) => [
       name,
       action,
@@ -61,9 +61,9 @@ export function fingerprintOf({ candidate, submission }: Decision): string {
  * @param showsValues See `compareFields`. The content of a secret or config is never part of a plan.
  */
 export function describePlan(decision: Decision, showsValues: boolean): Plan {
-  const { view, candidate, submission } = decision;
+  const { view, proposed, submission } = decision;
   const { changes } = submission;
-  const stored = view.get('stack', stackId(candidate.stack));
+  const stored = view.get('stack', stackId(proposed.stack));
   const ManualChanges = (stored === undefined ? [] : manualChanges(view, stored)).map(({ name, recorded, live }) => {
     if (live === undefined) return { Name: name, Action: 'remove', Fields: [] } as const;
     if (recorded === undefined) return { Name: name, Action: 'create', Fields: [] } as const;
@@ -74,27 +74,27 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
   });
   const manualFields = new Map(ManualChanges.map(({ Name, Fields }) => [Name, Fields]));
   return {
-    Stack: candidate.stack,
+    Stack: proposed.stack,
     Revision: submission.revision,
     ...(stored?.Current !== undefined && { Current: stored.Current }),
-    ...(candidate.copyOf !== undefined && { CopyOf: candidate.copyOf }),
+    ...(proposed.copyOf !== undefined && { CopyOf: proposed.copyOf }),
     ...(submission.adopted !== undefined && { Adopts: submission.adopted }),
     Unchanged: submission.transaction === undefined,
     Fingerprint: fingerprintOf(decision),
     Changes: changes.map((change) => describeChange(decision, change, manualFields.get(change.name), showsValues)),
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
-    Data: describePlannedData(candidate.view, changes),
+    Data: describePlannedData(proposed.view, changes),
     DataWarnings: [
-      ...dataLeftBehind(view, candidate.stack, changes),
-      ...dataAtRisk(candidate.view, candidate.stack, changes),
+      ...dataLeftBehind(view, proposed.stack, changes),
+      ...dataAtRisk(proposed.view, proposed.stack, changes),
     ],
-    Warnings: [...candidate.warnings, ...submission.warnings],
+    Warnings: [...proposed.warnings, ...submission.warnings],
   };
 }
 
 function describeChange(
-  { candidate: { view }, submission }: Decision,
+  { proposed: { view }, submission }: Decision,
   change: ServiceChange,
   manual: readonly FieldChange[] = [],
   showsValues: boolean,
@@ -121,9 +121,9 @@ function describeChange(
   };
 }
 
-function describeObjects({ view, candidate }: Decision): Plan['Objects'] {
-  const { Networks, Payloads } = candidate.content;
-  const stored = view.get('stack', stackId(candidate.stack));
+function describeObjects({ view, proposed }: Decision): Plan['Objects'] {
+  const { Networks, Payloads } = proposed.content;
+  const stored = view.get('stack', stackId(proposed.stack));
   const current = stored?.Current === undefined ? undefined : contentOf(view, stored, stored.Current);
   const objects: Plan['Objects'] = [];
   for (const { ID, Name } of Networks)
@@ -133,7 +133,7 @@ function describeObjects({ view, candidate }: Decision): Plan['Objects'] {
     if (isDropped && view.get('network', ID) !== undefined) objects.push({ Kind: 'network', Name, Action: 'remove' });
   }
 
-  const nameInStack = ({ Kind, ID, Name }: RevisionPayload) => candidate.view.get(Kind, ID)?.Internal.VersionOf ?? Name;
+  const nameInStack = ({ Kind, ID, Name }: RevisionPayload) => proposed.view.get(Kind, ID)?.Internal.VersionOf ?? Name;
   const keyOf = (payload: RevisionPayload) => `${payload.Kind} ${nameInStack(payload)}`;
   const previous = new Map(current?.Payloads.filter(({ External }) => !External).map((each) => [keyOf(each), each]));
   for (const payload of Payloads) {
@@ -148,7 +148,7 @@ function describeObjects({ view, candidate }: Decision): Plan['Objects'] {
     const isInUse = current?.Payloads.some((used) => used.ID === ID);
     if (isOtherVersion && !isInUse) objects.push({ Kind, Name, Action: 'update', Version: payload.Name });
     else if (existing === undefined) objects.push({ Kind, Name, Action: 'create' });
-    else if (!equalCanonical(existing.Spec.Labels, candidate.view.get(Kind, ID)?.Spec.Labels))
+    else if (!equalCanonical(existing.Spec.Labels, proposed.view.get(Kind, ID)?.Spec.Labels))
       objects.push({ Kind, Name, Action: 'relabel' });
   }
   for (const payload of previous.values())

@@ -43,11 +43,11 @@ export interface FileReport {
  */
 export async function checkProjectFiles(
   ports: ApiPorts,
-  { candidate, submission }: Decision,
+  { proposed, submission }: Decision,
   { isDryRun, ...policy }: FilePolicy & { readonly isDryRun: boolean },
   signal: AbortSignal,
 ): Promise<FileReport> {
-  const { view, stack } = candidate;
+  const { view, stack } = proposed;
   const read = ({ kind, id }: PayloadFile) => {
     const stored = view.get(kind, id);
     return Buffer.from(stored === undefined ? '' : payloadOf(stored).Data, 'base64');

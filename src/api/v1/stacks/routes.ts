@@ -2,13 +2,13 @@ import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '.
 import {
   acceptStackRequest,
   cancelDeployment,
-  candidateOfRequest,
-  candidateOfRevision,
   contentOf,
   controlError,
   ingressNetwork,
   latestRecord,
-  removalCandidate,
+  proposeRemoval,
+  proposeRequest,
+  proposeRollback,
   rollbackTarget,
   withComposeStartup,
   withExistingVolumes,
@@ -100,12 +100,10 @@ async function deploy(
       : { resolution: body.FileConflicts, unversioned: body.UnversionedVolumes ?? [], isCheckout: body.IsCheckout },
     skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
-    candidateOf(view, context) {
+    propose(view, context) {
       authorizeNetworks(view, context.permissions, request.networks);
-      const candidate = candidateOfRequest(view, data?.request ?? request, context);
-      return withComposeStartup(
-        data === undefined ? candidate : withExistingVolumes(candidate, data.inventory, context),
-      );
+      const proposed = proposeRequest(view, data?.request ?? request, context);
+      return withComposeStartup(data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context));
     },
   });
 }
@@ -119,12 +117,12 @@ async function rollBack(
   return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
     filePolicy: { resolution: 'keep', unversioned: [], isRollback: true },
-    candidateOf(view, context) {
+    propose(view, context) {
       const stack = findStack(view, exchange);
       const number = rollbackTarget(view, stack, Revision === undefined ? undefined : findRecord(stack, `${Revision}`));
       const networks = contentOf(view, stack, number).Networks.flatMap(({ Spec }) => Spec ?? []);
       authorizeNetworks(view, context.permissions, networks);
-      return candidateOfRevision(view, stack, number, context);
+      return proposeRollback(view, stack, number, context);
     },
   });
 }
@@ -146,13 +144,13 @@ async function remove(submit: Submit, exchange: Exchange<ParameterOf<'DELETE /st
   const name = exchange.param('name');
   return submit(exchange, {
     forgetsVolumes: booleanParameter(exchange, 'forget-volumes'),
-    candidateOf(view) {
+    propose(view) {
       const hasObjects = (['service', 'network', 'secret', 'config'] as const).some(
         (table) => Array.from(view.find(table, 'stack', name)).length > 0,
       );
       // A label can have any value, but only a valid name can be stored.
       if (!hasObjects || !STACK_NAME.test(name)) findStack(view, exchange);
-      return removalCandidate(view, name);
+      return proposeRemoval(view, name);
     },
   });
 }

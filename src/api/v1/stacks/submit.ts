@@ -1,8 +1,8 @@
 import type { Instant } from '../../../base/index.ts';
 import type { Plan, PlanQuery } from '../../../contract/index.ts';
-import { type Candidate, type CandidateContext, decideSubmission, visibleView } from '../../../control/index.ts';
+import { decideSubmission, type ProposedRevision, type RevisionContext, visibleView } from '../../../control/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
-import { authorizeCandidate } from '../../access/stack-rules.ts';
+import { authorizeProposedRevision } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
@@ -13,7 +13,7 @@ import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 
 export interface SubmitRequest {
   /** Resolves the request against a view. It is called again in the step that commits. */
-  readonly candidateOf: (view: View, context: CandidateContext) => Candidate;
+  readonly propose: (view: View, context: RevisionContext) => ProposedRevision;
   readonly timeoutSeconds?: number | undefined;
   readonly forgetsVolumes?: boolean;
   /** Leaves the prediction out of a dry run. */
@@ -67,19 +67,19 @@ async function submit(
   const permissions = exchange.identity?.permissions;
   const decide = (view: View, now: Instant): Decision => {
     const visible = (full: View) => visibleView(full, permissions);
-    const candidate = request.candidateOf(view, { now, random, permissions, visible });
-    const submission = decideSubmission(candidate, {
+    const proposed = request.propose(view, { now, random, permissions, visible });
+    const submission = decideSubmission(proposed, {
       now,
       random,
       user: userOf(exchange),
       timeoutMs: request.timeoutSeconds ? request.timeoutSeconds * 1_000 : undefined,
       forgetsVolumes: request.forgetsVolumes ?? false,
-      authorize: (fallback) => authorizeCandidate(view, permissions, candidate, fallback),
+      authorize: (fallback) => authorizeProposedRevision(view, permissions, proposed, fallback),
     });
-    const specs = candidate.content.Services.map(({ Spec }) => Spec);
-    const revision = { number: submission.revision, copyOf: candidate.copyOf, specs };
-    exchange.subject = { id: undefined, name: candidate.stack, revision };
-    return { view, candidate, submission };
+    const specs = proposed.content.Services.map(({ Spec }) => Spec);
+    const revision = { number: submission.revision, copyOf: proposed.copyOf, specs };
+    exchange.subject = { id: undefined, name: proposed.stack, revision };
+    return { view, proposed, submission };
   };
 
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
@@ -96,13 +96,13 @@ async function submit(
   };
   if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 
-  const { preparations } = planned.candidate;
+  const { preparations } = planned.proposed;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
   await request.beforeWrites?.();
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
   await commit(swarm, signal, 'the stack', (view, now) => {
     const decided = decide(view, now);
-    if (decided.candidate.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+    if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
     // The response must describe what is deployed. From here on, the loop notices changes by others.
     if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
     return decided.submission.transaction ?? { preconditions: [], changes: [] };

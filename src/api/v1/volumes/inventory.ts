@@ -50,7 +50,7 @@ export async function lookUpVolumes(
     view,
     stack,
     services.map(({ Spec }) => Spec),
-  ).map(({ use }) => use.name);
+  ).map(({ mount }) => mount.name);
   // The request is not authorized yet, and a node must not touch a path for a user who may not mount it.
   const permissions = identity?.permissions;
   const mayProbe = (path: string) =>

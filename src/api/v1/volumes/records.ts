@@ -19,8 +19,8 @@ import {
   volumeReset,
 } from '../../../control/index.ts';
 import {
-  bindingOf,
   describeVolumes,
+  expectedVolumeOf,
   type Node,
   nameOf,
   type Permissions,
@@ -178,8 +178,8 @@ async function describeReplacement(
   const hostname = nameOf('node', target);
   const isSameNode = target.ID === record.NodeID;
   // The check of a new volume marks nothing.
-  const binding = { ...bindingOf(record), State: isSameNode ? record.State : 'new' } as const;
-  const [{ problem } = {}] = await requireVolumes(ports).checkVolumes(target.ID, [binding], signal);
+  const expectedVolume = { ...expectedVolumeOf(record), State: isSameNode ? record.State : 'new' } as const;
+  const [{ problem } = {}] = await requireVolumes(ports).checkVolumes(target.ID, [expectedVolume], signal);
   if (problem === 'missing') return `Continue with an empty one on ${hostname}.`;
   if (problem === 'superseded') return `Continue with the outdated copy on ${hostname}.`;
   if (problem === undefined && isSameNode && !isLeftBehind(record))

@@ -172,9 +172,9 @@ function dataFix({ service }: ServiceOutcome): string {
 const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';
 
 function describeLostData(name: string, replicas: readonly ReplicaOutcome[], isDown: boolean): string {
-  const sites = replicas.flatMap(({ lostData }) => lostData ?? []);
-  const volumes = describeVolumes([...new Set(sites.flatMap(({ Volumes }) => Volumes))]);
-  const data = `the data in ${volumes} on ${formatList([...new Set(sites.map(({ Hostname }) => Hostname))])}`;
+  const locations = replicas.flatMap(({ lostData }) => lostData ?? []);
+  const volumes = describeVolumes([...new Set(locations.flatMap(({ Volumes }) => Volumes))]);
+  const data = `the data in ${volumes} on ${formatList([...new Set(locations.map(({ Hostname }) => Hostname))])}`;
   if (replicas.some(({ kind }) => kind === 'moves')) return `${name} starts elsewhere without ${data}`;
   return isDown ? `${name} goes down, because it needs ${data}` : `a task of ${name} stops, because it needs ${data}`;
 }

@@ -10,7 +10,12 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
-import { findVolumeSites, isLeftBehind, replicatingService, servicesOfRecord } from '../../volumes/records/index.ts';
+import {
+  findVolumeLocations,
+  isLeftBehind,
+  replicatingService,
+  servicesOfRecord,
+} from '../../volumes/records/index.ts';
 
 export type PlannedRecovery = Pick<Recovery, 'Stack' | 'Volumes'>;
 
@@ -90,11 +95,11 @@ function reasonToRebuild(
   dump: BackupSnapshot | undefined,
 ): string | undefined {
   const isLost = (nodeId: string) => lost.some(({ NodeID }) => NodeID === nodeId);
-  const sites = findVolumeSites(view, service.ID);
-  const remainingCopy = sites.find(({ NodeID }) => !isLost(NodeID) && view.get('node', NodeID) !== undefined);
+  const locations = findVolumeLocations(view, service.ID);
+  const remainingCopy = locations.find(({ NodeID }) => !isLost(NodeID) && view.get('node', NodeID) !== undefined);
   if (remainingCopy !== undefined)
     return `it is rebuilt from the newer data on ${remainingCopy.Hostname}, once that replica is ready`;
-  const loader = sites.find(({ NodeID }) => isLost(NodeID));
+  const loader = locations.find(({ NodeID }) => isLost(NodeID));
   const isLoader = loader === undefined || loader.NodeID === record.NodeID;
   return dump === undefined || isLoader ? undefined : 'it is rebuilt from the replica that loads the dump';
 }

@@ -18,7 +18,7 @@ import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { isScheduledJob, momentOf, withResult } from '../../services/cron/index.ts';
 import { stopDeployment } from '../../stacks/deployment/index.ts';
-import { findVolumeSites, OPERATION_TABLES } from '../../volumes/records/index.ts';
+import { findVolumeLocations, OPERATION_TABLES } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
 import { type ClusterRestorePlan, isBeingDeployed, writesSharedStorage } from './cluster-plan.ts';
 import { recoveryCreation, recoveryRetry } from './writes.ts';
@@ -83,7 +83,7 @@ function* interruptions(view: View, context: WriteContext): Generator<Transactio
   const successors = [...view.list('service')]
     .filter((service) => isReplicated(service) && !service.Internal.Run)
     .flatMap((service) =>
-      findVolumeSites(view, service.ID)
+      findVolumeLocations(view, service.ID)
         .filter(({ Slot }) => needsTask([...view.tasksOfSlot(service.ID, Slot)]))
         .map(({ Slot: slot }) => createTask(service, { slotRef: { kind: 'slot', slot } }, context)),
     );

@@ -9,7 +9,13 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findPrimary, isOutdated, needsPrimary } from '../../replicas/tasks/index.ts';
-import { dataMountsOn, findVolumeSite, nameOfReplica, type Replica, replicasOf } from '../../volumes/records/index.ts';
+import {
+  dataMountsOn,
+  findVolumeLocation,
+  nameOfReplica,
+  type Replica,
+  replicasOf,
+} from '../../volumes/records/index.ts';
 
 /** What to save of one replica. */
 export interface BackupTarget {
@@ -87,7 +93,7 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
   if (nodeId === undefined) return 'has not run yet';
   const node = view.get('node', nodeId);
   if (node === undefined)
-    return `has its data on ${findVolumeSite(view, service.ID, slot)?.Hostname ?? nodeId}, which was removed`;
+    return `has its data on ${findVolumeLocation(view, service.ID, slot)?.Hostname ?? nodeId}, which was removed`;
   if (node.Status.State === 'down') return `has its data on ${nameOf('node', node)}, which is down`;
   const volumes = dataMountsOn(replica, node).map(({ Source = '', VolumeOptions }) => ({
     Name: Source,

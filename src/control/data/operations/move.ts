@@ -25,8 +25,8 @@ import { unchanged } from '../../runtime/writes.ts';
 import {
   dataMountsOn,
   dataRelocation,
+  findVolumeLocations,
   findVolumeRecord,
-  findVolumeSites,
   hasRun,
   type RelocatedVolume,
 } from '../../volumes/records/index.ts';
@@ -129,7 +129,7 @@ function findFallback(view: View, move: VolumeOperation) {
   if (view.get('node', nodeId) === undefined || target?.Status.State !== 'down') return undefined;
   const moved = volumesOfOperation(move);
   const slots = ServiceIDs.flatMap((id) => view.get('service', id) ?? []).flatMap(({ ID: ServiceID, Spec }) =>
-    findVolumeSites(view, ServiceID)
+    findVolumeLocations(view, ServiceID)
       .filter(({ NodeID, Volumes }) => NodeID === target.ID && Volumes.some((name) => moved.includes(name)))
       .map(({ Slot }) => ({ ServiceID, Slot, affinity: volumeAffinityOf(Spec) })),
   );

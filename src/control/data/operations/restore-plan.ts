@@ -24,12 +24,12 @@ import {
   findClaim,
   hostnameOfData,
   isLeftBehind,
+  mountsOfReplica,
   nameOfReplica,
   placeOf,
   type Replica,
   referenceOfSlot,
   replicasWithVolumes,
-  replicaUses,
   volumeMountsOn,
 } from '../../volumes/records/index.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
@@ -90,7 +90,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
   const record = isRenamed ? chooseRecord(view, name, request.node) : original;
   const users = replicas.filter(({ service, slot, nodeId }) =>
-    replicaUses(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
+    mountsOfReplica(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
   );
   // The service may have been renamed since the backup.
   const claimant = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));

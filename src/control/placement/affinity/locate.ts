@@ -5,12 +5,12 @@ import {
   type Service,
   type ServiceId,
   type Task,
-  type VolumeSite,
+  type VolumeLocation,
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
-import { findVolumeSites, type SlotSite } from '../../volumes/records/index.ts';
+import { findVolumeLocations, type SlotLocation } from '../../volumes/records/index.ts';
 
 /** The number of active tasks that a service has on one node. */
 export interface Presence {
@@ -60,13 +60,13 @@ export function domainOf(node: Node, topology: string | undefined): string | und
 }
 
 /** Returns the recorded locations of a service's local volumes, if its tasks follow them. */
-export function dataLocations(view: View, { ID, Spec }: Service): readonly SlotSite[] {
+export function dataLocations(view: View, { ID, Spec }: Service): readonly SlotLocation[] {
   const followsVolumes = volumeAffinityOf(Spec) !== 'none' && dataMounts(Spec).length > 0;
-  return followsVolumes ? findVolumeSites(view, ID) : [];
+  return followsVolumes ? findVolumeLocations(view, ID) : [];
 }
 
 /** Returns the domain of a volume. Its node may have been removed, and tasks must still wait for the data. */
-export function domainOfData(view: View, location: VolumeSite, topology: string | undefined): string | undefined {
+export function domainOfData(view: View, location: VolumeLocation, topology: string | undefined): string | undefined {
   if (topology === undefined) return location.NodeID;
   const node = view.get('node', location.NodeID);
   return node && domainOf(node, topology);

@@ -1,7 +1,7 @@
 import { isJob, restartPolicy, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isReplicated, slotRefOf } from '../../replicas/tasks/index.ts';
-import { findVolumeSite } from '../../volumes/records/index.ts';
+import { findVolumeLocation } from '../../volumes/records/index.ts';
 import { AffinityCheck, type Unmet } from './check.ts';
 import { dataLocations, isActive, keepsTasks, type Locate, locateInStore } from './locate.ts';
 import { type Relations, relationsOf } from './relations.ts';
@@ -31,7 +31,7 @@ export function findViolations(view: View, relations: Relations, locate: Locate)
     const node = view.get('node', task.NodeID ?? '');
     const unmet = node !== undefined && keepsTasks(node) ? check.violated(node) : undefined;
     if (unmet === undefined) continue;
-    const hasData = followsData && findVolumeSite(view, service.ID, task.Slot)?.NodeID === task.NodeID;
+    const hasData = followsData && findVolumeLocation(view, service.ID, task.Slot)?.NodeID === task.NodeID;
     violations.push({ ...unmet, service, task, obstacle: hasData ? HAS_DATA : lifecycleObstacle(service) });
   }
   return violations;

@@ -26,7 +26,7 @@ import {
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, earliest, settled, Worklist } from '../../runtime/worklist.ts';
-import { findDeclaredSite, findVolumeSite } from '../../volumes/records/index.ts';
+import { findDeclaredLocation, findVolumeLocation } from '../../volumes/records/index.ts';
 import { conditionsAgainst, fitsOnNode } from '../scheduler/index.ts';
 
 /** How long a task may wait on a node that has a condition. A short fault then costs no image pull on another node. */
@@ -140,10 +140,10 @@ function isWaitingForNode(task: Task): boolean {
 }
 
 function isWithItsData(view: View, service: Service, task: Task): boolean {
-  const site = findVolumeSite(view, task.ServiceID, task.Slot);
-  if (site === undefined) return findDeclaredSite(view, task) !== undefined;
+  const location = findVolumeLocation(view, task.ServiceID, task.Slot);
+  if (location === undefined) return findDeclaredLocation(view, task) !== undefined;
   const followsVolumes = volumeAffinityOf(service.Spec) !== 'none' && dataMounts(service.Spec).length > 0;
-  return followsVolumes && site.NodeID === task.NodeID;
+  return followsVolumes && location.NodeID === task.NodeID;
 }
 
 /** A node with a tolerated condition is better only than one with a condition that is not tolerated. */

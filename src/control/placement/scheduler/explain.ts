@@ -9,7 +9,7 @@ import {
   type Service,
   type ServiceId,
   type Task,
-  type VolumeSite,
+  type VolumeLocation,
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -17,10 +17,10 @@ import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from 
 import {
   dataQueryOf,
   describeRecordProblem,
+  findVolumeLocations,
   findVolumeRecord,
-  findVolumeSites,
   locateData,
-  siteOfRecords,
+  locationOfRecords,
 } from '../../volumes/records/index.ts';
 import { AffinityCheck, locateInStore, relatedServices, relationsOf } from '../affinity/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
@@ -163,9 +163,9 @@ export interface VolumeExplanation {
 
 /** Explains where the data of a service's slots is, what their tasks wait for, and where moved tasks left data. */
 export function explainVolumes(view: View, serviceId: ServiceId): readonly VolumeExplanation[] {
-  const sites = findVolumeSites(view, serviceId);
-  const ofSites = sites.flatMap((site) => {
-    const { Slot: slot } = site;
+  const locations = findVolumeLocations(view, serviceId);
+  const ofLocations = locations.flatMap((location) => {
+    const { Slot: slot } = location;
     const at = ({ NodeID, Hostname }: { NodeID: NodeId; Hostname: string }, text: string) => ({
       nodeId: NodeID,
       hostname: Hostname,
@@ -174,18 +174,18 @@ export function explainVolumes(view: View, serviceId: ServiceId): readonly Volum
     });
     const task = newestOf([...view.tasksOfSlot(serviceId, slot)].filter(isLive));
     const notice = task?.Internal.VolumeNotice;
-    const explanations = [at(site, `last ran here with ${describeVolumes(site.Volumes)}`)];
+    const explanations = [at(location, `last ran here with ${describeVolumes(location.Volumes)}`)];
     if (notice?.Kind === 'moved') explanations.push(at(notice, notice.Message));
     if (task?.Status.State === 'pending')
-      explanations.push(at(site, `task ${task.ID} is pending: ${task.Status.Err ?? task.Status.Message}`));
-    for (const text of problemsAt(view, site)) explanations.push(at(site, text));
+      explanations.push(at(location, `task ${task.ID} is pending: ${task.Status.Err ?? task.Status.Message}`));
+    for (const text of problemsAt(view, location)) explanations.push(at(location, text));
     return explanations;
   });
-  const slotsWithSite = new Set(sites.map(({ Slot }) => Slot));
+  const slotsWithLocation = new Set(locations.map(({ Slot }) => Slot));
   const firstTasks = [...view.tasksOfService(serviceId)].filter(
-    (task) => isLive(task) && !slotsWithSite.has(task.Slot) && task.Slot > 0,
+    (task) => isLive(task) && !slotsWithLocation.has(task.Slot) && task.Slot > 0,
   );
-  return [...ofSites, ...firstTasks.flatMap((task) => explainFollowedData(view, task))];
+  return [...ofLocations, ...firstTasks.flatMap((task) => explainFollowedData(view, task))];
 }
 
 /** A task of a renamed service, or one that only reads, follows data that its slot has not written. */
@@ -193,13 +193,13 @@ function explainFollowedData(view: View, task: Task): VolumeExplanation[] {
   const query = dataQueryOf(view, task);
   if (recordedMounts(query.spec).length === 0 || volumeAffinityOf(query.spec) === 'none') return [];
   const data = locateData(view, query);
-  const site = data.kind === 'anywhere' ? undefined : siteOfRecords(data.records);
-  if (site === undefined) return [];
-  const texts = [`needs ${describeVolumes(site.Volumes)} on this node`, ...problemsAt(view, site)];
-  return texts.map((text) => ({ nodeId: site.NodeID, hostname: site.Hostname, slot: task.Slot, text }));
+  const location = data.kind === 'anywhere' ? undefined : locationOfRecords(data.records);
+  if (location === undefined) return [];
+  const texts = [`needs ${describeVolumes(location.Volumes)} on this node`, ...problemsAt(view, location)];
+  return texts.map((text) => ({ nodeId: location.NodeID, hostname: location.Hostname, slot: task.Slot, text }));
 }
 
-function problemsAt(view: View, { NodeID, Volumes }: VolumeSite): string[] {
+function problemsAt(view: View, { NodeID, Volumes }: VolumeLocation): string[] {
   const records = Volumes.flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
   return records.flatMap((record) => describeRecordProblem(view, record) ?? []);
 }

@@ -30,10 +30,10 @@ import { ChooserCache } from './chooser.ts';
 import { GroupQueue } from './group-queue.ts';
 import { entryMatches, mayOverlapPredecessor, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
 import { PendingReleases } from './pending-releases.ts';
-import { confirmPreassigned, needsBindings, placeGroup, type SchedulingPass } from './place.ts';
+import { confirmPreassigned, needsVolumeRecords, placeGroup, type SchedulingPass } from './place.ts';
 import { placeWithVolumes } from './place-with-volumes.ts';
 import { Group, type Request } from './request.ts';
-import { awaitedSites } from './volume-affinity.ts';
+import { awaitedLocations } from './volume-affinity.ts';
 
 /**
  * Creates the loop that assigns pending tasks to nodes.
@@ -354,7 +354,7 @@ class Scheduler implements Loop {
   #enqueueWithVolumes(view: View, task: Task, request: Request): boolean {
     let group = this.#withVolumes.get(task.ID);
     if (group === undefined) {
-      if (task.NodeID !== undefined || !needsBindings(view, task)) return false;
+      if (task.NodeID !== undefined || !needsVolumeRecords(view, task)) return false;
       group = new Group(request, ++this.#lastOrder, task.ID);
       group.followsVolumes = true;
       this.#withVolumes.set(task.ID, group);
@@ -463,7 +463,10 @@ function ruleLookup(view: View): Pick<SchedulingPass, 'relationsOf' | 'takeScann
  * slot, the node with the data, or another node with the same hostname.
  */
 function volumeWaitKeys(view: View, task: Task): readonly string[] {
-  const nodeKeys = awaitedSites(view, task).flatMap((site) => [site.NodeID, hostnameOfData(view, site)]);
+  const nodeKeys = awaitedLocations(view, task).flatMap((location) => [
+    location.NodeID,
+    hostnameOfData(view, location),
+  ]);
   return [task.ID, task.ServiceID, slotKeyOf(task), ...nodeKeys];
 }
 

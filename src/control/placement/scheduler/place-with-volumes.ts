@@ -63,7 +63,7 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
     case 'follow-host':
     case 'move': {
       // The task must not move if its node returns, or if affinity becomes required, before this commits.
-      const node = view.get('node', plan.site.NodeID);
+      const node = view.get('node', plan.location.NodeID);
       const conditions = [specUnchanged(service), ...(node === undefined ? [] : [unchanged('node', node)])];
       const notice = noticeOf('moved', view, service, plan);
       return plan.kind === 'move'
@@ -122,8 +122,8 @@ function assign(
 const MAX_NAMED_JOBS = 5;
 
 function noticeOf(Kind: VolumeNotice['Kind'], view: View, service: Service, plan: VolumePlan): VolumeNotice {
-  const { NodeID, Volumes } = plan.site;
-  const Hostname = hostnameOfData(view, plan.site);
+  const { NodeID, Volumes } = plan.location;
+  const Hostname = hostnameOfData(view, plan.location);
   const jobs = plan.kind === 'move' ? jobsToRepeat(view, [service]) : [];
   const advice = jobs.length === 0 ? '' : `; ${formatList(jobs.slice(0, MAX_NAMED_JOBS))} may have to run again`;
   return {

@@ -5,7 +5,7 @@ import { type LoopContext, MAX_OBJECTS_PER_PASS } from '../../runtime/loop.ts';
 import type { StagedView } from '../../runtime/staged-view.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { bindVolumes, effectiveSpec } from '../../volumes/records/index.ts';
+import { claimVolumes, effectiveSpec } from '../../volumes/records/index.ts';
 import { AffinityCheck, describeGroup, type Relations } from '../affinity/index.ts';
 import { AffinityChooser, locateInServiceStates } from './affinity-chooser.ts';
 import type { Assignments } from './assignments.ts';
@@ -130,7 +130,7 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   if (isEligible(candidate, lastResort) && hasCapacity(candidate, request)) {
     group.dequeue();
     const conditions = pendingReleases.preconditions(candidate, request);
-    if (request.requirements.hasMounts && needsBindings(view, task))
+    if (request.requirements.hasMounts && needsVolumeRecords(view, task))
       return { transactions: [assignWithVolumes(pass, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
     if (reservesGeneric(request.requirements) || conditions.length > 0)
       return { transactions: [assignIndividually(pass, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
@@ -263,13 +263,13 @@ export function assignIndividually(
   };
 }
 
-export function needsBindings(view: View, task: Task): boolean {
+export function needsVolumeRecords(view: View, task: Task): boolean {
   return recordedMounts(effectiveSpec(view, task)).length > 0;
 }
 
 /** Like `assignIndividually`, but the same transaction binds the task to the volume records of its node. */
 export const assignWithVolumes: typeof assignIndividually = (pass, task, candidate, ...rest) => {
-  const bound = bindVolumes(pass.boundView(), task, candidate.node, pass.context);
+  const bound = claimVolumes(pass.boundView(), task, candidate.node, pass.context);
   const transaction = allOf([assignIndividually(pass, bound.task, candidate, ...rest), bound.transaction]);
   pass.boundView().add(transaction);
   return transaction;

@@ -12,9 +12,9 @@ import {
   type Service,
   type Task,
   unreachableTimeoutMs,
+  type VolumeLocation,
   type VolumeOperation,
   type VolumeRecord,
-  type VolumeSite,
   volumeAffinityOf,
   volumesOfOperation,
 } from '../../../model/index.ts';
@@ -26,15 +26,15 @@ import {
   dataQueryOf,
   describeSplit,
   findAwaitedRestore,
-  findDeclaredSite,
+  findDeclaredLocation,
   findFormerWriter,
-  findStartingSite,
+  findStartingLocation,
+  findVolumeLocation,
   findVolumeRecord,
-  findVolumeSite,
   hostnameOfData,
   locateData,
+  locationOfRecords,
   replicatingService,
-  siteOfRecords,
 } from '../../volumes/records/index.ts';
 import { Candidate } from './candidate.ts';
 import { dependsOnTasks, hasCapacity } from './filters.ts';
@@ -51,17 +51,22 @@ export const MEMBER_POLL_MS = 2_000;
 /** What volume affinity means for a task that is about to be scheduled. */
 export type VolumePlan =
   /** The task goes to the node that has its data. */
-  | { readonly kind: 'stay'; readonly site: VolumeSite; readonly candidate: Candidate }
+  | { readonly kind: 'stay'; readonly location: VolumeLocation; readonly candidate: Candidate }
   /** The task goes there once this other task has stopped. */
-  | { readonly kind: 'await-stop'; readonly site: VolumeSite; readonly task: Task }
+  | { readonly kind: 'await-stop'; readonly location: VolumeLocation; readonly task: Task }
   /** The task would fit there if the tasks that it replaces with start-first were stopped. */
-  | { readonly kind: 'stop-first'; readonly site: VolumeSite; readonly tasks: readonly Task[] }
+  | { readonly kind: 'stop-first'; readonly location: VolumeLocation; readonly tasks: readonly Task[] }
   /** The task waits for the node. Without `until`, only a change of the node or the service ends the wait. */
-  | { readonly kind: 'await-node'; readonly site: VolumeSite; readonly reason: string; readonly until?: Instant }
+  | {
+      readonly kind: 'await-node';
+      readonly location: VolumeLocation;
+      readonly reason: string;
+      readonly until?: Instant;
+    }
   /** The task goes to a new node with the same hostname, which has the data unless the host was reinstalled. */
-  | { readonly kind: 'follow-host'; readonly site: VolumeSite; readonly candidate: Candidate }
+  | { readonly kind: 'follow-host'; readonly location: VolumeLocation; readonly candidate: Candidate }
   /** The task goes to another node and leaves its data behind. */
-  | { readonly kind: 'move'; readonly site: VolumeSite; readonly reason: string };
+  | { readonly kind: 'move'; readonly location: VolumeLocation; readonly reason: string };
 
 export interface VolumeQuery {
   readonly service: Service;
@@ -78,19 +83,19 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   if (service.Internal.Run !== undefined) return undefined;
   const restore = findAwaitedRestore(view, task);
   if (restore !== undefined) return planForRestore(restore);
-  const site = findVolumeSite(view, service.ID, task.Slot);
-  const declared = site === undefined ? findDeclaredSite(view, task) : undefined;
+  const location = findVolumeLocation(view, service.ID, task.Slot);
+  const declared = location === undefined ? findDeclaredLocation(view, task) : undefined;
   if (declared !== undefined && !hasDataMoved(view, task)) {
     const records = declared.Volumes.flatMap((name) => findVolumeRecord(view, declared.NodeID, name) ?? []);
-    return afterFormerWriters(view, query, records, planForDeclaredSite(view, query, declared));
+    return afterFormerWriters(view, query, records, planForDeclaredLocation(view, query, declared));
   }
   if (volumeAffinityOf(service.Spec) === 'none') return undefined;
-  return planForRecords(view, query) ?? planForStartingSite(view, query);
+  return planForRecords(view, query) ?? planForStartingLocation(view, query);
 }
 
 function planForRestore(restore: VolumeOperation): VolumePlan {
-  const site = { ...restore.Spec.Target, Volumes: volumesOfOperation(restore) };
-  return { kind: 'await-node', site, reason: `${nameOfOperation(restore)} is in progress` };
+  const location = { ...restore.Spec.Target, Volumes: volumesOfOperation(restore) };
+  return { kind: 'await-node', location, reason: `${nameOfOperation(restore)} is in progress` };
 }
 
 /** The label `ruche.volume.nodes` tends to stay in a file. It must not send a renamed service to the node that its data has since left. */
@@ -103,31 +108,31 @@ function hasDataMoved(view: View, task: Task): boolean {
 }
 
 /** Returns the nodes that a pending task may be waiting for. */
-export function awaitedSites(view: View, task: Task): Array<Pick<VolumeSite, 'NodeID' | 'Hostname'>> {
+export function awaitedLocations(view: View, task: Task): Array<Pick<VolumeLocation, 'NodeID' | 'Hostname'>> {
   const data = locateData(view, dataQueryOf(view, task));
-  const sites = [
-    findVolumeSite(view, task.ServiceID, task.Slot),
-    findDeclaredSite(view, task),
-    findStartingSite(view, task.ServiceID, task.Slot),
+  const locations = [
+    findVolumeLocation(view, task.ServiceID, task.Slot),
+    findDeclaredLocation(view, task),
+    findStartingLocation(view, task.ServiceID, task.Slot),
     data.kind === 'anywhere' ? undefined : data.records[0],
     data.kind === 'split' ? data.elsewhere : undefined,
   ];
-  return sites.filter((site) => site !== undefined);
+  return locations.filter((location) => location !== undefined);
 }
 
 function planForRecords(view: View, query: VolumeQuery): VolumePlan | undefined {
   const data = locateData(view, dataQueryOf(view, query.task));
   const records = data.kind === 'anywhere' ? [] : data.records;
-  const site = siteOfRecords(records);
-  if (site === undefined) return undefined;
-  if (data.kind === 'split') return { kind: 'await-node', site, reason: describeSplit(view, data) };
-  const isLost = view.get('node', site.NodeID) === undefined;
+  const location = locationOfRecords(records);
+  if (location === undefined) return undefined;
+  if (data.kind === 'split') return { kind: 'await-node', location, reason: describeSplit(view, data) };
+  const isLost = view.get('node', location.NodeID) === undefined;
   if (isLost && records.every((record) => replicatingService(view, record)?.ID === query.service.ID)) {
     if (records.every((record) => canRebuild(view, record))) return undefined;
     const reason = 'node was removed; the data is rebuilt when another replica is ready';
-    return { kind: 'await-node', site, reason, until: query.now + MEMBER_POLL_MS };
+    return { kind: 'await-node', location, reason, until: query.now + MEMBER_POLL_MS };
   }
-  return afterFormerWriters(view, query, records, planForSite(view, query, site));
+  return afterFormerWriters(view, query, records, planForLocation(view, query, location));
 }
 
 function afterFormerWriters(
@@ -137,49 +142,49 @@ function afterFormerWriters(
   plan: VolumePlan,
 ): VolumePlan {
   const writer = plan.kind === 'stay' ? findFormerWriter(view, task, records) : undefined;
-  return writer === undefined ? plan : { kind: 'await-stop', site: plan.site, task: writer };
+  return writer === undefined ? plan : { kind: 'await-stop', location: plan.location, task: writer };
 }
 
 /** A slot that has not run yet has no data to wait for or to leave behind. */
-function planForStartingSite(view: View, query: VolumeQuery): VolumePlan | undefined {
-  const starting = findStartingSite(view, query.service.ID, query.task.Slot);
-  const plan = starting && planForSite(view, query, starting);
+function planForStartingLocation(view: View, query: VolumeQuery): VolumePlan | undefined {
+  const starting = findStartingLocation(view, query.service.ID, query.task.Slot);
+  const plan = starting && planForLocation(view, query, starting);
   return plan?.kind === 'stay' || plan?.kind === 'stop-first' ? plan : undefined;
 }
 
 /** The first task of a slot never starts away from its declared data, whatever the affinity is. */
-function planForDeclaredSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePlan {
+function planForDeclaredLocation(view: View, query: VolumeQuery, location: VolumeLocation): VolumePlan {
   const wait = (reason: string): VolumePlan => ({
     kind: 'await-node',
-    site,
+    location,
     reason: `${reason}; see the label ruche.volume.nodes`,
   });
-  const node = query.candidateOf(site.NodeID)?.node;
+  const node = query.candidateOf(location.NodeID)?.node;
   if (node === undefined) return wait('no node has this hostname');
   if (node.Status.State === 'down') return wait('node is down');
-  const plan = planForSite(view, query, site);
+  const plan = planForLocation(view, query, location);
   return plan.kind === 'move' ? wait(plan.reason) : plan;
 }
 
 /** Checks the node itself first, and then the tasks on it. */
-function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePlan {
-  const candidate = query.candidateOf(site.NodeID);
-  if (candidate === undefined) return planForLostNode(view, query, site, 'node was removed');
+function planForLocation(view: View, query: VolumeQuery, location: VolumeLocation): VolumePlan {
+  const candidate = query.candidateOf(location.NodeID);
+  if (candidate === undefined) return planForLostNode(view, query, location, 'node was removed');
   const { node } = candidate;
   const obstacle = findLastingObstacle(candidate, query.request);
   if (node.Status.State === 'down')
     // Operators usually drain a node before it leaves the swarm.
     return obstacle === undefined
-      ? planForDownNode(view, query, site, node)
-      : planForLostNode(view, query, site, obstacle);
-  if (obstacle !== undefined) return moveOrWait(query, site, obstacle);
+      ? planForDownNode(view, query, location, node)
+      : planForLostNode(view, query, location, obstacle);
+  if (obstacle !== undefined) return moveOrWait(query, location, obstacle);
   // The node either reconnects or is marked down within a few heartbeats.
-  if (node.Status.State !== 'ready') return { kind: 'await-node', site, reason: 'node is reconnecting' };
+  if (node.Status.State !== 'ready') return { kind: 'await-node', location, reason: 'node is reconnecting' };
   // An attempt that is bound to fail would use up the task's restart attempts.
   const conditions = blockingConditions(node, query.request.requirements);
   if (conditions.some(({ Type }) => !conditionTraits[Type].mayStartTasks))
-    return { kind: 'await-node', site, reason: describeConditions(conditions) };
-  return planForReadyNode(view, query, site, candidate);
+    return { kind: 'await-node', location, reason: describeConditions(conditions) };
+  return planForReadyNode(view, query, location, candidate);
 }
 
 /** Describes what keeps a task off a node even if the node is up and empty. */
@@ -192,35 +197,35 @@ function findLastingObstacle(candidate: Candidate, request: Request): string | u
   return reasons.length === 0 ? undefined : joinReasons(reasons);
 }
 
-function moveOrWait({ service }: VolumeQuery, site: VolumeSite, reason: string): VolumePlan {
-  if (volumeAffinityOf(service.Spec) !== 'require') return { kind: 'move', site, reason };
-  return { kind: 'await-node', site, reason: `${reason}; ruche.volume.affinity=require prevents a move` };
+function moveOrWait({ service }: VolumeQuery, location: VolumeLocation, reason: string): VolumePlan {
+  if (volumeAffinityOf(service.Spec) !== 'require') return { kind: 'move', location, reason };
+  return { kind: 'await-node', location, reason: `${reason}; ruche.volume.affinity=require prevents a move` };
 }
 
-function planForDownNode(view: View, query: VolumeQuery, site: VolumeSite, node: Node): VolumePlan {
+function planForDownNode(view: View, query: VolumeQuery, location: VolumeLocation, node: Node): VolumePlan {
   const { since, until } = waitForDownNode(view, query.service, node);
   // A node cannot return if another node has taken over both its hostname and its address.
   const { Addr } = node.Status;
-  const isReplaced = Addr !== undefined && findRejoinedHost(view, site, query)?.node.Status.Addr === Addr;
+  const isReplaced = Addr !== undefined && findRejoinedHost(view, location, query)?.node.Status.Addr === Addr;
   if (volumeAffinityOf(query.service.Spec) === 'require' || isReplaced || query.now >= until)
-    return planForLostNode(view, query, site, 'node is down');
+    return planForLostNode(view, query, location, 'node is down');
   const limit = formatDuration(msToNanos(Math.round((until - since) / 1000) * 1000));
-  return { kind: 'await-node', site, until, reason: `node is down; the task moves after ${limit}` };
+  return { kind: 'await-node', location, until, reason: `node is down; the task moves after ${limit}` };
 }
 
 /** The node is not expected back, but its host may have joined the swarm again. */
-function planForLostNode(view: View, query: VolumeQuery, site: VolumeSite, reason: string): VolumePlan {
+function planForLostNode(view: View, query: VolumeQuery, location: VolumeLocation, reason: string): VolumePlan {
   const { Spec } = query.service;
-  const rejoined = findRejoinedHost(view, site, query);
-  if (rejoined === undefined) return moveOrWait(query, site, reason);
-  if (volumeAffinityOf(Spec) !== 'require') return { kind: 'follow-host', site, candidate: rejoined };
-  const command = `ruche volume reset ${site.Volumes.join(' ')} --to ${rejoined.node.ID}`;
+  const rejoined = findRejoinedHost(view, location, query);
+  if (rejoined === undefined) return moveOrWait(query, location, reason);
+  if (volumeAffinityOf(Spec) !== 'require') return { kind: 'follow-host', location, candidate: rejoined };
+  const command = `ruche volume reset ${location.Volumes.join(' ')} --to ${rejoined.node.ID}`;
   const advice = `a new node has the same hostname, and if it still has the data, run "${command}"`;
-  return { kind: 'await-node', site, reason: `${reason}; ${advice}` };
+  return { kind: 'await-node', location, reason: `${reason}; ${advice}` };
 }
 
 /** The task waits for its predecessors, and for the capacity that stopping tasks are about to release. */
-function planForReadyNode(view: View, query: VolumeQuery, site: VolumeSite, candidate: Candidate): VolumePlan {
+function planForReadyNode(view: View, query: VolumeQuery, location: VolumeLocation, candidate: Candidate): VolumePlan {
   const { service, request } = query;
   const { node } = candidate;
   const slot = query.task.Slot;
@@ -228,27 +233,27 @@ function planForReadyNode(view: View, query: VolumeQuery, site: VolumeSite, cand
   // A start delay is not enough to keep two tasks out of one directory. It does not cover a task whose node was down
   // when it was replaced, and it expires before a long stop grace period does.
   const stopping = predecessors.find((task) => !isLive(task) || !isNewer(query.task, task));
-  if (stopping !== undefined) return { kind: 'await-stop', site, task: stopping };
+  if (stopping !== undefined) return { kind: 'await-stop', location, task: stopping };
   // The replacement was created for a drain that has been canceled, so it was never meant to share the volume.
-  if (predecessors.some(isMigrating)) return { kind: 'stop-first', site, tasks: predecessors };
+  if (predecessors.some(isMigrating)) return { kind: 'stop-first', location, tasks: predecessors };
   const reasons = rejectionReasons(candidate, request).filter(appliesToVolumeNode);
-  if (reasons.length === 0) return { kind: 'stay', site, candidate };
+  if (reasons.length === 0) return { kind: 'stay', location, candidate };
 
   const others = [...view.tasksOfNode(node.ID)].filter((task) => occupies(task, node));
   const remaining = others.filter(isLive);
   const leaving = others.find((task) => !isLive(task));
   if (leaving !== undefined && fitsBeside(view, node, remaining, request))
-    return { kind: 'await-stop', site, task: leaving };
+    return { kind: 'await-stop', location, task: leaving };
   const unrelated = remaining.filter((task) => task.ServiceID !== service.ID || task.Slot !== slot);
   if (predecessors.length > 0 && fitsBeside(view, node, unrelated, request))
-    return { kind: 'stop-first', site, tasks: predecessors };
-  return moveOrWait(query, site, joinReasons(reasons));
+    return { kind: 'stop-first', location, tasks: predecessors };
+  return moveOrWait(query, location, joinReasons(reasons));
 }
 
 /** Describes a plan for `docker service ps`, events, the log and `ruche explain`. The node comes first, because the CLI truncates errors. */
 export function describeVolumePlan(view: View, plan: VolumePlan): string {
-  const host = hostnameOfData(view, plan.site);
-  const volumes = describeVolumes(plan.site.Volumes);
+  const host = hostnameOfData(view, plan.location);
+  const volumes = describeVolumes(plan.location.Volumes);
   switch (plan.kind) {
     case 'stay':
       return `the data in ${volumes} is on ${host}`;
@@ -271,9 +276,13 @@ export function describeVolumePlan(view: View, plan: VolumePlan): string {
  * Finds a suitable node that has the hostname of the node with the data. A host gets a new node ID when it leaves the swarm
  * and joins it again, but it keeps its volumes.
  */
-function findRejoinedHost(view: View, site: VolumeSite, { candidateOf, request }: VolumeQuery): Candidate | undefined {
+function findRejoinedHost(
+  view: View,
+  location: VolumeLocation,
+  { candidateOf, request }: VolumeQuery,
+): Candidate | undefined {
   return view
-    .byName('node', hostnameOfData(view, site))
+    .byName('node', hostnameOfData(view, location))
     .map(({ ID }) => candidateOf(ID))
     .find(
       (candidate) =>

@@ -3,7 +3,7 @@ import { desiredSlots, maxUnavailable, type Service } from '../../../model/index
 import type { Transaction, View } from '../../../store/index.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { taskUnchanged } from '../tasks/index.ts';
-import { type Member, membersOf } from './members.ts';
+import { type BudgetReplica, membersOf } from './members.ts';
 
 /** A waiting operation depends on all members, on their nodes and on time, so it retries at this interval, in milliseconds. */
 export const BUDGET_POLL_MS = 1_000;
@@ -16,7 +16,7 @@ const MAX_NAMED_MEMBERS = 3;
  */
 export class AvailabilityBudget {
   readonly limit: number;
-  readonly members: readonly Member[];
+  readonly members: readonly BudgetReplica[];
   /** The number of replicas without a live task. */
   readonly #missing: number;
 
@@ -36,12 +36,12 @@ export class AvailabilityBudget {
     this.#missing = Math.max(0, desiredSlots(service) - this.members.length);
   }
 
-  member(slot: number): Member | undefined {
+  member(slot: number): BudgetReplica | undefined {
     return this.members.find(({ task }) => task.Slot === slot);
   }
 
   /** Describes each replica that counts against the budget, other than those in `except`. */
-  unavailable(except: readonly Member[] = []): string[] {
+  unavailable(except: readonly BudgetReplica[] = []): string[] {
     const members = this.members.filter((member) => member.state !== 'available' && !except.includes(member));
     return [
       ...members.map(({ description }) => description),

@@ -17,20 +17,20 @@ const RETURN_WAIT_MS = 15_000;
  * | `absent` | It waits for its node. | no | is free, but repairs nothing |
  * | `broken` | It does not work for another reason. | no | is free |
  */
-type MemberState = 'available' | 'monitored' | 'unconfirmed' | 'recovering' | 'absent' | 'broken';
+type BudgetState = 'available' | 'monitored' | 'unconfirmed' | 'recovering' | 'absent' | 'broken';
 
 /** A slot that has a live task. */
-export interface Member {
+export interface BudgetReplica {
   readonly task: Task;
-  readonly state: MemberState;
+  readonly state: BudgetState;
   /** Such as `db.2 is not ready`. */
   readonly description: string;
 }
 
 /** Returns the members of a service at store time `now`, lowest slot first. Reads all its tasks. */
-export function membersOf(view: View, service: Service, now: Instant): Member[] {
+export function membersOf(view: View, service: Service, now: Instant): BudgetReplica[] {
   const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), ({ Slot }) => Slot);
-  const members = [...slots.values()].flatMap((live): Member | [] => {
+  const members = [...slots.values()].flatMap((live): BudgetReplica | [] => {
     const replica = replicaState(view, service, live, { since: now, now, version: 'any' });
     const { task } = replica;
     if (task === undefined) return [];
@@ -40,7 +40,7 @@ export function membersOf(view: View, service: Service, now: Instant): Member[] 
   return members.sort((a, b) => a.task.Slot - b.task.Slot);
 }
 
-type Assessment = readonly [state: MemberState, predicate: string];
+type Assessment = readonly [state: BudgetState, predicate: string];
 
 function assess(view: View, service: Service, replica: ReplicaState, task: Task, now: Instant): Assessment {
   const { Status, Internal } = task;

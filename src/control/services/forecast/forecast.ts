@@ -4,8 +4,8 @@ import { Store, type Transaction, type View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
+import { ForecastRun } from './forecast-run.ts';
 import { captureService, compareService, type ServiceOutcome, type ServiceState } from './outcomes.ts';
-import { Rehearsal } from './rehearsal.ts';
 
 /** Changes that happen at the same time. */
 export interface Scenario {
@@ -52,10 +52,10 @@ export class Forecast {
    */
   static *of(view: View, now: Instant, random: Random): Generator<undefined, Forecast> {
     const store = yield* Store.copyOf(view);
-    const rehearsal = new Rehearsal(store, now, random);
-    yield* rehearsal.includeUnfinishedTasks();
-    yield* rehearsal.settle();
-    return new Forecast(store, rehearsal.context.now, random);
+    const run = new ForecastRun(store, now, random);
+    yield* run.includeUnfinishedTasks();
+    yield* run.settle();
+    return new Forecast(store, run.context.now, random);
   }
 
   /** The state that all predictions start from. */
@@ -75,23 +75,23 @@ export class Forecast {
     const affected = new Set<ServiceId>();
     for (const id of lost) yield* eachInSteps(store.tasksOfNode(id), ({ ServiceID }) => affected.add(ServiceID));
 
-    const rehearsal = new Rehearsal(store, this.#now, this.#random);
-    const { now } = rehearsal.context;
-    yield* applyEach(rehearsal, changeNodes(store, drain, drained));
+    const run = new ForecastRun(store, this.#now, this.#random);
+    const { now } = run.context;
+    yield* applyEach(run, changeNodes(store, drain, drained));
     yield* applyEach(
-      rehearsal,
+      run,
       changeNodes(store, lose, (node) => failed(node, now)),
     );
     if (quorum.holds) {
       for (const write of writes) {
-        if (!rehearsal.apply([write(store, rehearsal.context)])) throw controlError('forecast-write-failed');
+        if (!run.apply([write(store, run.context)])) throw controlError('forecast-write-failed');
         yield;
       }
-      yield* rehearsal.settle();
+      yield* run.settle();
     }
     inspect?.(store);
 
-    yield* eachInSteps(rehearsal.changes, (changed) => {
+    yield* eachInSteps(run.changes, (changed) => {
       const task = changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
       if (task !== undefined) affected.add(task.ServiceID);
     });
@@ -100,7 +100,7 @@ export class Forecast {
       statesAfter.set(id, yield* captureService(store, id));
       yield;
     }
-    yield* store.undo(rehearsal.changes);
+    yield* store.undo(run.changes);
     const services: ServiceOutcome[] = [];
     for (const [id, after] of statesAfter) {
       const outcome = yield* compareService(yield* captureService(store, id), after, quorum.holds);
@@ -126,9 +126,9 @@ function quorumWithout(view: View, lost: ReadonlySet<NodeId>): Prediction['quoru
 }
 
 /** The loops run only after the last transaction, so they still see all of them as simultaneous. */
-function* applyEach(rehearsal: Rehearsal, transactions: readonly Transaction[]): Generator<undefined> {
+function* applyEach(run: ForecastRun, transactions: readonly Transaction[]): Generator<undefined> {
   for (const transaction of transactions) {
-    rehearsal.apply([transaction]);
+    run.apply([transaction]);
     yield;
   }
 }

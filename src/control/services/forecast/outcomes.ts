@@ -6,12 +6,12 @@ import {
   type Service,
   type ServiceId,
   type Task,
-  type VolumeSite,
+  type VolumeLocation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isKnownToRun, isLive, isNewer, type SlotKey, slotKeyOf, slotRefOf } from '../../replicas/tasks/index.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
-import { findVolumeSite, hasUsedLocalVolumes } from '../../volumes/records/index.ts';
+import { findVolumeLocation, hasUsedLocalVolumes } from '../../volumes/records/index.ts';
 
 /** What happens to one replica. A replica that stays where it is has no outcome. */
 export interface ReplicaOutcome {
@@ -23,7 +23,7 @@ export interface ReplicaOutcome {
   /** Why it stops or stays pending. */
   readonly reason: string | undefined;
   /** The local volumes that the replica uses now and no longer has afterward. */
-  readonly lostData: VolumeSite | undefined;
+  readonly lostData: VolumeLocation | undefined;
 }
 
 /** What happens to one service. The counts are those of the replicas that run. */
@@ -38,7 +38,7 @@ interface Replica {
   /** The task that runs, or else the one that waits to run. */
   readonly task: Task;
   readonly runsOn: NodeId | undefined;
-  readonly data: VolumeSite | undefined;
+  readonly data: VolumeLocation | undefined;
 }
 
 /** The state of a service at one point, which stays valid when the store changes. */
@@ -57,7 +57,7 @@ export function* captureService(view: View, id: ServiceId): Generator<undefined,
     const other = replicas.get(key);
     if (other !== undefined && !takesPrecedence({ task, runsOn }, other)) return;
     const hasData = runsOn !== undefined && hasUsedLocalVolumes(view, task);
-    replicas.set(key, { task, runsOn, data: hasData ? findVolumeSite(view, id, task.Slot) : undefined });
+    replicas.set(key, { task, runsOn, data: hasData ? findVolumeLocation(view, id, task.Slot) : undefined });
   });
   return { service: view.get('service', id), replicas };
 }
@@ -114,7 +114,7 @@ function countRunning({ replicas }: ServiceState): number {
   return [...replicas.values()].filter(({ runsOn }) => runsOn !== undefined).length;
 }
 
-function pendingReason({ Spec }: Service, { Status }: Task, data: VolumeSite | undefined): string {
+function pendingReason({ Spec }: Service, { Status }: Task, data: VolumeLocation | undefined): string {
   if (Status.State === 'running' && hasRequiredData(Spec))
     return `waiting for ${data?.Hostname ?? 'its node'}, which has the data${data ? ` in ${describeVolumes(data.Volumes)}` : ''}`;
   if (Status.State === 'running') return 'ruche.unreachable.timeout makes it wait for its node';

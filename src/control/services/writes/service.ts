@@ -49,7 +49,7 @@ import {
   warningsAbout,
 } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { keepDeclaredSites, keepImplicitVolumes } from '../../volumes/records/index.ts';
+import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { requestedReplicas } from '../autoscale/index.ts';
 import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { markClaims } from './claims.ts';
@@ -151,7 +151,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);
   if (withData !== accepted) checkDataLabels(withData);
   const resolved = resolveSpec(view, withData, service.ID, request);
-  const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
+  const spec = request.isAccepted ? resolved : keepDeclaredLocations(view, service, resolved);
   const image = chooseImage(service, spec, request, context.random);
   const now = timeOfDay(view, context.now);
   const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec, spec, Date.parse(now));

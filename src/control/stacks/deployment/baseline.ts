@@ -14,9 +14,9 @@ import type { View } from '../../../store/index.ts';
 import { workingTasks } from '../../network/ingress/index.ts';
 import { AvailabilityBudget } from '../../replicas/budget/index.ts';
 import { describeMissingPrimary, isDirty, isPaused, isRolling } from '../../replicas/tasks/index.ts';
-import type { Candidate } from './candidate.ts';
 import { matches, type ServiceChange } from './compare.ts';
 import { nameOfSpec } from './find.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
 import { type Faults, findFaults } from './readiness.ts';
 
 /**
@@ -26,7 +26,7 @@ import { type Faults, findFaults } from './readiness.ts';
  *   deployment does not make it succeed.
  */
 export function takeBaseline(
-  { view, origin, kept }: Candidate,
+  { view, origin, kept }: ProposedRevision,
   changes: readonly ServiceChange[],
   previous: RevisionContent | undefined,
   now: Instant,
@@ -84,7 +84,10 @@ export function faultAfterRollback(view: View, service: Service, since: Instant)
   return isUnrelated ? faulty[0]?.description : undefined;
 }
 
-/** Returns the fault of a service with an availability budget, if it has no task left to replace and only waits for a node. */
+/**
+ * Returns the fault of a service with an availability budget, if it has no task left to replace and only waits for a
+ * node.
+ */
 export function faultAfterUpdate(view: View, service: Service): string | undefined {
   if (isRolling(service) || describeMissingPrimary(view, service) !== undefined) return undefined;
   const budget = AvailabilityBudget.of(view, service);

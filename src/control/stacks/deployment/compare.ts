@@ -114,8 +114,8 @@ export function matchesDuringDeployment(live: Service | undefined, desired: Revi
 }
 
 /**
- * Returns the spec of a revision with the `ForceUpdate` counter of the live service, plus `increment`. An autoscaled spec also
- * gets its replica count.
+ * Returns the spec of a revision with the `ForceUpdate` counter of the live service, plus `increment`. An autoscaled
+ * spec also gets its replica count.
  */
 export function specFor(live: Service, { Spec }: RevisionService, increment = 0): ServiceSpec {
   const { ForceUpdate: _revision, ...task } = Spec.TaskTemplate ?? {};

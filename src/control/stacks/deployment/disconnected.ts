@@ -3,9 +3,9 @@ import type { View } from '../../../store/index.ts';
 import { isLive, isPrimary } from '../../replicas/tasks/index.ts';
 
 /**
- * Explains why new tasks could not use a service, if all tasks that get its traffic are on disconnected nodes. Such a node keeps
- * serving the tasks that it knows, but it does not learn the addresses of new ones. It soon returns or is marked as down.
- * Reads all tasks of the service.
+ * Explains why new tasks could not use a service, if all tasks that get its traffic are on disconnected nodes. Such a
+ * node keeps serving the tasks that it knows, but it does not learn the addresses of new ones. It soon returns or is
+ * marked as down. Reads all tasks of the service.
  */
 export function describeDisconnection(view: View, service: Service): string | undefined {
   if (isJob(service.Spec)) return undefined;

@@ -20,7 +20,7 @@ import {
   repositoryOfImage,
   type Service,
   type ServiceSpec,
-  type StackVolumeSite,
+  type StackVolumeLocation,
   type StoredStack,
   serviceModeKind,
   type Task,
@@ -35,7 +35,7 @@ import { matches, type ServiceChange } from './compare.ts';
 import { checkedSlots } from './existing-data.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { gainedVolumes, predecessorsOf, writtenVolumes } from './handover.ts';
-import { stackVolumeSites } from './volumes.ts';
+import { stackVolumeLocations } from './volumes.ts';
 
 /** The numbers of replicas that are added, that get a new task, and that are removed. A job only starts tasks. */
 export interface TaskEffects {
@@ -78,13 +78,13 @@ function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): 
 
 /** Describes the data that the services use now and will no longer see. A deployment deletes none of it. */
 export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
-  const sites = stackVolumeSites(view, stack);
+  const locations = stackVolumeLocations(view, stack);
   const stillMounted = new Set(changes.flatMap(({ desired }) => writableMounts(desired?.Spec).map(sourceOf)));
   const unmounted = changes.flatMap(({ name, live, desired }) => {
     if (live === undefined) return [];
     const next = desired?.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
     return writableMounts(live.Spec).flatMap((mount) => {
-      const copies = sites.filter(({ Name }) => Name === dataNameOf(mount));
+      const copies = locations.filter(({ Name }) => Name === dataNameOf(mount));
       const data = sourceOf(mount) + onNodes(copies);
       const successor = next.find(({ Target }) => Target === mount.Target);
       if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
@@ -97,7 +97,7 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
       return isAbandoned ? `${name}: ${data} keeps its data, but the stack no longer uses it` : [];
     });
   });
-  return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, sites))];
+  return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, locations))];
 }
 
 /**
@@ -107,7 +107,7 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
 function scaledDownData(
   change: ServiceChange,
   changes: readonly ServiceChange[],
-  sites: readonly StackVolumeSite[],
+  locations: readonly StackVolumeLocation[],
 ): string[] {
   const spec = change.desired?.Spec;
   if (spec === undefined || serviceModeKind(spec) !== 'replicated' || isAutoscaled(spec)) return [];
@@ -117,7 +117,7 @@ function scaledDownData(
     if (live === undefined) return [];
     const before = desiredReplicas(live.Spec);
     if (name === change.name && action !== 'replace' && before > 0 && after >= before) return [];
-    const own = sites.filter(({ Service }) => Service === name);
+    const own = locations.filter(({ Service }) => Service === name);
     const copies = new Set(own.map(({ Name, NodeID }) => `${Name} ${NodeID}`));
     // The scheduler chooses which replicas stop, so only the number of copies is known.
     if (copies.size <= after * writtenVolumes(live.Spec).size) return [];
@@ -200,8 +200,8 @@ function isNamedAfterService({ Source = '' }: Mount): boolean {
   return /\{\{[^{}]*\.Service\./.test(Source);
 }
 
-function onNodes(sites: ReadonlyArray<Pick<StackVolumeSite, 'Hostname'>>): string {
-  const hostnames = [...new Set(sites.map(({ Hostname }) => Hostname))].sort();
+function onNodes(locations: ReadonlyArray<Pick<StackVolumeLocation, 'Hostname'>>): string {
+  const hostnames = [...new Set(locations.map(({ Hostname }) => Hostname))].sort();
   return hostnames.length === 0 ? '' : ` on ${formatList(hostnames)}`;
 }
 
@@ -239,7 +239,9 @@ export interface ManualChange {
   readonly live: Service | undefined;
 }
 
-/** Compares the live services with what the deployments have left. A failed one may have left parts of two revisions. */
+/**
+ * Compares the live services with what the deployments have left. A failed one may have left parts of two revisions.
+ */
 export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
   const { Number: latest, State } = latestRecord(stack);
   const hasFailed = State === 'failed' || State === 'rollback-failed';

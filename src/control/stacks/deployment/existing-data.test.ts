@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { nameOf } from '../../../model/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
-import { candidateOfRequest } from './candidate.ts';
 import { withExistingVolumes } from './existing-data.ts';
+import { proposeRequest } from './proposed-revision.ts';
 import { acceptStackRequest } from './request.ts';
 
 test.each([
@@ -19,6 +19,6 @@ test.each([
   const context = { now: world.clock.now(), random: world.random, permissions: undefined, visible: () => world.view };
   const volumes = state === 'missing' ? [] : [{ NodeID: up.ID, Name: '/srv/db', IsEmpty: state === 'empty' }];
   const inventory = { volumes, unreachable: [nameOf('node', down)] };
-  const { warnings } = withExistingVolumes(candidateOfRequest(world.view, request, context), inventory, context);
+  const { warnings } = withExistingVolumes(proposeRequest(world.view, request, context), inventory, context);
   expect(warnings).toEqual(warns ? [expect.stringContaining(`${nameOf('node', down)} did not respond`)] : []);
 });

@@ -22,6 +22,7 @@ import {
   copiesOf,
   describeRecordProblem,
   describeSplit,
+  type ExpandedMount,
   findVolumeRecord,
   hasRun,
   hostnameOfData,
@@ -29,16 +30,15 @@ import {
   isLeftBehind,
   locateReplica,
   mayHaveData,
+  mountsOfReplica,
   namedAfter,
   placeOf,
   RecordWrites,
-  replicaUses,
   satisfiesConstraints,
-  type VolumeUse,
 } from '../../volumes/records/index.ts';
-import type { Candidate } from './candidate.ts';
 import type { ServiceChange } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
 
 /**
  * A plan checks the data of this many replicas of a service. The scheduler still checks each replica when it places its
@@ -65,53 +65,57 @@ export interface VolumeInventory {
 
 interface VolumeLookup {
   readonly spec: ServiceSpec;
-  readonly use: VolumeUse;
+  readonly mount: ExpandedMount;
   /** The number of replicas that mount this name. */
   readonly replicas: number;
   readonly isDeployed: boolean;
 }
 
-/** Returns the volumes to look up on the nodes: those that may exist without a record, and external ones that several replicas use. */
+/**
+ * Returns the volumes to look up on the nodes: those that may exist without a record, and external ones that several
+ * replicas use.
+ */
 export function volumesToLookUp(view: View, stack: string, specs: readonly ServiceSpec[]): VolumeLookup[] {
   const liveServices = servicesOfStack(view, stack);
   // A name that depends on the node is not known before the task has one.
   const hasFixedNames = (spec: ServiceSpec) =>
     !recordedMounts(spec).some(({ Source = '' }) => /\.(Node\.|Service\.ID)/.test(Source));
-  const usesOf = (Spec: ServiceSpec) => checkedSlots(Spec).flatMap((slot) => replicaUses({ Spec }, slot, undefined));
+  const mountsOfSpec = (Spec: ServiceSpec) =>
+    checkedSlots(Spec).flatMap((slot) => mountsOfReplica({ Spec }, slot, undefined));
   return specs.filter(hasFixedNames).flatMap((spec) => {
     const live = liveServices.get(nameOfSpec(spec));
     // A service that has run needs no lookup. Its data gets records on the nodes of its tasks, once the service has
     // `ruche.volume.affinity=require`.
     const hasHistory = live !== undefined && [...view.tasksOfService(live.ID)].some(hasRun);
-    const deployed = hasHistory ? usesOf({ ...live.Spec, Labels: spec.Labels ?? {} }) : [];
-    return [...Map.groupBy(usesOf(spec), ({ name }) => name).values()].flatMap(([use, ...others]) => {
-      if (use === undefined) return [];
-      const isDeployed = deployed.some(({ name }) => name === use.name);
-      const isKnown = knownCopies(view, use).length > 0;
+    const deployed = hasHistory ? mountsOfSpec({ ...live.Spec, Labels: spec.Labels ?? {} }) : [];
+    return [...Map.groupBy(mountsOfSpec(spec), ({ name }) => name).values()].flatMap(([mount, ...others]) => {
+      if (mount === undefined) return [];
+      const isDeployed = deployed.some(({ name }) => name === mount.name);
+      const isKnown = knownCopies(view, mount).length > 0;
       const needsLookup =
-        use.stack === undefined ? !isKnown || others.length > 0 : !isKnown && !isDeployed && use.isWritable;
-      return needsLookup ? [{ spec, use, replicas: others.length + 1, isDeployed }] : [];
+        mount.stack === undefined ? !isKnown || others.length > 0 : !isKnown && !isDeployed && mount.isWritable;
+      return needsLookup ? [{ spec, mount, replicas: others.length + 1, isDeployed }] : [];
     });
   });
 }
 
 /** Adds records for the volumes that the nodes already have to the writes that commit before a proposed revision. */
 export function withExistingVolumes(
-  candidate: Candidate,
+  proposed: ProposedRevision,
   inventory: VolumeInventory,
   context: WriteContext,
-): Candidate {
-  const view = new StagedView(candidate.view);
-  const preparations = [...candidate.preparations];
-  const warnings = [...candidate.warnings];
-  let { conflict } = candidate;
+): ProposedRevision {
+  const view = new StagedView(proposed.view);
+  const preparations = [...proposed.preparations];
+  const warnings = [...proposed.warnings];
+  let { conflict } = proposed;
   for (const lookup of volumesToLookUp(
     view,
-    candidate.stack,
-    candidate.content.Services.map(({ Spec }) => Spec),
+    proposed.stack,
+    proposed.content.Services.map(({ Spec }) => Spec),
   )) {
-    const { spec, use } = lookup;
-    const found = inventory.volumes.filter((volume) => volume.Name === use.name && !isForeign(volume, use));
+    const { spec, mount } = lookup;
+    const found = inventory.volumes.filter((volume) => volume.Name === mount.name && !isForeign(volume, mount));
     if (found.some(({ IsShared }) => IsShared)) continue;
     const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
     const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
@@ -119,22 +123,22 @@ export function withExistingVolumes(
     if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
     // A path that has files on every node is probably shared storage, or has been prepared on all of them.
     const isEverywhere =
-      isHostPath(use.name) &&
+      isHostPath(mount.name) &&
       found.length + inventory.unreachable.length >= view.count('node') &&
       copies.length === usable.length;
     const ambiguity =
-      knownCopies(view, use).length === 0 ? describeAmbiguity(view, lookup, copies, inventory) : undefined;
+      knownCopies(view, mount).length === 0 ? describeAmbiguity(view, lookup, copies, inventory) : undefined;
     if (ambiguity !== undefined) {
       if (lookup.isDeployed || isEverywhere) warnings.push(ambiguity);
       else conflict ??= ambiguity;
       continue;
     }
-    for (const transaction of copies.flatMap((copy) => adoptCopy(view, use, copy, context))) {
+    for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, context))) {
       view.add(transaction);
       preparations.push(transaction);
     }
   }
-  return { ...candidate, view, preparations, warnings, conflict };
+  return { ...proposed, view, preparations, warnings, conflict };
 }
 
 function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {
@@ -148,55 +152,55 @@ function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boole
 /** Warns if a service is about to start empty while a node that may have its data cannot be queried. */
 function describeUncheckedNodes(
   view: View,
-  { spec, use }: VolumeLookup,
+  { spec, mount }: VolumeLookup,
   copies: readonly FoundVolume[],
   { unreachable }: VolumeInventory,
 ): string[] {
   // A volume without a stack is external. If it is missing, the deployment fails, so it needs no warning.
-  if (use.stack === undefined || copies.some(({ IsEmpty }) => !IsEmpty)) return [];
+  if (mount.stack === undefined || copies.some(({ IsEmpty }) => !IsEmpty)) return [];
   const candidates = unreachable.filter((hostname) =>
-    view.byName('node', hostname).some(({ ID }) => isUsableCopy(view, spec, { NodeID: ID, Name: use.name })),
+    view.byName('node', hostname).some(({ ID }) => isUsableCopy(view, spec, { NodeID: ID, Name: mount.name })),
   );
   if (candidates.length === 0) return [];
   return [
-    `${spec.Name}: the ${describeVolumes([use.name])} starts empty, but ${formatList(candidates)} did not respond and may have data there; if so, wait for that node, or name it in the service label ruche.volume.nodes`,
+    `${spec.Name}: the ${describeVolumes([mount.name])} starts empty, but ${formatList(candidates)} did not respond and may have data there; if so, wait for that node, or name it in the service label ruche.volume.nodes`,
   ];
 }
 
 function describeAmbiguity(
   view: View,
-  { spec, use, replicas }: VolumeLookup,
+  { spec, mount, replicas }: VolumeLookup,
   copies: readonly FoundVolume[],
   { unreachable }: VolumeInventory,
 ): string | undefined {
   if (copies.length > replicas) {
     const hostnames = formatList(copies.map((copy) => hostnameOfData(view, { ...copy, Hostname: '' })).sort());
-    return `${spec.Name}: the ${describeVolumes([use.name])} exists on ${hostnames}; name the node that has the right data in the service label ruche.volume.nodes`;
+    return `${spec.Name}: the ${describeVolumes([mount.name])} exists on ${hostnames}; name the node that has the right data in the service label ruche.volume.nodes`;
   }
-  if (copies.length > 0 || use.stack !== undefined) return undefined;
+  if (copies.length > 0 || mount.stack !== undefined) return undefined;
   const exception =
     unreachable.length === 0 ? '' : `, unless it is on ${formatList(unreachable)}, which did not respond`;
-  return `${spec.Name}: the external volume ${use.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${use.name}"`;
+  return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${mount.name}"`;
 }
 
-function adoptCopy(view: View, use: VolumeUse, copy: FoundVolume, context: WriteContext): Transaction[] {
+function adoptCopy(view: View, mount: ExpandedMount, copy: FoundVolume, context: WriteContext): Transaction[] {
   const node = view.get('node', copy.NodeID);
   if (node === undefined) return [];
   const writes = new RecordWrites(view, context);
   // An existing volume belongs to this stack only if the node says so. Mounting it does not transfer its ownership.
   const names = namedAfter({
-    name: use.name,
-    stack: copy.Stack === use.stack || isHostPath(use.name) ? use.stack : undefined,
+    name: mount.name,
+    stack: copy.Stack === mount.stack || isHostPath(mount.name) ? mount.stack : undefined,
   });
   const record =
-    findVolumeRecord(view, node.ID, use.name) ??
+    findVolumeRecord(view, node.ID, mount.name) ??
     writes.create({ ...names, ...placeOf(node), State: 'unmarked', IsRequired: true });
-  if (use.stack === undefined) writes.update(record, { IsExternal: true });
+  if (mount.stack === undefined) writes.update(record, { IsExternal: true });
   return writes.transactions();
 }
 
-function knownCopies(view: View, use: VolumeUse): VolumeRecord[] {
-  return copiesOf(view, use).filter((record) => mayHaveData(view, record) && !isLeftBehind(record));
+function knownCopies(view: View, mount: ExpandedMount): VolumeRecord[] {
+  return copiesOf(view, mount).filter((record) => mayHaveData(view, record) && !isLeftBehind(record));
 }
 
 /** Returns the slots whose required data a plan examines. */
@@ -208,7 +212,7 @@ export function checkedSlots(spec: ServiceSpec): number[] {
 }
 
 /** @throws {RucheError} `stack-conflict` if a deployment would stop tasks whose replacements cannot get their data. */
-export function checkDataIsUsable({ view, conflict }: Candidate, changes: readonly ServiceChange[]): void {
+export function checkDataIsUsable({ view, conflict }: ProposedRevision, changes: readonly ServiceChange[]): void {
   if (conflict !== undefined) throw controlError('stack-conflict', { reason: conflict });
   for (const { name, live, desired, startsTasks } of changes) {
     if (desired === undefined || !startsTasks || desiredReplicas(desired.Spec) === 0) continue;

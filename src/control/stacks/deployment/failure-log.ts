@@ -33,7 +33,9 @@ export function awaitsFailureLog({ Deployment: { FailureLog } }: StoredStack, no
   return FailureLog?.State === 'requested' && now < FailureLog.WaitUntil;
 }
 
-/** Copies the last lines of a failed task into its stack, where they outlive the rollback. A key is the ID of a stack. */
+/**
+ * Copies the last lines of a failed task into its stack, where they outlive the rollback. A key is the ID of a stack.
+ */
 export function failureLogJob(read: LogTailReader): LeaderJob<Task, readonly string[]> {
   const requestedTask = (stack: StoredStack | undefined): TaskId | undefined =>
     stack?.Deployment.FailureLog?.State === 'requested' ? latestRecord(stack).Failure?.TaskID : undefined;

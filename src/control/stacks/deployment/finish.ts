@@ -20,7 +20,7 @@ import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord 
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
 import { monitorRemaining } from './removal-monitor.ts';
 import { stoppingTasks } from './stopping.ts';
-import { stackVolumeSites } from './volumes.ts';
+import { stackVolumeLocations } from './volumes.ts';
 import { hasStopped } from './write-service.ts';
 
 /** One step of the `removal` phase. It removes the services that are not in the revision, and waits for their tasks. */
@@ -68,7 +68,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
     recordPins(view, stack, batch);
     return running === undefined ? ended : { ...ended, Current: running };
   }
-  const isForgotten = ForgetsVolumes === true || stackVolumeSites(view, stack.Spec.Name).length === 0;
+  const isForgotten = ForgetsVolumes === true || stackVolumeLocations(view, stack.Spec.Name).length === 0;
   for (const dropped of isForgotten ? stack.History : stack.History.slice(0, -1)) {
     const id = stackRevisionId(stack.Spec.Name, dropped.Number);
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id }] });
@@ -136,7 +136,9 @@ function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
   }
 }
 
-/** Adds the images that tags were resolved to during the deployment to its revision, so that a rollback restores them. */
+/**
+ * Adds the images that tags were resolved to during the deployment to its revision, so that a rollback restores them.
+ */
 function recordPins(view: View, stack: StoredStack, batch: Batch): void {
   const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, latestRecord(stack).Number));
   if (revision === undefined || stack.Deployment.Rollback !== undefined) return;

@@ -13,11 +13,11 @@ import { isAssigned, isLive, isPaused } from '../../replicas/tasks/index.ts';
 import type { Forecast, Prediction, Scenario } from '../../services/forecast/index.ts';
 import { hasFallenBack } from '../../services/update/index.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
-import type { Candidate } from './candidate.ts';
 import type { ServiceChange } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 import { removedFirst } from './handover.ts';
 import { portReleases } from './port-handover.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
 import { plannedRouteOwners } from './route-order.ts';
 import { writeService } from './write-service.ts';
 
@@ -31,20 +31,20 @@ export interface Fit {
   /** The services that would start on another node without the data of their volumes, as sentences. */
   readonly lostData: readonly string[];
   /** Where the stack's volumes would be. */
-  readonly sites: ReadonlyArray<Pick<VolumeRecord, 'Name' | 'NodeID'>>;
+  readonly locations: ReadonlyArray<Pick<VolumeRecord, 'Name' | 'NodeID'>>;
 }
 
 const NO_WRITE: Transaction = { preconditions: [], changes: [] };
 
 /**
- * Predicts whether the tasks of a deployment find nodes, including the extra tasks of `start-first` updates. The services
- * to remove keep their resources, because a deployment removes them last, unless they hand over a volume.
+ * Predicts whether the tasks of a deployment find nodes, including the extra tasks of `start-first` updates. The
+ * services to remove keep their resources, because a deployment removes them last, unless they hand over a volume.
  *
  * @throws {RucheError} If a write fails on the copy, for example because services exchange a port.
  */
 export function* predictFit(
   forecast: Forecast,
-  { stack, preparations }: Pick<Candidate, 'stack' | 'preparations'>,
+  { stack, preparations }: Pick<ProposedRevision, 'stack' | 'preparations'>,
   changes: readonly ServiceChange[],
 ): Generator<undefined, Fit> {
   const routeOwners = plannedRouteOwners(changes.flatMap(({ desired }) => desired ?? []));
@@ -85,8 +85,8 @@ export function* predictFit(
     }
   }
   const prediction = yield* predict(serviceWrites, services);
-  const sites = [...records.values()].flat().map(({ Name, NodeID }) => ({ Name, NodeID }));
-  return { unplaced, stopsFirst, sites, lostData: describeLostData(prediction, services) };
+  const locations = [...records.values()].flat().map(({ Name, NodeID }) => ({ Name, NodeID }));
+  return { unplaced, stopsFirst, locations, lostData: describeLostData(prediction, services) };
 }
 
 /**
@@ -125,10 +125,10 @@ function unplacedReason(view: View, service: Service): string | undefined {
 function describeLostData({ services }: Prediction, names: readonly string[]): string[] {
   return services.flatMap(({ service, replicas }) => {
     const name = nameOfSpec(service.Spec);
-    const sites = replicas.flatMap(({ kind, lostData }) => (kind === 'moves' && lostData) || []);
-    if (sites.length === 0 || !names.includes(name)) return [];
-    const volumes = describeVolumes([...new Set(sites.flatMap(({ Volumes }) => Volumes))]);
-    const nodes = formatList([...new Set(sites.map(({ Hostname }) => Hostname))]);
+    const locations = replicas.flatMap(({ kind, lostData }) => (kind === 'moves' && lostData) || []);
+    if (locations.length === 0 || !names.includes(name)) return [];
+    const volumes = describeVolumes([...new Set(locations.flatMap(({ Volumes }) => Volumes))]);
+    const nodes = formatList([...new Set(locations.map(({ Hostname }) => Hostname))]);
     return `${name}: it moves to another node, without the data in ${volumes} on ${nodes}`;
   });
 }

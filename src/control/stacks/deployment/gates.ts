@@ -1,6 +1,7 @@
 /**
- * A deployment writes a service when none of its gates is closed. The rollout stores the reason of the first closed gate as the
- * service's progress, and a plan lists the services that all of them name. A new reason to wait is a new gate.
+ * A deployment writes a service when none of its gates is closed. The rollout stores the reason of the first closed
+ * gate as the service's progress, and a plan lists the services that all of them name. A new reason to wait is a new
+ * gate.
  */
 import { formatList } from '../../../base/index.ts';
 import {

@@ -1,8 +1,14 @@
-/** A deployment can hand a volume from one service to another, as a rename does. The two must never write to it together. */
+/**
+ * A deployment can hand a volume from one service to another, as a rename does. The two must never write to it
+ * together.
+ */
 import { describeVolumes, isOverlappingData, type ServiceSpec, writtenDataNames } from '../../../model/index.ts';
 import { implicitMounts, volumeOriginOf } from '../../volumes/records/index.ts';
 
-/** The spec that a service has, and the one that the deployment gives it. Either is undefined if the service does not exist then. */
+/**
+ * The spec that a service has, and the one that the deployment gives it. Either is undefined if the service does not
+ * exist then.
+ */
 export interface SpecChange {
   readonly name: string;
   readonly live?: { readonly Spec: ServiceSpec } | undefined;
@@ -14,7 +20,10 @@ export function gainedVolumes({ live, desired }: SpecChange): ReadonlySet<string
   return writtenVolumes(desired?.Spec).difference(writtenVolumes(live?.Spec));
 }
 
-/** Returns the services that give up a volume that `successor` gains. A service that continues to share it is not among them. */
+/**
+ * Returns the services that give up a volume that `successor` gains. A service that continues to share it is not among
+ * them.
+ */
 export function predecessorsOf<T extends SpecChange>(successor: SpecChange, changes: readonly T[]): T[] {
   const gained = gainedVolumes(successor);
   if (gained.size === 0) return [];
@@ -45,8 +54,8 @@ export function overlapping(names: ReadonlySet<string>, others: ReadonlySet<stri
 }
 
 /**
- * Says why a partial deployment cannot give a service the data of one that the project no longer has. It removes nothing, so both would
- * run in one directory, or the new one would start empty.
+ * Says why a partial deployment cannot give a service the data of one that the project no longer has. It removes
+ * nothing, so both would run in one directory, or the new one would start empty.
  */
 export function describePartialHandover(successor: SpecChange, former: ServiceSpec): string | undefined {
   const originsOf = (spec: ServiceSpec = {}) =>

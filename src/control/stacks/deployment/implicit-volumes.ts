@@ -1,6 +1,6 @@
 /**
- * Compose passes anonymous volumes and the volumes of images on to the next container. A deployment gets the same effect by giving them names,
- * after which they are volumes like any other.
+ * Compose passes anonymous volumes and the volumes of images on to the next container. A deployment gets the same
+ * effect by giving them names, after which they are volumes like any other.
  */
 
 import { formatList } from '../../../base/index.ts';
@@ -68,7 +68,8 @@ export interface ImplicitVolumes {
 /**
  * Adds a named mount for each anonymous volume that counts as data.
  *
- * @param images By service name. A service whose image could not be read has no entry, and keeps the volumes that it has.
+ * @param images By service name. A service whose image could not be read has no entry, and keeps the volumes that it
+ *   has.
  */
 export function nameImplicitVolumes(
   view: View,
@@ -149,7 +150,10 @@ class Namer {
     }
   }
 
-  /** Returns the volume that a service has had at a path, also under another name. It throws if there is doubt about that. */
+  /**
+   * Returns the volume that a service has had at a path, also under another name. It throws if there is doubt about
+   * that.
+   */
   #findVolume(spec: ServiceSpec, path: string): string | undefined {
     const name = nameOfSpec(spec);
     const own = this.#volumeOf(name, path);
@@ -224,7 +228,9 @@ class Namer {
       this.anonymous.push({ nodeId: task.NodeID, containerId, path, volume });
   }
 
-  /** The anonymous volume of a removed service is deleted with its container, so a rename must wait until it has a name. */
+  /**
+   * The anonymous volume of a removed service is deleted with its container, so a rename must wait until it has a name.
+   */
   #checkRename(spec: ServiceSpec, path: string): void {
     const { Repository } = volumeOriginOf(spec, path);
     for (const [other, { Spec }] of this.#live) {

@@ -1,7 +1,7 @@
 /**
  * Deploys stacks. See docs/decisions/61-stack-deployments.md.
  *
- * - `request.ts` and `candidate.ts` turn a request or an old revision into the content of a new revision.
+ * - `request.ts` and `proposed-revision.ts` turn a request or an old revision into the content of a new revision.
  * - `compare.ts` compares such content with the live services. Plans and deployments both use it.
  * - `effects.ts` and `fit.ts` tell a plan what the changes mean for tasks and data, and whether the tasks find nodes.
  * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
@@ -10,13 +10,7 @@
  * - `route-order.ts` and `route-transfer.ts` move host names and paths between services without a gap.
  * - `rotation.ts` rotates a secret or config, and `../rotated` applies past rotations to the revisions.
  */
-export {
-  type Candidate,
-  type CandidateContext,
-  candidateOfRequest,
-  candidateOfRevision,
-  removalCandidate,
-} from './candidate.ts';
+
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 export {
   asRevisionService,
@@ -39,6 +33,13 @@ export {
 } from './implicit-volumes.ts';
 export { stackLoop } from './loop.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
+export {
+  type ProposedRevision,
+  proposeRemoval,
+  proposeRequest,
+  proposeRollback,
+  type RevisionContext,
+} from './proposed-revision.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';
@@ -46,4 +47,4 @@ export { withComposeStartup } from './startup.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';
 export { untrackedDataWarnings } from './untracked-data.ts';
-export { stackVolumeSites } from './volumes.ts';
+export { stackVolumeLocations } from './volumes.ts';

@@ -11,12 +11,14 @@ import { cleanUp, removeServices } from './finish.ts';
 import { RolloutStep } from './rollout.ts';
 
 /**
- * How often a deployment in progress is examined, in milliseconds. Each step reads all tasks of the stack, so reacting to
- * every change of a task would take quadratic time.
+ * How often a deployment in progress is examined, in milliseconds. Each step reads all tasks of the stack, so reacting
+ * to every change of a task would take quadratic time.
  */
 const STEP_INTERVAL_MS = 100;
 
-/** The interval grows by this much for each task that was read, which keeps a large stack below 2% of the leader's time. */
+/**
+ * The interval grows by this much for each task that was read, which keeps a large stack below 2% of the leader's time.
+ */
 const INTERVAL_PER_TASK_MS = 0.1;
 
 /**

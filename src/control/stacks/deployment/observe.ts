@@ -101,7 +101,9 @@ function hasWrittenSpec(state: RolloutState, name: string): boolean {
   return (isExact ? matches : matchesDuringDeployment)(live, desiredOf(state, name));
 }
 
-/** A service with the failure action `rollback` changes its own spec. That is a failure, not a change by someone else. */
+/**
+ * A service with the failure action `rollback` changes its own spec. That is a failure, not a change by someone else.
+ */
 function hasRolledBackItself(service: Service | undefined): boolean {
   return service?.UpdateStatus?.State.startsWith('rollback') === true;
 }

@@ -26,7 +26,9 @@ export function seriesName({ Spec, Internal }: Payload): string {
   return Internal.VersionOf ?? Internal.Rotation?.Of ?? Spec.Name ?? '';
 }
 
-/** Groups a stack's secrets or configs by their name in the stack. One that no revision has used goes by its own name. */
+/**
+ * Groups a stack's secrets or configs by their name in the stack. One that no revision has used goes by its own name.
+ */
 export function versionsByName(view: View, kind: PayloadKind, stack: string): ReadonlyMap<string, readonly Payload[]> {
   const payloads: Iterable<Payload> = view.find(kind, 'stack', stack);
   return Map.groupBy(payloads, seriesName);
@@ -84,12 +86,12 @@ function managed(
 
 /** Returns the first free name after those of `versions`. */
 export function nextVersionName(view: View, kind: PayloadKind, name: string, versions: readonly Payload[]): string {
-  const isFree = (candidate: string) => view.byName(kind, candidate).length === 0;
+  const isFree = (proposed: string) => view.byName(kind, proposed).length === 0;
   if (versions.length === 0 && isFree(name)) return name;
   const numbers = versions.map(({ Spec }) => Number(/\.v(\d{1,9})$/.exec(Spec.Name ?? '')?.[1] ?? 1));
   for (let number = Math.max(1, ...numbers) + 1; ; number++) {
     const suffix = `.v${number}`;
-    const candidate = name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix;
-    if (isFree(candidate)) return candidate;
+    const proposed = name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix;
+    if (isFree(proposed)) return proposed;
   }
 }

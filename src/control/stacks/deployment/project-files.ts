@@ -35,7 +35,9 @@ export function versionsByVolume(services: Iterable<SpecChange['live']>): Map<st
   return volumes;
 }
 
-/** @throws {RucheError} `stack-conflict` if two services would have different versions, as after a partial deployment. */
+/**
+ * @throws {RucheError} `stack-conflict` if two services would have different versions, as after a partial deployment.
+ */
 export function projectFileUpdates(view: View, changes: readonly SpecChange[]): ProjectFileUpdate[] {
   const before = versionsByVolume(changes.map(({ live }) => live));
   const after = versionsByVolume(changes.map(({ desired }) => desired));

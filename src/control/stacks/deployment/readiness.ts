@@ -29,8 +29,8 @@ import { awaitsStableReplica, describeFailedUpdate, updateObstacle } from '../..
 const CRASH_WINDOW_MS = 600_000;
 
 /**
- * The stages that the conditions of `depends_on` wait for, in order. A replica has `started` when its container runs. It is
- * `ready` as in `ReplicaState`, and `settled` when it is stable or has completed.
+ * The stages that the conditions of `depends_on` wait for, in order. A replica has `started` when its container runs.
+ * It is `ready` as in `ReplicaState`, and `settled` when it is stable or has completed.
  */
 const stages = ['pending', 'started', 'ready', 'settled'] as const;
 type Stage = (typeof stages)[number];
@@ -44,7 +44,9 @@ export interface Readiness {
   /** What the service waits for, or why it has failed. */
   readonly message?: string;
   readonly taskId?: TaskId;
-  /** Set while the service waits on purpose for an unlimited time, such as for a person. The deadline does not run then. */
+  /**
+   * Set while the service waits on purpose for an unlimited time, such as for a person. The deadline does not run then.
+   */
   readonly suspendsDeadline?: true;
   /** The number of tasks and nodes that were read. */
   readonly scanned: number;
@@ -111,7 +113,7 @@ function commonStage(
   replicas: readonly ReplicaState[],
   desired: number,
 ): Pick<Readiness, 'state' | 'message' | 'taskId'> {
-  const stage = stages.findLast((candidate) => countAt(replicas, candidate) >= desired) ?? 'pending';
+  const stage = stages.findLast((proposed) => countAt(replicas, proposed) >= desired) ?? 'pending';
   const missingPrimary = hasReached(stage, 'ready') ? describeMissingPrimary(view, service) : undefined;
   if (missingPrimary !== undefined) return { state: 'started', message: missingPrimary };
   if (!hasReached(stage, 'ready') || isJob(service.Spec)) return { state: stage, ...describeWait(view, replicas) };

@@ -26,7 +26,10 @@ import { nameOfSpec, stackOfSpec } from './find.ts';
 /** The largest number of objects of each kind in a request. The Compose loader has the same limit for services. */
 const MAX_OBJECTS = { service: 500, network: 100, secret: 500, config: 500 } as const;
 
-/** The largest number of pairs of a host name and a path in a request. Each is checked against the other routes of its host name. */
+/**
+ * The largest number of pairs of a host name and a path in a request. Each is checked against the other routes of its
+ * host name.
+ */
 const MAX_HOST_CLAIMS = 2_000;
 
 /** A request that has passed the checks that need no other object. Its specs still refer to objects by name. */
@@ -49,8 +52,8 @@ export interface AcceptedRequest {
 export const invalidStack = (reason: string) => controlError('stack-invalid', { reason });
 
 /**
- * Validates each spec of a request as the Docker API does. It yields after each object, so that the caller can let other
- * work run.
+ * Validates each spec of a request as the Docker API does. It yields after each object, so that the caller can let
+ * other work run.
  *
  * @throws {RucheError} The error of the first invalid object, with its name.
  */

@@ -1,4 +1,6 @@
-/** What one step of a deployment knows. It is read from the store, so a new leader or a plan arrives at the same state. */
+/**
+ * What one step of a deployment knows. It is read from the store, so a new leader or a plan arrives at the same state.
+ */
 import { assert, type Instant } from '../../../base/index.ts';
 import {
   isJob,
@@ -15,7 +17,9 @@ import type { Readiness } from './readiness.ts';
 import { RouteOrder } from './route-order.ts';
 import { advanceTransfer } from './route-transfer.ts';
 
-/** How long a service that was already failing gets to recover, if it is restarted or others need it, in milliseconds. */
+/**
+ * How long a service that was already failing gets to recover, if it is restarted or others need it, in milliseconds.
+ */
 export const RECOVERY_WAIT_MS = 30_000;
 
 /** The keys of all maps and sets are the names of services. */

@@ -40,12 +40,15 @@ import { writeService } from './write-service.ts';
 /** The errors of a write that can go away when another service of the stack gives up a port or a route. */
 export const CLAIM_CONFLICTS: readonly string[] = ['port-in-use', 'route-in-use'];
 
-/** How long a service waits for a port or a route after everything else is done. The allocator frees ports immediately. */
+/**
+ * How long a service waits for a port or a route after everything else is done. The allocator frees ports immediately.
+ */
 const RELEASE_WAIT_MS = 5_000;
 
 /**
  * One step of the `rollout` phase, for a deployment or for its rollback. It first observes the services that have been
- * written. If nothing has failed, it then writes those whose gates are open. The rules are in `observe.ts` and `gates.ts`.
+ * written. If nothing has failed, it then writes those whose gates are open. The rules are in `observe.ts` and
+ * `gates.ts`.
  */
 export class RolloutStep {
   /** The number of tasks and nodes that the step has read. */

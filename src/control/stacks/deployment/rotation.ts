@@ -56,8 +56,8 @@ export interface RotationStep {
 }
 
 /**
- * Decides a step of a rotation. It creates the next version of a secret or config, and moves the services of all earlier
- * versions to it. The same request again creates nothing, and only moves the services that remain.
+ * Decides a step of a rotation. It creates the next version of a secret or config, and moves the services of all
+ * earlier versions to it. The same request again creates nothing, and only moves the services that remain.
  *
  * @param member Any version of the secret or config.
  * @param data The new content in base64.
@@ -147,8 +147,8 @@ function updatableUsersOf(view: View, kind: PayloadKind, versions: readonly Payl
 }
 
 /**
- * Removes the versions that a stack manages and no service uses, as far as the batch has capacity. No revision needs them
- * anymore. The version in use stays until later, because a failed update returns to it.
+ * Removes the versions that a stack manages and no service uses, as far as the batch has capacity. No revision needs
+ * them anymore. The version in use stays until later, because a failed update returns to it.
  */
 function removeUnusedVersions(view: View, kind: PayloadKind, replaced: readonly Payload[], batch: Batch): void {
   for (const old of replaced) {
@@ -162,7 +162,10 @@ function stackOf(view: View, { Spec }: Service): StoredStack | undefined {
   return view.get('stack', stackId(stackOfSpec(Spec) ?? ''));
 }
 
-/** Finds the specs that `rewrite` changes in the revisions of all stacks, because any of them can name an external object. */
+/**
+ * Finds the specs that `rewrite` changes in the revisions of all stacks, because any of them can name an external
+ * object.
+ */
 function keptUses(
   view: View,
   kind: PayloadKind,

@@ -131,7 +131,8 @@ function sharePublishedPort(a: ServiceSpec, b: ServiceSpec): boolean {
 }
 
 /**
- * The writes of a deployment may claim the routes of its other services, so the revision itself must be free of conflicts.
+ * The writes of a deployment may claim the routes of its other services, so the revision itself must be free of
+ * conflicts.
  *
  * @throws {RucheError} `route-in-use`
  */

@@ -29,7 +29,9 @@ import { matchesDuringDeployment } from './compare.ts';
 import { contentOf, latestRecord, servicesOfStack, stackOfSpec } from './find.ts';
 import { assessService } from './readiness.ts';
 
-/** How often a transfer is examined, in milliseconds. As for a deployment, the interval grows with the number of tasks. */
+/**
+ * How often a transfer is examined, in milliseconds. As for a deployment, the interval grows with the number of tasks.
+ */
 const INTERVAL_MS = 200;
 const INTERVAL_PER_TASK_MS = 0.1;
 
@@ -116,7 +118,10 @@ function withoutAddress(service: Service, address: RouteAddress, kept: readonly 
   });
 }
 
-/** Where the addresses of one service should end up: as in the revision that is being deployed, or else as in the labels. */
+/**
+ * Where the addresses of one service should end up: as in the revision that is being deployed, or else as in the
+ * labels.
+ */
 class TransferGoal {
   readonly #view: View;
   readonly #service: Service;
@@ -164,8 +169,9 @@ class TransferGoal {
   }
 
   /**
-   * Returns the paths below an address that `route` serves now, and that are meant for another service than this one. When
-   * a service is split, it retains `/api` while it gives up `/`, or the new owner of `/` would get the requests for both.
+   * Returns the paths below an address that `route` serves now, and that are meant for another service than this one.
+   * When a service is split, it retains `/api` while it gives up `/`, or the new owner of `/` would get the requests
+   * for both.
    */
   longerPaths({ Host, Path }: RouteAddress, route: HttpRoute): HttpRoute[] {
     if (this.#revision === undefined || !route.Hosts.includes(Host)) return [];

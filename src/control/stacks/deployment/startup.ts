@@ -11,15 +11,17 @@ import {
 } from '../../../model/index.ts';
 import { hasCheck, RETRY_PERIOD_MS } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
-import type { Candidate } from './candidate.ts';
 import { matches } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
 import { meetsCondition } from './readiness.ts';
 import type { RolloutState } from './rollout-state.ts';
 
-/** Adds the labels that select Compose's behavior. A service of `docker stack deploy` gets them with its next change. */
-export function withComposeStartup(candidate: Candidate): Candidate {
-  const { view, stack, content } = candidate;
+/**
+ * Adds the labels that select Compose's behavior. A service of `docker stack deploy` gets them with its next change.
+ */
+export function withComposeStartup(proposed: ProposedRevision): ProposedRevision {
+  const { view, stack, content } = proposed;
   const liveServices = servicesOfStack(view, stack);
   const Services = content.Services.map((service) => {
     const { Spec } = service;
@@ -31,7 +33,7 @@ export function withComposeStartup(candidate: Candidate): Candidate {
     };
     return { ...service, Spec: { ...Spec, Labels } };
   });
-  return { ...candidate, content: { ...content, Services } };
+  return { ...proposed, content: { ...content, Services } };
 }
 
 function mayComplete(spec: ServiceSpec): boolean {

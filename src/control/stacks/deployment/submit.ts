@@ -29,7 +29,6 @@ import { unchanged } from '../../runtime/writes.ts';
 import { keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
-import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { describeJobs } from './failure.ts';
@@ -39,6 +38,7 @@ import { removedFirst } from './handover.ts';
 import { outageWarnings } from './outages.ts';
 import { portReleases } from './port-handover.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
+import { liveContent, type ProposedRevision } from './proposed-revision.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
@@ -52,7 +52,7 @@ import { staysCompleted, writeService } from './write-service.ts';
  * How often the dry run tries a write whose port or route another service has yet to give up. It bounds the cost of a
  * request.
  */
-const MAX_REHEARSAL_ROUNDS = 3;
+const MAX_DRY_RUN_ROUNDS = 3;
 
 export interface SubmitOptions extends WriteContext {
   readonly user: string | undefined;
@@ -80,8 +80,8 @@ export interface Submission {
   /** The number under which the live services are recorded first, if they match no revision. */
   readonly adopted?: number | undefined;
   /**
-   * Stores the revision and starts its deployment. It is valid only once the candidate has no preparations left, and it
-   * is absent if the stack already runs the candidate.
+   * Stores the revision and starts its deployment. It is valid only once the proposed revision has no preparations
+   * left, and it is absent if the stack already runs the proposed revision.
    */
   readonly transaction?: Transaction;
 }
@@ -89,24 +89,23 @@ export interface Submission {
 /**
  * Decides the start of a deployment. A plan is the same decision without the commit.
  *
- * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, or that of a service whose write
- *   would fail.
+ * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, or that of a service whose
+ *   write would fail.
  */
-export function decideSubmission(candidate: Candidate, options: SubmitOptions): Submission {
-  const { view, stack: name, content, origin } = candidate;
+export function decideSubmission(proposed: ProposedRevision, options: SubmitOptions): Submission {
+  const { view, stack: name, content, origin } = proposed;
   const { now } = options;
   const stored = view.get('stack', stackId(name));
   const earlier = endBlockedDeployment(view, stored, now);
   checkNoDumpRestore(view, name);
-  if (candidate.origin !== 'removal') checkNoRecovery(view, name);
-  const fallback =
-    origin === 'removal' ? undefined : withAdoptedData(candidate, chooseFallback(candidate, stored, now));
+  if (proposed.origin !== 'removal') checkNoRecovery(view, name);
+  const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
   options.authorize(fallback?.content);
 
   if (origin === 'removal') checkNoRuns(view, name);
 
-  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: candidate.kept });
-  const tracksData = origin === 'deploy' && !candidate.kept?.size;
+  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
+  const tracksData = origin === 'deploy' && !proposed.kept?.size;
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
@@ -116,17 +115,17 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }
   checkDistinctRoutes(content.Services);
-  checkDataIsUsable(candidate, changes);
-  const rehearsal = rehearse(candidate, changes, options);
-  const { canaries } = rehearsal;
+  checkDataIsUsable(proposed, changes);
+  const dryRun = dryRunWrites(proposed, changes, options);
+  const { canaries } = dryRun;
   // A rollback runs no job, not even one that loses its schedule.
-  const relevant = rehearsal.warnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
+  const relevant = dryRun.warnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
   const warnings = [...outageWarnings(view, changes), ...relevant.map(formatWarning)];
   if (origin === 'rollback') warnings.push(...dataWarnings(view, changes));
-  const baseline = takeBaseline(candidate, changes, fallback?.content, now);
+  const baseline = takeBaseline(proposed, changes, fallback?.content, now);
   warnings.push(...earlier.warnings, ...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
-  const { added, revision, adopted, runningRevision } = newRevisions(candidate, stored, fallback, changes, options);
+  const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, options);
   const records = [...earlier.history, ...added.map(({ record }) => record)];
   const dropped = expiredRecords(records, runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
@@ -182,7 +181,7 @@ interface NewRevision {
  * stored first, just before the proposed one. `runningRevision` is the number of that state in either case.
  */
 function newRevisions(
-  { view, content, origin, copyOf }: Candidate,
+  { view, content, origin, copyOf }: ProposedRevision,
   stored: StoredStack | undefined,
   fallback: Fallback | undefined,
   changes: readonly ServiceChange[],
@@ -228,7 +227,8 @@ function revisionCreation(view: View, stack: string, { record, content }: NewRev
 
 /**
  * Returns the revision that a manual rollback copies. By default, that is the last one that succeeded and differs from
- * the live services, except for those that an earlier rollback has left. A rollback that has just failed is tried again.
+ * the live services, except for those that an earlier rollback has left. A rollback that has just failed is tried
+ * again.
  *
  * @throws {RucheError} `stack-conflict` if there is no such revision, or if the requested one is a removal.
  */
@@ -255,7 +255,9 @@ function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord |
   return undefined;
 }
 
-/** Reports whether the services run a revision. Scaling them since its deployment does not make them another release. */
+/**
+ * Reports whether the services run a revision. Scaling them since its deployment does not make them another release.
+ */
 function isRunning(view: View, stack: StoredStack, number: number): boolean {
   const content = contentOf(view, stack, number);
   if (matchesRevision(view, stack.Spec.Name, content)) return true;
@@ -273,8 +275,8 @@ function isRunning(view: View, stack: StoredStack, number: number): boolean {
 }
 
 /**
- * Returns the replica counts that were deployed for a revision, by the name of the service. An adopted revision and its copies
- * record the counts after scaling, so they get those of the revision that was scaled.
+ * Returns the replica counts that were deployed for a revision, by the name of the service. An adopted revision and its
+ * copies record the counts after scaling, so they get those of the revision that was scaled.
  */
 function deployedReplicas(view: View, stack: StoredStack, number: number): Record<string, number> {
   const { Origin, CopyOf } = stack.History.find((record) => record.Number === number) ?? {};
@@ -287,11 +289,11 @@ function deployedReplicas(view: View, stack: StoredStack, number: number): Recor
 }
 
 /**
- * Chooses what a failed deployment returns to. That is what runs now, even if it was deployed or changed by other means.
- * Such a state has no number yet. Only the remains of a failed deployment are not worth returning to.
+ * Chooses what a failed deployment returns to. That is what runs now, even if it was deployed or changed by other
+ * means. Such a state has no number yet. Only the remains of a failed deployment are not worth returning to.
  */
 function chooseFallback(
-  { view, stack: name, origin }: Candidate,
+  { view, stack: name, origin }: ProposedRevision,
   stored: StoredStack | undefined,
   now: number,
 ): Fallback | undefined {
@@ -309,7 +311,7 @@ function chooseFallback(
  * Adds the volumes that this deployment names to the revision that a failure returns to. The data moves from an
  * anonymous volume into the named one, so a rollback must mount the named one too.
  */
-function withAdoptedData({ view, content }: Candidate, fallback: Fallback | undefined): Fallback | undefined {
+function withAdoptedData({ view, content }: ProposedRevision, fallback: Fallback | undefined): Fallback | undefined {
   if (fallback === undefined) return undefined;
   const specs = new Map(content.Services.map(({ Spec }) => [Spec.Name, Spec]));
   const before = fallback.content.Services;
@@ -362,7 +364,7 @@ function expiredRecords(records: readonly RevisionRecord[], running: number | un
  *
  * @returns The warnings of the writes, and the sizes of the canaries that they start.
  */
-function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[], context: WriteContext) {
+function dryRunWrites({ view, origin }: ProposedRevision, changes: readonly ServiceChange[], context: WriteContext) {
   const staged = new StagedView(view);
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
   for (const { live } of removedFirst(changes))
@@ -398,7 +400,7 @@ function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[]
         write(change);
       } catch (error) {
         if (!(error instanceof RucheError) || !CLAIM_CONFLICTS.includes(error.code)) throw error;
-        if (round === MAX_REHEARSAL_ROUNDS) throw withRemovalAdvice(error, changes);
+        if (round === MAX_DRY_RUN_ROUNDS) throw withRemovalAdvice(error, changes);
         blocked.push(change);
       }
     }

@@ -8,8 +8,8 @@ import {
 import type { View } from '../../../store/index.ts';
 import type { ImageQuery } from '../../services/images/index.ts';
 import { lastPinOfTag } from '../../services/writes/index.ts';
-import { reusableCredentials } from './candidate.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
+import { reusableCredentials } from './proposed-revision.ts';
 import type { AcceptedRequest } from './request.ts';
 
 /** The image tag of one service of a request. */

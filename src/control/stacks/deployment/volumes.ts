@@ -6,7 +6,7 @@ import {
   type RevisionService,
   runningSince,
   type Service,
-  type StackVolumeSite,
+  type StackVolumeLocation,
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -16,7 +16,7 @@ import { servicesOfStack } from './find.ts';
 import { writtenVolumes } from './handover.ts';
 
 /** Lists where a stack has data, with the replica that uses it. Data without a user has an empty service name. */
-export function stackVolumeSites(view: View, stack: string): readonly StackVolumeSite[] {
+export function stackVolumeLocations(view: View, stack: string): readonly StackVolumeLocation[] {
   const names = new Map(Array.from(servicesOfStack(view, stack), ([name, { ID }]) => [ID, name]));
   const claimed = [...names.keys()].flatMap((id) => [...view.find('volumeRecord', 'service', id)]);
   const records = [...new Set([...claimed, ...view.find('volumeRecord', 'stack', stack)])];
@@ -24,10 +24,10 @@ export function stackVolumeSites(view: View, stack: string): readonly StackVolum
     .filter(({ State }) => State !== 'new')
     .flatMap((record) => {
       const { Name, NodeID, Claims, Released } = record;
-      const site = { Name, NodeID, Hostname: hostnameOfData(view, record) };
+      const location = { Name, NodeID, Hostname: hostnameOfData(view, record) };
       const own = Claims.filter(({ ServiceID }) => names.has(ServiceID));
-      if (own.length === 0) return [{ ...site, Service: '', Slot: Released?.Slot ?? 0 }];
-      return own.map(({ ServiceID, Slot = 0 }) => ({ ...site, Service: names.get(ServiceID) ?? '', Slot }));
+      if (own.length === 0) return [{ ...location, Service: '', Slot: Released?.Slot ?? 0 }];
+      return own.map(({ ServiceID, Slot = 0 }) => ({ ...location, Service: names.get(ServiceID) ?? '', Slot }));
     });
 }
 

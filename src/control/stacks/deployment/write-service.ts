@@ -68,8 +68,9 @@ export function writeService(
 }
 
 /**
- * A rollback that keeps a completion creates no task, so the last task of the slot is still that of the undone release. If that
- * release is deployed again without a forced update, its old result counts for the new attempt, and nothing runs.
+ * A rollback that keeps a completion creates no task, so the last task of the slot is still that of the undone release.
+ * If that release is deployed again without a forced update, its old result counts for the new attempt, and nothing
+ * runs.
  */
 function leavesKeptCompletion(live: Service, desired: RevisionService): boolean {
   if (live.Internal.KeepsCompletion !== true) return false;
@@ -97,8 +98,9 @@ function asRollback(view: View, service: Service, before: Service | undefined, d
 }
 
 /**
- * Reports whether a rollback treats a service as a job, and so does not run it. Only the last tasks of the older version tell that.
- * The present version may be a one-shot service that has failed, or a server whose bad release has exited with code 0.
+ * Reports whether a rollback treats a service as a job, and so does not run it. Only the last tasks of the older
+ * version tell that. The present version may be a one-shot service that has failed, or a server whose bad release has
+ * exited with code 0.
  */
 export function staysCompleted(view: View, live: Service, { Spec, Pin }: RevisionService): boolean {
   if (isJob(live.Spec) || !hasFeatureLevel(view, LEVEL_0_5)) return false;

@@ -28,8 +28,8 @@ const MAX_NAME_LENGTH = 63;
 const RANDOM_SUFFIX_LENGTH = 6;
 
 /**
- * The service labels that a run keeps. Any other could attract traffic, through Ruche's ingress or through a reverse proxy.
- * Without `ruche.api.role`, a mount of the Docker socket would give the run full access.
+ * The service labels that a run keeps. Any other could attract traffic, through Ruche's ingress or through a reverse
+ * proxy. Without `ruche.api.role`, a mount of the Docker socket would give the run full access.
  */
 const KEPT_SERVICE_LABELS = [STACK_LABEL, 'ruche.api.role', 'ruche.network.forwarding'];
 
@@ -47,8 +47,8 @@ export interface RunRequest extends ReplicaChoice {
 }
 
 /**
- * Decides the creation of a run. Its spec is derived from the stored service, so it has no privilege that the service lacks.
- * The transaction fails if the service changes in the meantime.
+ * Decides the creation of a run. Its spec is derived from the stored service, so it has no privilege that the service
+ * lacks. The transaction fails if the service changes in the meantime.
  *
  * @throws {RucheError} `run-refused` if the run could not reach the service's data, or could damage it.
  */

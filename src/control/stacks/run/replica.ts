@@ -3,9 +3,9 @@ import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { isAssigned, isLive, newestOf } from '../../replicas/tasks/index.ts';
 import {
-  findStartingSite,
-  findVolumeSite,
-  findVolumeSites,
+  findStartingLocation,
+  findVolumeLocation,
+  findVolumeLocations,
   hasRun,
   locateReplica,
 } from '../../volumes/records/index.ts';
@@ -26,7 +26,8 @@ interface Replica {
  * Chooses the replica that a run stands in for. If the service mounts a named volume or a host path, the result has the
  * node of that replica. Without a node in the result, the scheduler chooses one.
  *
- * @throws {RucheError} `run-refused` if the run would get an empty volume instead of the data, or if its node takes no tasks.
+ * @throws {RucheError} `run-refused` if the run would get an empty volume instead of the data, or if its node takes no
+ *   tasks.
  */
 export function chooseReplica(view: View, service: Service, choice: ReplicaChoice): ReplicaChoice {
   const { Name = '', TaskTemplate } = service.Spec;
@@ -37,9 +38,9 @@ export function chooseReplica(view: View, service: Service, choice: ReplicaChoic
   if (choice.slot !== undefined && inSlot.length === 0) throw refused(`no replica has run in slot ${choice.slot}`);
 
   const hasLocalData = writtenDataNames(service.Spec).length > 0;
-  const sites = hasLocalData && inSlot.length === 0 ? sitesInStack(view, service) : inSlot;
-  const replica = sites.find(({ nodeId }) => choice.nodeId === undefined || nodeId === choice.nodeId);
-  const [first] = sites;
+  const locations = hasLocalData && inSlot.length === 0 ? locationsInStack(view, service) : inSlot;
+  const replica = locations.find(({ nodeId }) => choice.nodeId === undefined || nodeId === choice.nodeId);
+  const [first] = locations;
   if (hasLocalData && replica === undefined && first !== undefined)
     throw refused(`its volumes are on node ${hostnameOf(first.nodeId)}, not on the node that you chose`);
   if (hasLocalData && replica === undefined && choice.nodeId === undefined)
@@ -57,8 +58,8 @@ export function chooseReplica(view: View, service: Service, choice: ReplicaChoic
 }
 
 /**
- * Throws if a second instance of the service's own command would open the volumes of a running replica. The lock file of
- * a database does not prevent that, because the two containers do not see each other's processes.
+ * Throws if a second instance of the service's own command would open the volumes of a running replica. The lock file
+ * of a database does not prevent that, because the two containers do not see each other's processes.
  */
 export function checkDataIsShareable(view: View, service: Service): void {
   const { Name = '' } = service.Spec;
@@ -77,11 +78,11 @@ function knownReplicas(view: View, service: Service): Replica[] {
     return nodeIds.map((nodeId) => ({ slot: undefined, nodeId }));
   }
   // A service that was scaled to zero has no tasks, but its volumes still have a location.
-  const recorded = findVolumeSites(view, ID).map(({ Slot }) => Slot);
+  const recorded = findVolumeLocations(view, ID).map(({ Slot }) => Slot);
   const slots = [...new Set([...view.slotsOfService(ID), ...recorded])].sort((a, b) => a - b);
   return slots.flatMap((slot) => {
-    const site = findVolumeSite(view, ID, slot) ?? findStartingSite(view, ID, slot);
-    const nodeId = site?.NodeID ?? newestOf([...view.tasksOfSlot(ID, slot)].filter(hasRun))?.NodeID;
+    const location = findVolumeLocation(view, ID, slot) ?? findStartingLocation(view, ID, slot);
+    const nodeId = location?.NodeID ?? newestOf([...view.tasksOfSlot(ID, slot)].filter(hasRun))?.NodeID;
     return nodeId === undefined ? [] : [{ slot, nodeId }];
   });
 }
@@ -90,7 +91,7 @@ function knownReplicas(view: View, service: Service): Replica[] {
  * Finds a service's volumes through the other services of its stack. One that has never run, such as a backup tool
  * without replicas, can share their volumes.
  */
-function sitesInStack(view: View, service: Service): Replica[] {
+function locationsInStack(view: View, service: Service): Replica[] {
   const slot = firstSlot(service);
   const data = locateReplica(view, service, slot ?? 1);
   return data.kind === 'node' ? data.records.map(({ NodeID }) => ({ slot, nodeId: NodeID })) : [];

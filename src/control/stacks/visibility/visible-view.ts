@@ -1,4 +1,6 @@
-/** The cluster's state as a user of some stacks may see it. Lookups, counts and errors for such a user go through it. */
+/**
+ * The cluster's state as a user of some stacks may see it. Lookups, counts and errors for such a user go through it.
+ */
 import { RucheError } from '../../../base/index.ts';
 import {
   grantableNames,
@@ -12,8 +14,8 @@ import type { TableName, Tables, View } from '../../../store/index.ts';
 import { stackOf, stackOfTask } from '../deployment/stack-of.ts';
 
 /**
- * Returns a view without the services, tasks, networks, secrets and configs that the permissions do not cover. It returns
- * `view` itself if they cover all stacks, or if the caller is not a user.
+ * Returns a view without the services, tasks, networks, secrets and configs that the permissions do not cover. It
+ * returns `view` itself if they cover all stacks, or if the caller is not a user.
  *
  * Use the result to resolve names and to describe objects. Checks for conflicts and capacity need the full view.
  */

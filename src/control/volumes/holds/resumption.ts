@@ -4,12 +4,17 @@ import type { View } from '../../../store/index.ts';
 import { describeReplica, isSettled, replicaState } from '../../replicas/state/index.ts';
 import { mayRunGlobal, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 
-/** How long the replicas get to become stable, in milliseconds. It covers pulling a large image and initializing a database. */
+/**
+ * How long the replicas get to become stable, in milliseconds. It covers pulling a large image and initializing a
+ * database.
+ */
 export const START_TIMEOUT_MS = 15 * 60_000;
 
 export type Resumption =
   | { readonly state: 'settled' }
-  /** Unless a task changes, the wait ends at the store time `recheckAt`. `reason` is about a replica that is not ready. */
+  /**
+   * Unless a task changes, the wait ends at the store time `recheckAt`. `reason` is about a replica that is not ready.
+   */
   | { readonly state: 'waiting'; readonly recheckAt: Instant; readonly reason: string | undefined }
   | { readonly state: 'failed'; readonly reason: string };
 

@@ -5,12 +5,12 @@
 
 import { compareText } from '../../../base/index.ts';
 import {
-  bindingOf,
+  type ExpectedVolume,
+  expectedVolumeOf,
   locksOf,
   type Node,
   type NodeId,
   nodesOfOperation,
-  type VolumeBinding,
   type VolumeCheck,
   type VolumeRecord,
   volumeLock,
@@ -38,20 +38,21 @@ const MAX_ADOPTED_GENERATION = 2 ** 30;
 /** The I/O of the checks. Both methods are safe to repeat. */
 export interface VolumeCheckIo {
   /** Has a node mark the unmarked volumes, and returns what it has found for each of `volumes`, in order. */
-  check(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<readonly VolumeCheck[]>;
+  check(nodeId: NodeId, volumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<readonly VolumeCheck[]>;
   /** Has a node mark its copies of these volumes as outdated, unless they have at least the given generation. */
-  supersede(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<void>;
+  supersede(nodeId: NodeId, volumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<void>;
 }
 
 interface CheckInput {
   readonly nodeId: NodeId;
-  readonly current: readonly VolumeBinding[];
-  readonly superseded: readonly VolumeBinding[];
+  readonly current: readonly ExpectedVolume[];
+  readonly superseded: readonly ExpectedVolume[];
 }
 
 /**
- * Compares the records of each node with its volumes, after every change and once a minute. That marks adopted, moved and restored
- * volumes, and it finds a volume that was deleted while no task used it. A node can affect only its own records.
+ * Compares the records of each node with its volumes, after every change and once a minute. That marks adopted, moved
+ * and restored volumes, and it finds a volume that was deleted while no task used it. A node can affect only its own
+ * records.
  */
 export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonly VolumeCheck[]> {
   return {
@@ -72,8 +73,8 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
     input(view, id) {
       const node = view.get('node', id);
       if (node?.Status.State !== 'ready' || !hasVolumeHost(node)) return undefined;
-      const current = checkedRecords(view, id).map(bindingOf);
-      const superseded = supersededRecords(view, id).map(bindingOf);
+      const current = checkedRecords(view, id).map(expectedVolumeOf);
+      const superseded = supersededRecords(view, id).map(expectedVolumeOf);
       return current.length + superseded.length === 0 ? undefined : { nodeId: node.ID, current, superseded };
     },
     dueAt(view, id, lastSuccessAt) {

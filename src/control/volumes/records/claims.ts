@@ -7,6 +7,7 @@
 import {
   dataMounts,
   desiredReplicas,
+  type ExpectedVolume,
   isHostPath,
   isTerminal,
   type Mount,
@@ -14,7 +15,6 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   type Task,
-  type VolumeBinding,
   type VolumeRecord,
   volumeAffinityOf,
 } from '../../../model/index.ts';
@@ -30,7 +30,8 @@ import {
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { adoptSlot } from './adoption.ts';
-import { findVolumeSites, hasRun } from './locate.ts';
+import { findVolumeLocations, hasRun } from './locate.ts';
+import { implicitMounts, mountsOfReplica, volumeOriginOf } from './mounts.ts';
 import {
   findClaim,
   findVolumeRecord,
@@ -40,7 +41,6 @@ import {
   RecordWrites,
   slotOfClaim,
 } from './records.ts';
-import { implicitMounts, replicaUses, volumeOriginOf } from './uses.ts';
 
 /** Confirms the claims of the task that has run last in a slot. It also adopts data that has no record yet. */
 export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
@@ -66,13 +66,16 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
  * Takes a record out of the state `new` after a task has run with it. For a required volume, the node has saved the
  * record's ID before starting the container, so it is `marked`. Other data is marked at the node's next volume check.
  */
-export function confirmFirstUse(writes: RecordWrites, { ID, Name, IsRequired }: VolumeBinding): void {
+export function confirmFirstUse(writes: RecordWrites, { ID, Name, IsRequired }: ExpectedVolume): void {
   const record = writes.view.get('volumeRecord', ID);
   if (record?.State === 'new')
     writes.update(record, { State: IsRequired && !isHostPath(Name) ? 'marked' : 'unmarked' });
 }
 
-/** Releases the claims that their services no longer need, and forgets a record that nobody can miss once its node was removed. */
+/**
+ * Releases the claims that their services no longer need, and forgets a record that nobody can miss once its node was
+ * removed.
+ */
 export function updateRecordClaims(
   writes: RecordWrites,
   record: VolumeRecord,
@@ -112,7 +115,7 @@ export function updateRecordClaims(
 export function hasDataForAllReplicas(view: View, service: Service): boolean {
   const replicas = desiredReplicas(service.Spec);
   if (!isReplicated(service) || replicas === 0) return false;
-  return findVolumeSites(view, service.ID).filter(({ Slot }) => isOccupied(view, service, Slot)).length >= replicas;
+  return findVolumeLocations(view, service.ID).filter(({ Slot }) => isOccupied(view, service, Slot)).length >= replicas;
 }
 
 function isOccupied(view: View, service: Service, slot: number): boolean {
@@ -125,8 +128,8 @@ function isWrittenBy(view: View, service: Service, key: SlotKey, { NodeID, Name 
   const dependsOnNode = ({ Source = '' }: Mount) => Source.includes('.Node');
   if (node === undefined && dataMounts(service.Spec).some(dependsOnNode)) return true;
   const { slotRef } = parseSlotKey(key);
-  const uses = replicaUses(service, slotRef.kind === 'slot' ? slotRef.slot : undefined, node);
-  return uses.some(({ name, isWritable }) => isWritable && name === Name);
+  const mounts = mountsOfReplica(service, slotRef.kind === 'slot' ? slotRef.slot : undefined, node);
+  return mounts.some(({ name, isWritable }) => isWritable && name === Name);
 }
 
 /**

@@ -27,9 +27,9 @@ import {
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
+import { namedAfter } from './mounts.ts';
 import { requireUnlocked } from './operations.ts';
 import { describeVolumeRecord, findVolumeRecord, placeOf, RecordWrites, tasksOfRecord } from './records.ts';
-import { namedAfter } from './uses.ts';
 
 const refused = (reason: string) => controlError('volume-refused', { reason });
 
@@ -47,7 +47,8 @@ export function requireNoOperation(view: View, nodeId: NodeId, name: string): vo
 /**
  * Returns the transaction that forgets a record.
  *
- * @throws {RucheError} `volume-refused` if a service uses it, or if its stack is being deployed, which can hand it to a service.
+ * @throws {RucheError} `volume-refused` if a service uses it, or if its stack is being deployed, which can hand it to a
+ *   service.
  */
 export function recordRemoval(view: View, record: VolumeRecord): Transaction {
   const what = describeVolumeRecord(view, record);
@@ -65,8 +66,9 @@ export function recordRemoval(view: View, record: VolumeRecord): Transaction {
 }
 
 /**
- * Returns the transaction that lets the users of a record continue without its data, and replaces their tasks. It deletes no files: they get
- * whatever `target` has under that name, or an empty volume. That volume has another ID, so its backups stay apart.
+ * Returns the transaction that lets the users of a record continue without its data, and replaces their tasks. It
+ * deletes no files: they get whatever `target` has under that name, or an empty volume. That volume has another ID, so
+ * its backups stay apart.
  *
  * @param target Without it, the scheduler chooses a node.
  */

@@ -14,9 +14,12 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { implicitMounts } from './uses.ts';
+import { implicitMounts } from './mounts.ts';
 
-/** Returns the paths at which a service gets an anonymous volume. A mount of a parent directory does not replace the `VOLUME` of an image. */
+/**
+ * Returns the paths at which a service gets an anonymous volume. A mount of a parent directory does not replace the
+ * `VOLUME` of an image.
+ */
 export function anonymousPaths(spec: ServiceSpec, imageVolumes: readonly string[]): string[] {
   const mounts = mountsOf(spec);
   const declared = mounts.filter(isAnonymous).map(targetOf);
@@ -25,8 +28,8 @@ export function anonymousPaths(spec: ServiceSpec, imageVolumes: readonly string[
 }
 
 /**
- * Gives the next spec of a service the implicit volumes of its current one, if their data exists. A spec from before they were named, or
- * from `docker stack deploy`, would otherwise start empty. Returns `next` itself if it lacks none.
+ * Gives the next spec of a service the implicit volumes of its current one, if their data exists. A spec from before
+ * they were named, or from `docker stack deploy`, would otherwise start empty. Returns `next` itself if it lacks none.
  *
  * @param options.keepsNested Whether that includes a volume below another mount, whose files it hides.
  */

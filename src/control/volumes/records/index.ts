@@ -19,15 +19,24 @@ export {
   withImplicitMounts,
 } from './implicit-mounts.ts';
 export {
-  findDeclaredSite,
-  findStartingSite,
-  findVolumeSite,
-  findVolumeSites,
+  findDeclaredLocation,
+  findStartingLocation,
+  findVolumeLocation,
+  findVolumeLocations,
   hasRun,
   hasUsedLocalVolumes,
-  keepDeclaredSites,
-  type SlotSite,
+  keepDeclaredLocations,
+  type SlotLocation,
 } from './locate.ts';
+export {
+  type ExpandedMount,
+  effectiveSpec,
+  implicitMounts,
+  isForeign,
+  mountsOfReplica,
+  namedAfter,
+  volumeOriginOf,
+} from './mounts.ts';
 export {
   activeDumpRestores,
   activeOperations,
@@ -43,7 +52,7 @@ export {
   requireUnlocked,
 } from './operations.ts';
 export {
-  bindVolumes,
+  claimVolumes,
   copiesOf,
   dataQueryOf,
   describeSplit,
@@ -64,10 +73,10 @@ export {
   isInRecovery,
   isLeftBehind,
   isOfGlobalService,
+  locationOfRecords,
   placeOf,
   RecordWrites,
   recordsOfSlot,
-  siteOfRecords,
   slotOfClaim,
 } from './records.ts';
 export { dataRelocation, type RelocatedVolume } from './relocation.ts';
@@ -80,12 +89,3 @@ export {
   replicasWithVolumes,
   volumeMountsOn,
 } from './replicas.ts';
-export {
-  effectiveSpec,
-  implicitMounts,
-  isForeign,
-  namedAfter,
-  replicaUses,
-  type VolumeUse,
-  volumeOriginOf,
-} from './uses.ts';

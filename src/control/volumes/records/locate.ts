@@ -9,28 +9,28 @@ import {
   type ServiceId,
   type ServiceSpec,
   type Task,
-  type VolumeSite,
+  type VolumeLocation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isAssigned, isLive, newestOf, slotKey, slotRefOf } from '../../replicas/tasks/index.ts';
-import { recordsOfSlot, siteOfRecords } from './records.ts';
-import { effectiveSpec, volumeUses } from './uses.ts';
+import { effectiveSpec, mountsOfTask } from './mounts.ts';
+import { locationOfRecords, recordsOfSlot } from './records.ts';
 
 /** Returns where a slot has its data, or `undefined` if it has not run with any. */
-export function findVolumeSite(view: View, serviceId: ServiceId, slot: number): VolumeSite | undefined {
-  return siteOfRecords(recordsOfSlot(view, slotKey(serviceId, { kind: 'slot', slot })));
+export function findVolumeLocation(view: View, serviceId: ServiceId, slot: number): VolumeLocation | undefined {
+  return locationOfRecords(recordsOfSlot(view, slotKey(serviceId, { kind: 'slot', slot })));
 }
 
-export type SlotSite = VolumeSite & { readonly Slot: number };
+export type SlotLocation = VolumeLocation & { readonly Slot: number };
 
-/** Returns the sites of all slots of a service that have data, including slots without tasks, lowest slot first. */
-export function findVolumeSites(view: View, serviceId: ServiceId): SlotSite[] {
+/** Returns the locations of all slots of a service that have data, including slots without tasks, lowest slot first. */
+export function findVolumeLocations(view: View, serviceId: ServiceId): SlotLocation[] {
   const claims = [...view.find('volumeRecord', 'service', serviceId)].flatMap(({ Claims }) => Claims);
   const own = claims.filter(({ ServiceID }) => ServiceID === serviceId);
   const slots = [...new Set(own.flatMap(({ Slot }) => Slot ?? []))].sort((a, b) => a - b);
   return slots.flatMap((Slot) => {
-    const site = findVolumeSite(view, serviceId, Slot);
-    return site === undefined ? [] : [{ ...site, Slot }];
+    const location = findVolumeLocation(view, serviceId, Slot);
+    return location === undefined ? [] : [{ ...location, Slot }];
   });
 }
 
@@ -38,19 +38,19 @@ export function findVolumeSites(view: View, serviceId: ServiceId): SlotSite[] {
  * Returns where a slot is about to run with local volumes. A start-first update does not stop a task that is still
  * starting, so that task may run and write data before its replacement does.
  */
-export function findStartingSite(view: View, serviceId: ServiceId, slot: number): VolumeSite | undefined {
+export function findStartingLocation(view: View, serviceId: ServiceId, slot: number): VolumeLocation | undefined {
   const starting = [...view.tasksOfSlot(serviceId, slot)].filter(
     (task) => isLive(task) && isAssigned(task) && !isTerminal(task.Status.State) && mountsLocalVolumes(view, task),
   );
   const newest = newestOf(starting);
-  return newest && siteOf(view, newest);
+  return newest && locationOf(view, newest);
 }
 
 /**
- * Returns the site that the label `ruche.volume.nodes` declares for a task's slot. It applies until the slot has run. The node ID is
- * empty if no node has the hostname.
+ * Returns the location that the label `ruche.volume.nodes` declares for a task's slot. It applies until the slot has
+ * run. The node ID is empty if no node has the hostname.
  */
-export function findDeclaredSite(view: View, task: Task): VolumeSite | undefined {
+export function findDeclaredLocation(view: View, task: Task): VolumeLocation | undefined {
   const hostnames = view.get('service', task.ServiceID)?.Spec.Labels?.['ruche.volume.nodes'];
   const Hostname = hostnames?.split(',')[task.Internal.HasSlot ? task.Slot : task.Slot - 1]?.trim();
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
@@ -61,20 +61,21 @@ export function findDeclaredSite(view: View, task: Task): VolumeSite | undefined
 }
 
 /**
- * Returns `spec` with the service's label `ruche.volume.nodes` if a replica that it names has not run yet. `docker stack deploy`
- * replaces all labels, and that replica would then start on any node with an empty volume. Otherwise, returns `spec` itself.
+ * Returns `spec` with the service's label `ruche.volume.nodes` if a replica that it names has not run yet. `docker
+ * stack deploy` replaces all labels, and that replica would then start on any node with an empty volume. Otherwise,
+ * returns `spec` itself.
  */
-export function keepDeclaredSites(view: View, service: Service, spec: ServiceSpec): ServiceSpec {
+export function keepDeclaredLocations(view: View, service: Service, spec: ServiceSpec): ServiceSpec {
   const hostnames = service.Spec.Labels?.['ruche.volume.nodes'];
   if (hostnames === undefined || spec.Labels?.['ruche.volume.nodes'] !== undefined) return spec;
   if (spec.Mode?.Replicated === undefined || localVolumeMounts(spec.TaskTemplate).length === 0) return spec;
   const isNeeded = hostnames
     .split(',')
-    .some((name, at) => name.trim() !== '' && findVolumeSite(view, service.ID, at + 1) === undefined);
+    .some((name, at) => name.trim() !== '' && findVolumeLocation(view, service.ID, at + 1) === undefined);
   return isNeeded ? { ...spec, Labels: { ...spec.Labels, 'ruche.volume.nodes': hostnames } } : spec;
 }
 
-function siteOf(view: View, task: Task): VolumeSite | undefined {
+function locationOf(view: View, task: Task): VolumeLocation | undefined {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   if (task.NodeID === undefined || template === undefined) return undefined;
   const node = view.get('node', task.NodeID);
@@ -104,7 +105,7 @@ export function hasRun(task: Task): boolean {
 }
 
 function volumeNames(view: View, task: Task, node: Node | undefined): readonly string[] {
-  return volumeUses(view, task, node)
+  return mountsOfTask(view, task, node)
     .filter(({ isWritable }) => isWritable)
     .map(({ name }) => name);
 }

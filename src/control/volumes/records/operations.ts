@@ -20,8 +20,8 @@ import {
 import type { Changed, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { slotKeyOf } from '../../replicas/tasks/index.ts';
+import { isForeign, mountsOfTask, namedAfter } from './mounts.ts';
 import { recordsOfSlot } from './records.ts';
-import { isForeign, namedAfter, volumeUses } from './uses.ts';
 
 export const OPERATION_TABLES = ['volumeOperation', 'volumeMove', 'volumeRestore'] as const;
 
@@ -99,7 +99,7 @@ export function findAwaitedRestore(view: View, task: Task): VolumeOperation | un
   if (restores.length === 0) return undefined;
   const key = slotKeyOf(task);
   const claimed = recordsOfSlot(view, key).map(({ Name }) => Name);
-  const newUses = volumeUses(view, task, undefined).filter(
+  const newUses = mountsOfTask(view, task, undefined).filter(
     ({ name, isWritable }) => isWritable && !claimed.includes(name),
   );
   return restores.find((restore) => {
@@ -107,7 +107,7 @@ export function findAwaitedRestore(view: View, task: Task): VolumeOperation | un
     if (HeldSlots.includes(key)) return false;
     return Volumes.some(({ Volume: { Name, Labels } }) => {
       const owner = namedAfter({ name: Name, stack: Labels[STACK_LABEL] });
-      return newUses.some((use) => use.name === Name && !isForeign(owner, use));
+      return newUses.some((mount) => mount.name === Name && !isForeign(owner, mount));
     });
   });
 }
@@ -124,7 +124,10 @@ function phaseOfLoader(view: View, { ServiceID, Slot }: InSlot): OperationPhase 
   )?.Status.Phase;
 }
 
-/** Reports whether a task is in a slot that is loading a dump. It gets no traffic, because its data is incomplete and may be discarded. */
+/**
+ * Reports whether a task is in a slot that is loading a dump. It gets no traffic, because its data is incomplete and
+ * may be discarded.
+ */
 export function isLoadingDump(view: View, task: InSlot): boolean {
   const phase = phaseOfLoader(view, task);
   return phase !== undefined && isDumpPhase(phase);

@@ -5,8 +5,9 @@
 
 import { compareText } from '../../../base/index.ts';
 import {
-  bindingOf,
   claimKey,
+  type ExpectedVolume,
+  expectedVolumeOf,
   isHostPath,
   isOverlappingData,
   matchesConstraints,
@@ -16,7 +17,6 @@ import {
   type ServiceId,
   type ServiceSpec,
   type Task,
-  type VolumeBinding,
   type VolumeClaim,
   type VolumeRecord,
   volumeAffinityOf,
@@ -33,6 +33,7 @@ import {
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
+import { type ExpandedMount, effectiveSpec, isForeign, mountsOfReplica, mountsOfTask, namedAfter } from './mounts.ts';
 import { isAwaitingDump } from './operations.ts';
 import {
   describeVolumeRecord,
@@ -45,7 +46,6 @@ import {
   recordsOfSlot,
   tasksOfRecord,
 } from './records.ts';
-import { effectiveSpec, isForeign, namedAfter, replicaUses, type VolumeUse, volumeUses } from './uses.ts';
 
 export type DataPlacement =
   | { readonly kind: 'anywhere' }
@@ -57,11 +57,11 @@ export type DataPlacement =
 export interface DataQuery {
   readonly spec: ServiceSpec;
   readonly key: SlotKey;
-  readonly usesOn: (node: Node | undefined) => readonly VolumeUse[];
+  readonly mountsOn: (node: Node | undefined) => readonly ExpandedMount[];
 }
 
 export function dataQueryOf(view: View, task: Task): DataQuery {
-  return { spec: effectiveSpec(view, task), key: slotKeyOf(task), usesOn: (node) => volumeUses(view, task, node) };
+  return { spec: effectiveSpec(view, task), key: slotKeyOf(task), mountsOn: (node) => mountsOfTask(view, task, node) };
 }
 
 /**
@@ -72,11 +72,11 @@ export function locateData(view: View, query: DataQuery): DataPlacement {
   const isMounted = ({ NodeID, Name }: VolumeRecord) => {
     const node = view.get('node', NodeID);
     // A volume's name can be a template that depends on the node, which cannot be expanded for a removed node.
-    return node === undefined || query.usesOn(node).some(({ name }) => name === Name);
+    return node === undefined || query.mountsOn(node).some(({ name }) => name === Name);
   };
   const own = recordsOfSlot(view, query.key).filter(isMounted);
-  const unclaimed = query.usesOn(undefined).filter(({ name }) => !own.some(({ Name }) => Name === name));
-  const copies = unclaimed.map((use) => availableCopies(view, query, use)).filter((list) => list.length > 0);
+  const unclaimed = query.mountsOn(undefined).filter(({ name }) => !own.some(({ Name }) => Name === name));
+  const copies = unclaimed.map((mount) => availableCopies(view, query, mount)).filter((list) => list.length > 0);
   const missingOn = (nodeId: NodeId) =>
     copies.find((list) => !list.some((copy) => copy.NodeID === nodeId || hasUsedCopy(view, nodeId, copy.Name)))?.[0];
   const ranked = rankCopies(view, query, copies.flat());
@@ -97,7 +97,7 @@ export function locateReplica(
 ): DataPlacement {
   const spec = { ...Spec, Labels: { ...Spec.Labels, 'ruche.volume.affinity': 'require' } };
   const key = slotKey(ID ?? ('new' as ServiceId), { kind: 'slot', slot });
-  return locateData(view, { spec, key, usesOn: (node) => replicaUses({ ID, Spec }, slot, node) });
+  return locateData(view, { spec, key, mountsOn: (node) => mountsOfReplica({ ID, Spec }, slot, node) });
 }
 
 /** Says why a replica whose data is on two nodes cannot run, and what to do. */
@@ -112,12 +112,12 @@ function hasUsedCopy(view: View, nodeId: NodeId, name: string): boolean {
   return (findVolumeRecord(view, nodeId, name)?.Claims.length ?? 0) > 0;
 }
 
-function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRecord[] {
+function availableCopies(view: View, query: DataQuery, mount: ExpandedMount): VolumeRecord[] {
   const { spec, key } = query;
   const { serviceId } = parseSlotKey(key);
   const isRequired = volumeAffinityOf(spec) === 'require';
-  return copiesOf(view, use).filter((record) => {
-    if (isLeftBehind(record) || isForeign(record, use)) return false;
+  return copiesOf(view, mount).filter((record) => {
+    if (isLeftBehind(record) || isForeign(record, mount)) return false;
     const isActiveSibling = (claim: VolumeClaim) =>
       claim.ServiceID === serviceId &&
       claimKey(record, claim) !== key &&
@@ -132,8 +132,8 @@ function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRe
     // A global service has a copy on each of its nodes, so its copies give no reason to prefer one node.
     if (sharers.length > 0 && sharers.every(({ Slot }) => Slot === undefined)) return false;
     // Services that are kept on different nodes can use the same path for different data.
-    const isOfOthers = sharers.length > 0 || record.Stack !== use.stack;
-    if (isHostPath(use.name) && isOfOthers && !satisfiesConstraints(view, spec, record)) return false;
+    const isOfOthers = sharers.length > 0 || record.Stack !== mount.stack;
+    if (isHostPath(mount.name) && isOfOthers && !satisfiesConstraints(view, spec, record)) return false;
     return mayHaveData(view, record);
   });
 }
@@ -142,7 +142,7 @@ function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRe
  * Returns the records, on any node, that may have the data of a mount. For a host path, it prefers the same path in the
  * same stack, then the paths above and below it in that stack, and then the same path in other stacks.
  */
-export function copiesOf(view: View, { name, stack }: VolumeUse): VolumeRecord[] {
+export function copiesOf(view: View, { name, stack }: ExpandedMount): VolumeRecord[] {
   const namesakes = [...view.find('volumeRecord', 'volume', name)];
   if (!isHostPath(name)) return namesakes;
   const own = namesakes.filter(({ Stack }) => Stack === stack);
@@ -170,7 +170,7 @@ function rankCopies(view: View, { spec, key }: DataQuery, copies: readonly Volum
   // Replicas that only read an external volume claim nothing, so their slots spread them over its copies.
   const externalNodes = [...new Set(copies.filter(({ IsExternal }) => IsExternal).map(({ NodeID }) => NodeID))].sort();
   const externalTurn = slotRef.kind === 'slot' ? externalNodes[slotRef.slot % externalNodes.length] : undefined;
-  const isOwnSlot = (use?: { readonly Slot?: number }) => slotRef.kind === 'slot' && use?.Slot === slotRef.slot;
+  const isOwnSlot = (entry?: { readonly Slot?: number }) => slotRef.kind === 'slot' && entry?.Slot === slotRef.slot;
   const preferences: ReadonlyArray<(record: VolumeRecord) => boolean> = [
     (record) => findClaim(record, key) !== undefined,
     ({ Released }) => Released?.Reason !== 'surplus',
@@ -186,20 +186,23 @@ function rankCopies(view: View, { spec, key }: DataQuery, copies: readonly Volum
   });
 }
 
-/** Returns a task on the node that still writes to one of the records although its service was removed, or has given the volume up. */
+/**
+ * Returns a task on the node that still writes to one of the records although its service was removed, or has given the
+ * volume up.
+ */
 export function findFormerWriter(view: View, successor: Task, records: readonly VolumeRecord[]): Task | undefined {
   for (const record of records) {
     const node = view.get('node', record.NodeID);
-    const writes = (uses: readonly VolumeUse[]) =>
-      uses.some(({ name, isWritable }) => isWritable && name === record.Name);
+    const writes = (mounts: readonly ExpandedMount[]) =>
+      mounts.some(({ name, isWritable }) => isWritable && name === record.Name);
     const former = tasksOfRecord(view, record).find((task) => {
-      if (task.ServiceID === successor.ServiceID || !writes(volumeUses(view, task, node))) return false;
+      if (task.ServiceID === successor.ServiceID || !writes(mountsOfTask(view, task, node))) return false;
       const service = view.get('service', task.ServiceID);
       if (service === undefined) return true;
       const slot = slotRefOf(task).kind === 'slot' ? task.Slot : undefined;
       // A service that has been sharing the volume with that task is not its successor.
       const isSharer = recordsOfSlot(view, slotKeyOf(successor)).includes(record);
-      return !isSharer && service.Internal.Run === undefined && !writes(replicaUses(service, slot, node));
+      return !isSharer && service.Internal.Run === undefined && !writes(mountsOfReplica(service, slot, node));
     });
     if (former !== undefined) return former;
   }
@@ -210,7 +213,7 @@ export function findFormerWriter(view: View, successor: Task, records: readonly 
  * Returns a task with the list of volumes that it expects on `node`, and the writes that must commit with its
  * assignment. They create the missing records of its writable mounts, and add the task's pending claims.
  */
-export function bindVolumes(
+export function claimVolumes(
   view: View,
   task: Task,
   node: Node,
@@ -225,23 +228,23 @@ export function bindVolumes(
   const AwaitsDump = rebuildsVolumes(spec) && isAwaitingDump(view, task);
   for (const record of [...view.find('volumeRecord', 'slot', key)])
     if (record.NodeID !== node.ID && findClaim(record, key)?.IsPending) writes.release(record, key, 'left-behind');
-  const Volumes: VolumeBinding[] = [];
+  const Volumes: ExpectedVolume[] = [];
   const preconditions: Precondition[] = [];
-  for (const use of volumeUses(view, task, node)) {
-    const existing = findVolumeRecord(view, node.ID, use.name);
-    if (existing === undefined ? !use.isWritable : isForeign(existing, use)) continue;
+  for (const mount of mountsOfTask(view, task, node)) {
+    const existing = findVolumeRecord(view, node.ID, mount.name);
+    if (existing === undefined ? !mount.isWritable : isForeign(existing, mount)) continue;
     if (existing !== undefined) preconditions.push(unchanged('volumeRecord', existing));
     // An earlier task got this record but never ran. The user may have deleted its volume since, and the node would
     // report that as missing data under the old ID, so the record is replaced.
-    const isAbandoned = use.isWritable && existing?.Claims.length === 0 && !mayHaveData(view, existing);
+    const isAbandoned = mount.isWritable && existing?.Claims.length === 0 && !mayHaveData(view, existing);
     // With `ruche.volume.rebuild`, a replica that has lost its node copies the data from the other replicas. Whatever
     // this node has kept from an earlier replica is outdated.
-    const StartsEmpty = isRebuilt && use.isWritable && !isHostPath(use.name) && !existing?.Claims.length;
+    const StartsEmpty = isRebuilt && mount.isWritable && !isHostPath(mount.name) && !existing?.Claims.length;
     const reused = isAbandoned || StartsEmpty ? undefined : existing;
-    const fields = { ...namedAfter(use), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
+    const fields = { ...namedAfter(mount), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
     const record = reused ?? writes.create({ ...fields, State: 'new' });
-    if (use.isWritable) writes.claim(record, key, 'pending');
-    Volumes.push({ ...bindingOf(record), IsRequired, ...(AwaitsDump && { AwaitsDump }) });
+    if (mount.isWritable) writes.claim(record, key, 'pending');
+    Volumes.push({ ...expectedVolumeOf(record), IsRequired, ...(AwaitsDump && { AwaitsDump }) });
   }
   const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
   return { task: { ...task, Internal: { ...task.Internal, Volumes } }, transaction };

@@ -6,9 +6,9 @@
 import { type Node, rebuildsVolumes, type Service, type Task, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
+import { mountsOfTask } from './mounts.ts';
 import { findVolumeRecord, isLeftBehind, type RecordWrites } from './records.ts';
 import { dataMountsOn } from './replicas.ts';
-import { volumeUses } from './uses.ts';
 
 /** Returns the service whose members replicate a record, unless another service writes to it too. */
 export function replicatingService(view: View, { Claims }: VolumeRecord): Service | undefined {
@@ -27,9 +27,12 @@ export function canRebuild(view: View, record: VolumeRecord): boolean {
   );
 }
 
-/** Reports whether a task would get the volume of another member on a node. That node looks free while the other member restarts. */
+/**
+ * Reports whether a task would get the volume of another member on a node. That node looks free while the other member
+ * restarts.
+ */
 export function hasOtherMember(view: View, task: Task, node: Node): boolean {
-  const written = volumeUses(view, task, node).filter(({ isWritable }) => isWritable);
+  const written = mountsOfTask(view, task, node).filter(({ isWritable }) => isWritable);
   const claims = written.flatMap(({ name }) => findVolumeRecord(view, node.ID, name)?.Claims ?? []);
   return claims.some(
     ({ ServiceID, Slot = 0 }) =>
@@ -38,8 +41,9 @@ export function hasOtherMember(view: View, task: Task, node: Node): boolean {
 }
 
 /**
- * Makes the other members start empty after one has loaded a dump into `loaded`. With their former data, they could outvote it. That
- * includes the copies that a scale-down has released. Those on removed nodes are rebuilt anyway. Returns the new records.
+ * Makes the other members start empty after one has loaded a dump into `loaded`. With their former data, they could
+ * outvote it. That includes the copies that a scale-down has released. Those on removed nodes are rebuilt anyway.
+ * Returns the new records.
  */
 export function emptyOtherCopies(
   writes: RecordWrites,
@@ -64,7 +68,10 @@ export function emptyOtherCopies(
   });
 }
 
-/** Returns the paths at which a service mounts a record. They identify corresponding volumes even if the names depend on the slot. */
+/**
+ * Returns the paths at which a service mounts a record. They identify corresponding volumes even if the names depend on
+ * the slot.
+ */
 function mountTargets(view: View, service: Service, { Name, NodeID, Claims }: VolumeRecord): string[] {
   const node = view.get('node', NodeID);
   if (node === undefined) return [];

@@ -1,4 +1,4 @@
-import type { NodeId, Service, ServiceId, Task, VolumeBinding, VolumeRecord } from '../../../model/index.ts';
+import type { ExpectedVolume, NodeId, Service, ServiceId, Task, VolumeRecord } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import { type SlotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
@@ -9,7 +9,10 @@ import { confirmFirstUse, hasDataForAllReplicas, updateRecordClaims, updateSlotC
 import { hasRun } from './locate.ts';
 import { RecordWrites, slotOfClaim } from './records.ts';
 
-/** Creates the loop that confirms and releases the claims of volume records, and adopts existing data. It runs before tasks are replaced or deleted. */
+/**
+ * Creates the loop that confirms and releases the claims of volume records, and adopts existing data. It runs before
+ * tasks are replaced or deleted.
+ */
 export function volumeRecordLoop(): Loop {
   return new RecordLoop();
 }
@@ -34,7 +37,7 @@ class RecordLoop implements Loop {
    * The volumes whose records are still `new` although a task has run with them. Each stays here until the update of
    * its record has committed, because the task can be deleted first.
    */
-  readonly #firstUses = new Map<string, VolumeBinding>();
+  readonly #firstUses = new Map<string, ExpectedVolume>();
 
   start(view: View): Steps {
     for (const state of [...this.#lists, this.#tracked, this.#firstUses]) state.clear();
@@ -119,10 +122,10 @@ class RecordLoop implements Loop {
 
   #noteFirstUses(task: Task): void {
     if (!hasRun(task)) return;
-    for (const binding of task.Internal.Volumes ?? []) {
-      if (binding.State !== 'new') continue;
-      this.#firstUses.set(binding.ID, binding);
-      this.#records.mark(binding.ID);
+    for (const expectedVolume of task.Internal.Volumes ?? []) {
+      if (expectedVolume.State !== 'new') continue;
+      this.#firstUses.set(expectedVolume.ID, expectedVolume);
+      this.#records.mark(expectedVolume.ID);
     }
   }
 

@@ -95,7 +95,8 @@ describe.each([
   ])('attracts a reader that is deployed %s its writer (%s)', (_when, key, isTogether) => {
     for (const on of ['host1', 'host3']) {
       const world = new DataWorld();
-      // Before the data has a record, only this label, which the translation of a Compose file adds, keeps them together.
+      // Before the data has a record, only this label, which the translation of a Compose file adds, keeps them
+      // together.
       const labels = isTogether ? { 'ruche.placement.with': `${key},db` } : {};
       const writer = stateful('db', { Mounts: [mount], on, labels });
       if (!isTogether) world.deploy([writer]);

@@ -15,9 +15,9 @@ import {
   newId,
   type Task,
   type VolumeClaim,
+  type VolumeLocation,
   type VolumeRecord,
   type VolumeRelease,
-  type VolumeSite,
   volumeRecordName,
 } from '../../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../../store/index.ts';
@@ -47,7 +47,7 @@ export function recordsOfSlot(view: View, key: SlotKey): VolumeRecord[] {
 }
 
 /** Returns the node of the first record, with the names of all records on that node. */
-export function siteOfRecords(records: readonly VolumeRecord[]): VolumeSite | undefined {
+export function locationOfRecords(records: readonly VolumeRecord[]): VolumeLocation | undefined {
   const [first] = records;
   if (first === undefined) return undefined;
   const { NodeID, Hostname } = first;
@@ -55,7 +55,7 @@ export function siteOfRecords(records: readonly VolumeRecord[]): VolumeSite | un
 }
 
 /** Returns the current hostname of the node with some data, or the stored one if the node was removed. */
-export function hostnameOfData(view: View, { NodeID, Hostname }: Pick<VolumeSite, 'NodeID' | 'Hostname'>): string {
+export function hostnameOfData(view: View, { NodeID, Hostname }: Pick<VolumeLocation, 'NodeID' | 'Hostname'>): string {
   return view.get('node', NodeID)?.Description?.Hostname ?? Hostname;
 }
 
@@ -82,7 +82,7 @@ export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
 
 /** Returns the tasks that use a record and have not ended. It scans the tasks of the record's node. */
 export function tasksOfRecord(view: View, { NodeID, Name }: VolumeRecord): Task[] {
-  const usesIt = ({ Internal }: Task) => Internal.Volumes?.some((binding) => binding.Name === Name);
+  const usesIt = ({ Internal }: Task) => Internal.Volumes?.some((expectedVolume) => expectedVolume.Name === Name);
   return [...view.tasksOfNode(NodeID)].filter((task) => !isTerminal(task.Status.State) && usesIt(task));
 }
 
@@ -131,7 +131,10 @@ export class RecordWrites {
     return object;
   }
 
-  /** Changes fields of a record. A field that is set to `undefined` is removed. On another node, it replaces a record of the same name. */
+  /**
+   * Changes fields of a record. A field that is set to `undefined` is removed. On another node, it replaces a record of
+   * the same name.
+   */
   update({ ID }: VolumeRecord, change: Partial<VolumeRecord>): VolumeRecord {
     const before = this.#current(ID);
     const { Released, Problem, ...rest } = { ...before, ...change };
@@ -173,7 +176,9 @@ export class RecordWrites {
     this.update(record, { Claims, ...(isLastUser && { Released }) });
   }
 
-  /** Confirms that a slot has its data in these records, which are on one node, and releases its data on other nodes. */
+  /**
+   * Confirms that a slot has its data in these records, which are on one node, and releases its data on other nodes.
+   */
   settle(key: SlotKey, records: readonly VolumeRecord[], reason: VolumeRelease['Reason'] = 'left-behind'): void {
     const [first] = records;
     if (first === undefined) return;

@@ -11,8 +11,8 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
+import { mountsOfReplica, namedAfter } from './mounts.ts';
 import { findVolumeRecord, isInRecovery, placeOf, RecordWrites } from './records.ts';
-import { namedAfter, replicaUses } from './uses.ts';
 
 /** Data that a move or a restore has put on a node. */
 export interface RelocatedVolume {
@@ -32,7 +32,10 @@ interface Relocation {
   readonly slots: VolumeOperation['Spec']['MovedSlots'];
 }
 
-/** Returns the transaction that records where data is after a move or a restore. A record keeps its ID, and gets the next generation. */
+/**
+ * Returns the transaction that records where data is after a move or a restore. A record keeps its ID, and gets the
+ * next generation.
+ */
 export function dataRelocation(
   view: View,
   { nodeId, relocated, slots }: Relocation,
@@ -47,7 +50,7 @@ export function dataRelocation(
     if (service === undefined) continue;
     const key = slotKey(service.ID, { kind: 'slot', slot });
     const isWritten = (name: string) =>
-      replicaUses(service, slot, node).some((use) => use.isWritable && use.name === name);
+      mountsOfReplica(service, slot, node).some((mount) => mount.isWritable && mount.name === name);
     const names = relocated.map(({ volume }) => volume.Name).filter(isWritten);
     writes.settle(
       key,

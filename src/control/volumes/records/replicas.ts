@@ -17,8 +17,8 @@ import {
   slotKeyOf,
   slotRefOf,
 } from '../../replicas/tasks/index.ts';
-import { findVolumeSite, findVolumeSites } from './locate.ts';
-import { expandMounts, replicaContext } from './uses.ts';
+import { findVolumeLocation, findVolumeLocations } from './locate.ts';
+import { expandMounts, replicaContext } from './mounts.ts';
 
 /** One slot of a service. */
 export interface Replica {
@@ -38,19 +38,21 @@ export function nameOfReplica({ service, slot, nodeId }: Replica): string {
 
 export const referenceOfSlot = ({ service, slot = 0 }: Replica) => ({ ServiceID: service.ID, Slot: slot });
 
-/** Returns the slots that have a live task. For a service without any, it returns those that have left data on a node. */
+/**
+ * Returns the slots that have a live task. For a service without any, it returns those that have left data on a node.
+ */
 export function replicasOf(view: View, service: Service): Replica[] {
   const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), slotKeyOf);
   if (slots.size === 0)
-    return findVolumeSites(view, service.ID).map(({ Slot: slot, NodeID: nodeId }) => {
+    return findVolumeLocations(view, service.ID).map(({ Slot: slot, NodeID: nodeId }) => {
       return { service, key: slotKey(service.ID, { kind: 'slot', slot }), slot, nodeId, runningTask: undefined };
     });
   return Array.from(slots, ([key, tasks]) => {
     const newest = newestOf(tasks);
     const slot = newest !== undefined && slotRefOf(newest).kind === 'slot' ? newest.Slot : undefined;
     const runningTask = newestOf(tasks.filter((task) => isKnownToRun(view, task)));
-    const site = slot === undefined ? undefined : findVolumeSite(view, service.ID, slot);
-    return { service, key, slot, nodeId: runningTask?.NodeID ?? site?.NodeID ?? newest?.NodeID, runningTask };
+    const location = slot === undefined ? undefined : findVolumeLocation(view, service.ID, slot);
+    return { service, key, slot, nodeId: runningTask?.NodeID ?? location?.NodeID ?? newest?.NodeID, runningTask };
   });
 }
 
@@ -61,7 +63,10 @@ export function replicasWithVolumes(view: View): Replica[] {
     .flatMap((service) => replicasOf(view, service));
 }
 
-/** Returns the mounts of named volumes in a service's current spec, with their templates expanded for a replica on a node. */
+/**
+ * Returns the mounts of named volumes in a service's current spec, with their templates expanded for a replica on a
+ * node.
+ */
 export function volumeMountsOn({ service, slot }: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
   return expandMounts(namedMounts(service), replicaContext(service, slot, node));
 }

@@ -12,7 +12,7 @@ import {
   type TaskSpec,
 } from '../../../model/index.ts';
 import { explainVolumes } from '../../placement/scheduler/index.ts';
-import { findVolumeSites, keepDeclaredSites } from './locate.ts';
+import { findVolumeLocations, keepDeclaredLocations } from './locate.ts';
 
 const data: Mount = { Type: 'volume', Source: 'data', Target: '/data' };
 const mounting = (mount: Mount, task: TaskSpec = {}) => ({
@@ -118,7 +118,7 @@ describe('volume records', () => {
         world.removeService(ID);
         if (changesLeader) world.changeLeader();
         world.run(5);
-        expect(findVolumeSites(world.view, ID)).toEqual([]);
+        expect(findVolumeLocations(world.view, ID)).toEqual([]);
       }
     });
 
@@ -177,7 +177,7 @@ describe('volume records', () => {
       world.agents.setBehavior('db:1', { missing: true });
       const { ID } = world.createService(db());
       world.run(20);
-      expect(findVolumeSites(world.view, ID)).toEqual([]);
+      expect(findVolumeLocations(world.view, ID)).toEqual([]);
     });
   });
 
@@ -484,7 +484,8 @@ describe('volume records', () => {
     const world = new World();
     world.addNode();
     const service = world.createService(db({ Labels: { 'ruche.volume.nodes': 'host2' } }));
-    const label = (spec: ServiceSpec) => keepDeclaredSites(world.view, service, spec).Labels?.['ruche.volume.nodes'];
+    const label = (spec: ServiceSpec) =>
+      keepDeclaredLocations(world.view, service, spec).Labels?.['ruche.volume.nodes'];
     world.run(5);
     expect(label(db())).toBe('host2');
     expect(label(db({ Labels: { 'ruche.volume.nodes': '' } }))).toBe('');

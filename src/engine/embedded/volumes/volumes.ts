@@ -33,7 +33,7 @@ export interface VolumesOptions {
 }
 
 /** A container's request for a volume. Without a name, the volume is anonymous and is removed with the container. */
-export interface VolumeClaim {
+export interface RequestedVolume {
   readonly name?: string;
   /** Without a driver, an existing volume may have any driver, and a new one is local. */
   readonly driver?: string;
@@ -106,7 +106,7 @@ export class Volumes implements LocalVolumes {
 
   /** Returns the requested volume, creating it if necessary. The container references it until `release` is called. */
   async claim(
-    claim: VolumeClaim,
+    claim: RequestedVolume,
     container: ContainerId,
   ): Promise<{ readonly name: string; readonly path: string; readonly driver?: string }> {
     const isNamed = claim.name !== undefined;

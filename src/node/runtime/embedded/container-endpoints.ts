@@ -11,7 +11,7 @@ import {
 import { chooseAddresses, stripPrefixLength, subnetContains } from '../../../network/index.ts';
 import { nodeError } from '../../errors.ts';
 import type { BridgeNetworks } from './bridge-networks.ts';
-import type { LocalPlan, Member } from './local-plan.ts';
+import type { ConnectedContainer, LocalPlan } from './local-plan.ts';
 import type { OverlayAttachments } from './overlay-attachments.ts';
 import { toLocalBridge } from './sandbox-records.ts';
 
@@ -50,7 +50,7 @@ export class ContainerEndpoints {
   }
 
   /** Allocates the container's addresses on a network. */
-  async connect(member: Member, request: EndpointRequest, previous?: Sandbox): Promise<void> {
+  async connect(member: ConnectedContainer, request: EndpointRequest, previous?: Sandbox): Promise<void> {
     const { store, emit } = this.#options;
     const { network: name } = request;
     const add = (endpoint: Omit<SandboxEndpoint, 'network' | 'interface'>, type: string) => {

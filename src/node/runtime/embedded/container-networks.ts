@@ -13,7 +13,7 @@ import { hostAddressFor, type LocalEndpoint, NAME_SERVER } from '../../../networ
 import { nodeError } from '../../errors.ts';
 import type { AttachmentPort } from '../node-engine.ts';
 import { ContainerEndpoints, type ContainerEndpointsOptions } from './container-endpoints.ts';
-import { LocalPlan, type LocalPlanOptions, type Member } from './local-plan.ts';
+import { type ConnectedContainer, LocalPlan, type LocalPlanOptions } from './local-plan.ts';
 import { OverlayAttachments } from './overlay-attachments.ts';
 import { LOCAL_ID_LENGTH, toLocalBridge, toLocalEndpoints } from './sandbox-records.ts';
 
@@ -110,7 +110,11 @@ export class ContainerNetworks implements ContainerNetworking, BridgeNetworkStor
     // Reserving a port configures netd, which would lose the swarm's names and ports if they were not known yet.
     if (!networks.hasRecords) await this.#plan.apply();
     const id = this.#newId(LOCAL_ID_LENGTH) as TaskId;
-    const member: Member = { request, sandbox: { id, path: '', endpoints: [], ports: [], dns: {} }, planned: [] };
+    const member: ConnectedContainer = {
+      request,
+      sandbox: { id, path: '', endpoints: [], ports: [], dns: {} },
+      planned: [],
+    };
     this.#plan.members.set(request.id, member);
     const path = await networks.createSandbox(id);
     for (const endpoint of request.endpoints) await this.#endpoints.connect(member, endpoint, previous);
@@ -216,7 +220,7 @@ export class ContainerNetworks implements ContainerNetworking, BridgeNetworkStor
   }
 
   /** Resolves when the container's interfaces and DNS names match its sandbox. */
-  async #link(member: Member): Promise<void> {
+  async #link(member: ConnectedContainer): Promise<void> {
     const before = new Set(member.planned.map(({ Network }) => Network));
     member.planned = toLocalEndpoints(member.request, member.sandbox);
     this.#plan.update();
@@ -224,7 +228,7 @@ export class ContainerNetworks implements ContainerNetworking, BridgeNetworkStor
     await Promise.all([this.#describe(member), this.#plan.apply(member.sandbox.id, added)]);
   }
 
-  async #describe({ request, planned }: Member): Promise<void> {
+  async #describe({ request, planned }: ConnectedContainer): Promise<void> {
     await Promise.all(
       planned.map(
         ({ attachment: taskId, Names: names = [] }) =>

@@ -16,7 +16,7 @@ export interface LocalPlanOptions {
 }
 
 /** A container that is starting or running. */
-export interface Member {
+export interface ConnectedContainer {
   request: SandboxRequest;
   sandbox: Sandbox;
   /** The endpoints that are in the plan. */
@@ -34,7 +34,7 @@ interface ActiveBridge {
  * reaches the reconciler with the next `update`.
  */
 export class LocalPlan {
-  readonly members = new Map<ContainerId, Member>();
+  readonly members = new Map<ContainerId, ConnectedContainer>();
   /** The bridges that are set up, by network ID. */
   readonly bridges = new Map<string, ActiveBridge>();
   readonly #options: LocalPlanOptions;
@@ -46,7 +46,7 @@ export class LocalPlan {
   }
 
   /** Returns the containers that have an endpoint on the network with this ID. */
-  membersOf(network: string): readonly Member[] {
+  membersOf(network: string): readonly ConnectedContainer[] {
     return [...this.members.values()].filter(({ sandbox }) => sandbox.endpoints.some(({ id }) => id === network));
   }
 

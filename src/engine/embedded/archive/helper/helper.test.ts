@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
+  type ArchiveEntry,
   buildArchive,
   inChunks,
-  type Member,
   member,
   readMembers,
 } from '../../../../../test/support/images/archive.ts';
@@ -66,7 +66,7 @@ describe('path resolution within the root', () => {
 
 describe('unpacking', () => {
   const owner = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
-  const extract = (into: string, members: readonly Member[], noOverwriteDirNonDir = false) =>
+  const extract = (into: string, members: readonly ArchiveEntry[], noOverwriteDirNonDir = false) =>
     unpack(root, into, inChunks(buildArchive(members)), { noOverwriteDirNonDir, owner });
 
   test.each([
@@ -134,7 +134,7 @@ describe('unpacking', () => {
 async function run(
   operation: Operation,
   mounts: readonly TreeMount[] = [],
-  input: readonly Member[] = [],
+  input: readonly ArchiveEntry[] = [],
   onData: () => void = () => undefined,
 ) {
   const chunks: Buffer[] = [];

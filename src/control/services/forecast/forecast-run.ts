@@ -16,7 +16,7 @@ import { globalLoop } from '../global/index.ts';
 import { replicateLoop } from '../replicated/index.ts';
 import { updateLoop } from '../update/index.ts';
 
-/** How far a rehearsal looks ahead, in milliseconds. It covers the default waits for a node, a volume and a drain. */
+/** How far a forecast looks ahead, in milliseconds. It covers the default waits for a node, a volume and a drain. */
 const HORIZON_MS = 3_600_000;
 
 /** A rolling update takes about five passes for each batch of tasks. More passes than this mean that a loop is stuck. */
@@ -28,7 +28,7 @@ const MAX_PASSES = 200_000;
  *
  * The loops for jobs are left out, because the duration of a job is unknown. A running one keeps its reservation.
  */
-export class Rehearsal {
+export class ForecastRun {
   /** All changes so far, in order. */
   readonly changes: Changed[] = [];
   readonly #store: Store;

@@ -31,14 +31,14 @@ import { StagedView } from '../../runtime/staged-view.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, markClaims, networkCreation } from '../../services/writes/index.ts';
-import { keepDeclaredSites, keepImplicitVolumes } from '../../volumes/records/index.ts';
+import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { describePartialHandover } from './handover.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
-export interface Candidate {
+export interface ProposedRevision {
   readonly stack: string;
   readonly origin: Exclude<RevisionOrigin, 'adopted'>;
   /** The revision that a rollback copies. */
@@ -46,7 +46,10 @@ export interface Candidate {
   readonly content: RevisionContent;
   /** The names of the live services that are in the content only because a partial deployment leaves them out. */
   readonly kept?: ReadonlySet<string>;
-  /** The writes of networks, secrets and configs. They commit before the revision, because together they may be too large. */
+  /**
+   * The writes of networks, secrets and configs. They commit before the revision, because together they may be too
+   * large.
+   */
   readonly preparations: readonly Transaction[];
   /** The store as it will be after the preparations. */
   readonly view: View;
@@ -60,7 +63,7 @@ export interface Candidate {
   readonly overriddenFiles: ReadonlySet<string>;
 }
 
-export interface CandidateContext extends WriteContext {
+export interface RevisionContext extends WriteContext {
   /** The permissions of the user, or undefined for full access. */
   readonly permissions: Permissions | undefined;
   /** Hides the objects that the user may not see. External names are resolved in its result. */
@@ -72,7 +75,7 @@ export interface CandidateContext extends WriteContext {
  *
  * @throws {RucheError} If an external object is missing, or if an object cannot be created.
  */
-export function candidateOfRequest(view: View, request: AcceptedRequest, context: CandidateContext): Candidate {
+export function proposeRequest(view: View, request: AcceptedRequest, context: RevisionContext): ProposedRevision {
   const { stack } = request;
   const resolver = new Resolver(view, stack, context);
   for (const spec of request.networks) resolver.addNetwork(spec);
@@ -83,19 +86,21 @@ export function candidateOfRequest(view: View, request: AcceptedRequest, context
       const live = liveServices.get(nameOfSpec(service.Spec));
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
       const accepted = acceptContainerLabels(markClaims(view, resolved, context.permissions, live?.Spec), live?.Spec);
-      const Spec = live ? keepDeclaredSites(view, live, keepResolvedImage(accepted, live.Spec, service.Pin)) : accepted;
+      const Spec = live
+        ? keepDeclaredLocations(view, live, keepResolvedImage(accepted, live.Spec, service.Pin))
+        : accepted;
       const Pin = choosePin(Spec, service.Pin, live);
       const Credentials = service.Credentials ?? (live && reusableCredentials(live, Spec));
       return { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
     }),
   );
-  const candidate = resolver.candidate('deploy', Services);
-  return request.isPartial ? withOtherServices(candidate, request.unselected) : candidate;
+  const proposed = resolver.proposed('deploy', Services);
+  return request.isPartial ? withOtherServices(proposed, request.unselected) : proposed;
 }
 
 /** Adds the stack's other services as they run now, so that every revision describes the whole stack. */
-function withOtherServices(candidate: Candidate, unselected: ReadonlySet<string>): Candidate {
-  const { view, stack, content } = candidate;
+function withOtherServices(proposed: ProposedRevision, unselected: ReadonlySet<string>): ProposedRevision {
+  const { view, stack, content } = proposed;
   const stored = view.get('stack', stackId(stack));
   const previous = stored && contentOf(view, stored, stored.Current ?? latestRecord(stored).Number);
   const selected = new Set(content.Services.map(({ Spec }) => nameOfSpec(Spec)));
@@ -108,7 +113,7 @@ function withOtherServices(candidate: Candidate, unselected: ReadonlySet<string>
     return dropped.flatMap(({ Spec }) => describePartialHandover(change, Spec) ?? []);
   });
   return {
-    ...candidate,
+    ...proposed,
     conflict: handover,
     kept: new Set(others.Services.map(({ Spec }) => nameOfSpec(Spec))),
     content: {
@@ -137,12 +142,12 @@ function mergeObjects<Entry extends { readonly ID: string }>(
  *
  * @throws {RucheError} If a secret, a config or an external network of the revision is gone.
  */
-export function candidateOfRevision(
+export function proposeRollback(
   view: View,
   stack: StoredStack,
   number: number,
-  context: CandidateContext,
-): Candidate {
+  context: RevisionContext,
+): ProposedRevision {
   const { Services, Networks, Payloads } = contentOf(view, stack, number);
   const resolver = new Resolver(view, stack.Spec.Name, context);
   for (const { Spec } of Networks) if (Spec !== undefined) resolver.addNetwork(Spec);
@@ -165,7 +170,7 @@ export function candidateOfRevision(
       return { ...service, Spec, ...(Credentials && { Credentials }) };
     }),
   );
-  return { ...resolver.candidate('rollback', copies), copyOf: number };
+  return { ...resolver.proposed('rollback', copies), copyOf: number };
 }
 
 function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
@@ -175,7 +180,7 @@ function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
 }
 
 /** Returns the empty revision that removes a stack. */
-export function removalCandidate(view: View, stack: string): Candidate {
+export function proposeRemoval(view: View, stack: string): ProposedRevision {
   const content = { Services: [], Networks: [], Payloads: [] };
   return { stack, origin: 'removal', content, preparations: [], view, warnings: [], overriddenFiles: new Set() };
 }
@@ -214,10 +219,10 @@ export function liveContent(
   return { Services, Networks: [...networks.values()], Payloads: [...payloads.values()] };
 }
 
-/** Collects the networks, secrets and configs of a candidate, and the writes that they need. */
+/** Collects the networks, secrets and configs of a proposed revision, and the writes that they need. */
 class Resolver {
   readonly #stack: string;
-  readonly #context: CandidateContext;
+  readonly #context: RevisionContext;
   readonly #view: StagedView;
   readonly #preparations: Transaction[] = [];
   readonly #warnings: string[] = [];
@@ -226,13 +231,13 @@ class Resolver {
   /** The keys are the kind and the name in the stack. */
   readonly #payloads = new Map<`${PayloadKind} ${string}`, RevisionPayload>();
 
-  constructor(view: View, stack: string, context: CandidateContext) {
+  constructor(view: View, stack: string, context: RevisionContext) {
     this.#view = new StagedView(view);
     this.#stack = stack;
     this.#context = context;
   }
 
-  candidate(origin: Candidate['origin'], Services: readonly RevisionService[]): Candidate {
+  proposed(origin: ProposedRevision['origin'], Services: readonly RevisionService[]): ProposedRevision {
     const content = { Services, Networks: [...this.#networks.values()], Payloads: [...this.#payloads.values()] };
     return {
       stack: this.#stack,

@@ -22,7 +22,7 @@ import {
 import type { View } from '../../../store/index.ts';
 
 /** A volume or a host path that a task or a replica mounts, with the templates in its name expanded. */
-export interface VolumeUse {
+export interface ExpandedMount {
   /** The name of the volume, or the host path. Its volume record has the same name. */
   readonly name: string;
   readonly isWritable: boolean;
@@ -30,7 +30,10 @@ export interface VolumeUse {
   readonly stack: string | undefined;
 }
 
-/** Combines a task's own mounts with the current labels of its service. A one-off task has the labels of the service that it stands in for. */
+/**
+ * Combines a task's own mounts with the current labels of its service. A one-off task has the labels of the service
+ * that it stands in for.
+ */
 export function effectiveSpec(view: View, task: Task): ServiceSpec {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   const spec = view.get('service', task.ServiceID)?.Spec;
@@ -39,16 +42,23 @@ export function effectiveSpec(view: View, task: Task): ServiceSpec {
 }
 
 /** Returns what a task mounts on a node. Without a node, a name that depends on the node matches no record. */
-export function volumeUses(view: View, task: Task, node: Node | undefined): VolumeUse[] {
+export function mountsOfTask(view: View, task: Task, node: Node | undefined): ExpandedMount[] {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   if (template === undefined) return [];
   const placed = { ...task, NodeID: node?.ID ?? task.NodeID ?? ('' as NodeId), HasSlot: task.Internal.HasSlot };
-  return usesOf(effectiveSpec(view, task), taskTemplateContext(placed, template, node?.Description ?? {}));
+  return mountsOfSpec(effectiveSpec(view, task), taskTemplateContext(placed, template, node?.Description ?? {}));
 }
 
-/** Like `volumeUses`, for the next task of a slot. A global service has no slot, and one that is yet to be created has no ID. */
-export function replicaUses(service: ReplicaService, slot: number | undefined, node: Node | undefined): VolumeUse[] {
-  return usesOf(service.Spec, replicaContext(service, slot, node));
+/**
+ * Like `mountsOfTask`, for the next task of a slot. A global service has no slot, and one that is yet to be created has
+ * no ID.
+ */
+export function mountsOfReplica(
+  service: ReplicaService,
+  slot: number | undefined,
+  node: Node | undefined,
+): ExpandedMount[] {
+  return mountsOfSpec(service.Spec, replicaContext(service, slot, node));
 }
 
 type ReplicaService = { readonly ID?: string | undefined; readonly Spec: ServiceSpec };
@@ -70,13 +80,14 @@ export function expandMounts(Mounts: readonly Mount[], context: TemplateContext)
   try {
     return expandContainer({ Mounts }, context).Mounts ?? [];
   } catch (error) {
-    // The node rejects such a task. No volume has a name with a template in it, so an operation on it fails with that name.
+    // The node rejects such a task. No volume has a name with a template in it, so an operation on it fails with that
+    // name.
     if (error instanceof RucheError && error.code === 'template-invalid') return Mounts;
     throw error;
   }
 }
 
-function usesOf(spec: ServiceSpec, context: TemplateContext): VolumeUse[] {
+function mountsOfSpec(spec: ServiceSpec, context: TemplateContext): ExpandedMount[] {
   const byName = Map.groupBy(expandMounts(recordedMounts(spec), context), dataNameOf);
   return Array.from(byName, ([name, mounts]) => ({
     name,
@@ -89,13 +100,16 @@ function usesOf(spec: ServiceSpec, context: TemplateContext): VolumeUse[] {
  * Reports whether a node would reject a mount, because the volume belongs to another stack. This must agree with
  * `checkStackVolume`, which the node runs.
  */
-export function isForeign({ Stack: owner }: Pick<VolumeRecord, 'Stack'>, { name, stack }: VolumeUse): boolean {
+export function isForeign({ Stack: owner }: Pick<VolumeRecord, 'Stack'>, { name, stack }: ExpandedMount): boolean {
   if (owner === undefined || stack === undefined || owner === stack) return false;
   return name.startsWith(`${stack}_`) || name.startsWith(`${owner}_`);
 }
 
 /** Returns the name and the stack for a new volume record, from the mount that creates it. */
-export function namedAfter({ name, stack }: Pick<VolumeUse, 'name' | 'stack'>): Pick<VolumeRecord, 'Name' | 'Stack'> {
+export function namedAfter({
+  name,
+  stack,
+}: Pick<ExpandedMount, 'name' | 'stack'>): Pick<VolumeRecord, 'Name' | 'Stack'> {
   return { Name: name, ...(stack !== undefined && { Stack: stack }) };
 }
 
