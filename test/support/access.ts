@@ -137,8 +137,15 @@ export async function startAccessApi(wrapRoute = (route: Route) => route, extraP
   };
   await root('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377', AdvertiseAddr: '127.0.0.1' });
   history.start(requireManager(swarm));
-  const port = await freePort();
-  const { CACertificate: ca } = await root('POST', '/ruche/v1/endpoint', { Enabled: true, Port: port });
+  const enableEndpoint = async (): Promise<{ port: number; ca: string }> => {
+    const Port = await freePort();
+    const endpoint = await root('POST', '/ruche/v1/endpoint', { Enabled: true, Port });
+    // Another process can take the port before the endpoint listens on it.
+    if (endpoint.Error?.includes('EADDRINUSE')) return await enableEndpoint();
+    assert(endpoint.Error === undefined, 'the endpoint listens', endpoint);
+    return { port: Port, ca: endpoint.CACertificate };
+  };
+  const { port, ca } = await enableEndpoint();
   for (const stack of ['shop', 'blog']) {
     const Labels = inStack(stack);
     await root('POST', '/networks/create', { Name: `${stack}_net`, Driver: 'overlay', Labels });
