@@ -46,7 +46,7 @@ test('prefers a new test, and says that its cost is assumed', () => {
   const input = inputOf({ [DNS]: pass(GATE_BUDGET, 1) }, { tests: [...CORE, DNS, MESH] });
   const plan = planGate(input);
   expect(plan.others).toEqual([MESH]);
-  expect(describePlan(plan, input.costs)).toMatch(/Others +1 tests, 50 CPU seconds \(1 of 1 not measured/);
+  expect(describePlan(plan, input.costs)).toMatch(/Others +1 tests, 120 CPU seconds \(1 of 1 not measured/);
 });
 
 test('charges a resumed run for the tests that have passed', () => {
