@@ -68,7 +68,9 @@ async function* encodeLayer(files: readonly LayerFile[]): AsyncGenerator<Buffer>
 async function* readFileChunks(path: string, sizeBytes: number): AsyncGenerator<Buffer> {
   const file = await open(nameBytes(path));
   let remainingBytes = sizeBytes;
-  for await (const chunk of file.createReadStream({ highWaterMark: CHUNK_BYTES }) as AsyncIterable<Buffer>) {
+  // Each read allocates a whole chunk. The extra byte reveals a file that has grown.
+  const highWaterMark = Math.min(CHUNK_BYTES, sizeBytes + 1);
+  for await (const chunk of file.createReadStream({ highWaterMark }) as AsyncIterable<Buffer>) {
     remainingBytes -= chunk.length;
     if (remainingBytes < 0) break;
     yield chunk;
