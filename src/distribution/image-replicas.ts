@@ -2,6 +2,7 @@ import { stat } from 'node:fs/promises';
 import { type Clock, type Instant, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
 import type { Engine, ImageLayers, OnCopyProgress } from '../engine/index.ts';
 import {
+  createMemoryLock,
   describeImage,
   type ImageSource,
   imageError,
@@ -61,6 +62,7 @@ export class ImageReplicas {
   readonly #search: ImageSearch;
   readonly #transfers = new SingleFlight<boolean, CopiedBytes>();
   readonly #exporting = new Semaphore(MAX_CONCURRENT_EXPORTS);
+  readonly #exportsByBase = createMemoryLock();
   readonly #copying = new Semaphore(MAX_CONCURRENT_COPIES);
   readonly #retainedAt = new Map<string, Instant>();
   /** The store is opened on first use, so a cluster that pulls all of its images has none. */
@@ -194,10 +196,14 @@ export class ImageReplicas {
 
   async #copyFromEngine(id: string, signal: AbortSignal): Promise<boolean> {
     const { engine, layers, log } = this.#options;
-    if (layers === undefined || (await engine.findImage(id, signal)) === undefined) return false;
+    if (layers === undefined) return false;
+    const image = await engine.findImage(id, signal);
+    if (image === undefined) return false;
     const store = await this.store();
     const save = (isPresent: (diffId: string) => boolean) => toBuffers(layers.saveLayers(id, isPresent, signal));
-    await this.#exporting.run(() => store.addArchive(parseDigest(id, 'the image ID'), save, signal), signal);
+    const addImage = () => store.addArchive(parseDigest(id, 'the image ID'), save, signal);
+    // Images with the same base are exported one at a time, so that only the first archive has their shared layers.
+    await this.#exportsByBase.withLock(image.baseLayer ?? id, signal, () => this.#exporting.run(addImage, signal));
     log.info({ image: id }, 'stored a copy of an image from the engine');
     return true;
   }

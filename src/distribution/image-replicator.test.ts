@@ -51,16 +51,22 @@ async function startManager(letter: string) {
   const state = {
     hasSpace: true,
     engine: new Map<string, Buffer>(),
+    exportsOfBase: 0,
     served: [] as string[],
     onServe: (): unknown => undefined,
   };
   const replicas: ImageReplicas = new ImageReplicas({
     ...{ nodeId, peers, clock, log, directory: join(root, letter) },
     hasSpace: async () => state.hasSpace,
-    engine: { findImage: async (id) => (state.engine.has(id) ? { id, repoDigests: [] } : undefined) },
+    engine: {
+      findImage: async (id) => (state.engine.has(id) ? { id, repoDigests: [], baseLayer: 'base' } : undefined),
+    },
     layers: {
       existingLayers: async () => new Set(),
-      saveLayers: (id) => inChunks(state.engine.get(id) ?? Buffer.of()),
+      saveLayers: (id, isOmitted) => {
+        if (!isOmitted(computeDigest(base))) state.exportsOfBase += 1;
+        return inChunks(state.engine.get(id) ?? Buffer.of());
+      },
     },
     managersFor: () => ['a', 'b', 'c'].filter((other) => other !== letter).map(idOf),
     workers: () => [],
@@ -163,6 +169,16 @@ test('copies a needed image to all managers, and then only the layers that a new
   deploy(v2.id, 2);
   await replicated(v2.id);
   expect(new Set(managers.a.served)).toEqual(new Set([v2.id, computeDigest(top2)]));
+});
+
+test('exports and copies a layer only once for images that arrive together', async () => {
+  // Only the calls below may start transfers.
+  for (const { replicator } of Object.values(managers)) await replicator.stop();
+  for (const { replicas } of [managers.a, managers.b])
+    await Promise.all([v1, v2].map(({ id }) => replicas.ensure(id, 'cluster', signal)));
+  expect(managers.a.exportsOfBase).toBe(1);
+  expect(managers.a.served.filter((digest) => digest === computeDigest(base))).toHaveLength(1);
+  expect([await managers.b.replicas.has(v1.id), await managers.b.replicas.has(v2.id)]).toEqual([true, true]);
 });
 
 test('reports the missing bytes of a copy between managers, also to a caller that joins it', async () => {

@@ -42,4 +42,5 @@ export { describeImage, type ImageSource, loadableImage, platformOf, readContent
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';
 export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';
+export { createMemoryLock } from './store/keyed-lock.ts';
 export { SingleFlight } from './store/single-flight.ts';

@@ -109,10 +109,11 @@ interface NetworkingOptions {
 }
 
 function toEngineImage(image: ResolvedImage): EngineImage {
-  const { id, repoDigests, config } = image;
+  const { id, repoDigests, config, layers } = image;
   return {
     id,
     repoDigests,
+    baseLayer: layers.at(-1),
     ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}),
     ...(config.User ? { user: config.User } : {}),
     ...(config.Volumes && { volumes: Object.keys(config.Volumes) }),

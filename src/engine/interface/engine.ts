@@ -96,6 +96,8 @@ export interface EngineImage {
   /** The `sha256:…` digest of the image configuration. */
   readonly id: string;
   readonly repoDigests: readonly string[];
+  /** An opaque name of the bottom layer. Only an engine whose `saveLayers` can omit layers reports it. */
+  readonly baseLayer?: string | undefined;
   readonly stopSignal?: string;
   /** The value of the image's `USER` instruction. */
   readonly user?: string;

@@ -10,6 +10,7 @@ import { decompress } from '../layers/decompress.ts';
 import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
 import { BlobStore, type SpooledFile, verifyBlob } from '../store/blobs.ts';
 import { emptyDirectory } from '../store/files.ts';
+import { createMemoryLock } from '../store/keyed-lock.ts';
 import { Lease, Pins } from '../store/lease.ts';
 import { readTar } from '../tar/reader.ts';
 import { type BlobInfo, type ImageContents, type ImageSource, platformOf, readContents } from './image-source.ts';
@@ -37,6 +38,7 @@ export class ReplicaStore {
   readonly #options: ReplicaStoreOptions;
   readonly #blobs: BlobStore;
   readonly #pins = new Pins();
+  readonly #layerCopies = createMemoryLock();
   /** The parsed configurations. Their content is immutable, so an entry is valid for as long as its blob exists. */
   readonly #configs = new Map<Digest, { readonly platform: string; readonly diffIds: readonly Digest[] }>();
 
@@ -124,8 +126,11 @@ export class ReplicaStore {
           yield chunk;
         }
       }
-      // The copy of another image can add a layer in the meantime.
-      for (const layer of layers) if (!this.hasBlob(layer.digest)) await this.#add(layer, read(layer.digest), signal);
+      // The copy of another image may be adding the same layer. If that fails, this one uses its own source.
+      for (const layer of layers)
+        await this.#layerCopies.withLock(layer.digest, signal, async () => {
+          if (!this.hasBlob(layer.digest)) await this.#add(layer, read(layer.digest), signal);
+        });
     });
   }
 
