@@ -17,7 +17,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     folders: ['src/agent/', 'src/control/services/', 'src/control/placement/', 'src/cli/service/'],
-    tests: ['services/', 'chaos/random-swarm', 'sim-one-manager', 'sim-automation', 'sim-retained-tasks'],
+    tests: ['services/', 'chaos/random-swarm', 'sim-one-manager', 'sim-automation'],
   },
   {
     folders: ['src/control/replicas/'],
@@ -88,7 +88,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     folders: ['src/manager/', 'src/node/', 'src/control/cluster/', 'src/control/runtime/'],
-    tests: ['cluster/', 'chaos/', 'unit', 'sim-lifecycle', 'sim-join-storm', 'sim-three-managers'],
+    tests: ['cluster/', 'chaos/', 'unit', 'sim-lifecycle', 'sim-three-managers'],
   },
   {
     folders: ['src/raft/', 'src/replication/', 'src/store/', 'src/wal/'],

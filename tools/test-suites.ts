@@ -17,7 +17,7 @@ export const e2eSuites: readonly string[] = readdirSync(join(REPOSITORY, 'test/e
   .sort();
 
 /** The full tier runs these suites only if they are named, because they take too long. */
-export const soakOnlySuites: readonly string[] = ['game-day'];
+export const soakOnlySuites: readonly string[] = ['game-day', 'sim-self-test', 'sim-join-storm', 'sim-retained-tasks'];
 
 /** The fast tier leaves these files to the suite `unit`. Most take ten seconds or more. */
 export const SLOW_UNIT_FILES: readonly string[] = [

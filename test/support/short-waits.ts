@@ -20,3 +20,11 @@ export const SHORT_WAIT_FLAGS = [
 export function withShortMonitor(service: { readonly deploy?: object; readonly [key: string]: unknown }): object {
   return { ...service, deploy: { update_config: { monitor: SHORT_WAITS.monitor }, ...service.deploy } };
 }
+
+/**
+ * Returns the Dockerfile instruction for a health check that passes soon after the start, and then runs rarely. Each check
+ * starts runc, so one per second takes about 7% of a core. Debian 12's docker CLI has no option for the start interval.
+ */
+export function healthcheckInstruction(command: string): string {
+  return `HEALTHCHECK --start-period=2m --start-interval=500ms --interval=10s --timeout=1m CMD ${command}`;
+}

@@ -264,6 +264,7 @@ const embeddedFaults: readonly Fault[] = [
   },
   {
     name: 'a disk that has become read-only',
+    isSoakOnly: true,
     cause: /unwritable disk: cannot write to .*read-only/,
     stopsManager: true,
     needsReboot: true,

@@ -132,36 +132,47 @@ for (const engine of ['embedded', 'docker'] as const)
       await ok('operator', 'docker service rm shop_web');
     });
 
-    test('an upload replaces an image neither for other stacks nor for a privileged service', slow, async () => {
-      const genuine = await ok('node1', 'docker image inspect -f {{.Id}} busybox');
-      const uploaded = await save('busybox:latest', versionLayer('planted'));
-      await ok('operator', 'ruche image upload --stack shop image.tar');
-      const create = `${CREATE} --constraint node.hostname==node4`;
-      await ok('node1', `${create} --name shop_own ${IN_SHOP} busybox sleep 9999`);
-      await runs('shop_own', 'node4', uploaded);
-      const escalation = await sh('node1', 'docker service update -d --no-resolve-image --cap-add SYS_ADMIN shop_own');
-      expect(escalation.stderr).toContain('cannot add privileges (capability:SYS_ADMIN) to service shop_own');
-      await ok('node1', `${create} --name other busybox sleep 9999`);
-      await runs('other', 'node4', genuine);
-      await ok('node1', `${create} --name shop_root ${IN_SHOP} --cap-add SYS_ADMIN busybox sleep 9999`);
-      await runs('shop_root', 'node4', genuine);
-      expect(await status()).toContain('alice uploaded the image busybox:latest, but lacked privileges');
-      await ok('node1', 'docker service rm shop_own other shop_root; ruche image rm --stack shop busybox');
-    });
+    test(
+      'an upload replaces an image neither for other stacks nor for a privileged service',
+      engineIndependent(engine),
+      async () => {
+        const genuine = await ok('node1', 'docker image inspect -f {{.Id}} busybox');
+        const uploaded = await save('busybox:latest', versionLayer('planted'));
+        await ok('operator', 'ruche image upload --stack shop image.tar');
+        const create = `${CREATE} --constraint node.hostname==node4`;
+        await ok('node1', `${create} --name shop_own ${IN_SHOP} busybox sleep 9999`);
+        await runs('shop_own', 'node4', uploaded);
+        const escalation = await sh(
+          'node1',
+          'docker service update -d --no-resolve-image --cap-add SYS_ADMIN shop_own',
+        );
+        expect(escalation.stderr).toContain('cannot add privileges (capability:SYS_ADMIN) to service shop_own');
+        await ok('node1', `${create} --name other busybox sleep 9999`);
+        await runs('other', 'node4', genuine);
+        await ok('node1', `${create} --name shop_root ${IN_SHOP} --cap-add SYS_ADMIN busybox sleep 9999`);
+        await runs('shop_root', 'node4', genuine);
+        expect(await status()).toContain('alice uploaded the image busybox:latest, but lacked privileges');
+        await ok('node1', 'docker service rm shop_own other shop_root; ruche image rm --stack shop busybox');
+      },
+    );
 
-    test('a node runs the right image although two managers have a corrupt layer', slow, async () => {
-      const layer = versionLayer('intact');
-      const id = await save('checked:1', layer);
-      await ok('node1', 'ruche image upload image.tar');
-      await expect.poll(() => copiesOf(id), POLL).toEqual(swarm.managers);
-      for (const host of ['node1', 'node2']) await writeFile(blobOf(host, layer), versionLayer('broken'));
-      await ok('node1', `${CREATE} --name checked --mode global checked:1`);
-      for (const host of swarm.hosts) await runs('checked', host, id);
-      for (const host of swarm.hosts)
-        expect(await ok(host, 'docker exec $(docker ps -q -f name=checked) cat /version')).toBe('intact');
-      for (const host of swarm.managers) await expect.poll(() => readFile(blobOf(host, layer)), POLL).toEqual(layer);
-      await ok('node1', 'docker service rm checked; ruche image rm checked:1');
-    });
+    test(
+      'a node runs the right image although two managers have a corrupt layer',
+      engineIndependent(engine),
+      async () => {
+        const layer = versionLayer('intact');
+        const id = await save('checked:1', layer);
+        await ok('node1', 'ruche image upload image.tar');
+        await expect.poll(() => copiesOf(id), POLL).toEqual(swarm.managers);
+        for (const host of ['node1', 'node2']) await writeFile(blobOf(host, layer), versionLayer('broken'));
+        await ok('node1', `${CREATE} --name checked --mode global checked:1`);
+        for (const host of swarm.hosts) await runs('checked', host, id);
+        for (const host of swarm.hosts)
+          expect(await ok(host, 'docker exec $(docker ps -q -f name=checked) cat /version')).toBe('intact');
+        for (const host of swarm.managers) await expect.poll(() => readFile(blobOf(host, layer)), POLL).toEqual(layer);
+        await ok('node1', 'docker service rm checked; ruche image rm checked:1');
+      },
+    );
 
     test('nodes pull with the login of their stack, or with the token of a credential helper', slow, async () => {
       const registry = await TestRegistry.start();

@@ -11,6 +11,8 @@ import type { BackupSnapshot } from '../../../src/model/index.ts';
 import { commandsOn, recoveryScripts, requiresRestic } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
+import { withShortMonitor } from '../../support/short-waits.ts';
 
 const TIMEOUT_MS = 600_000;
 const LAB = `rehearsal-${process.pid}`;
@@ -44,7 +46,10 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
       volumes: ['data:/data'],
       deploy: { labels },
     };
-    await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services: { db }, volumes: { data: {} } }));
+    await writeFile(
+      join(directory, 'compose.yaml'),
+      JSON.stringify({ services: { db: withShortMonitor(db) }, volumes: { data: {} } }),
+    );
     await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
     await inTask(`${stack}_db`, `echo ${stack} > /data/table`);
   }
@@ -70,6 +75,7 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-recovery-'));
     await writeFile(join(directory, 'password'), 'sesame');
+    await createFastRepository(join(directory, 'repository'), join(directory, 'password'));
     swarm = await LabSwarm.up('recovery', { managers: 3, workers: 0 });
     await ruche('backup repository set', source());
     await deploy('shop', { ...DUMP, 'ruche.volume.nodes': 'node2' });

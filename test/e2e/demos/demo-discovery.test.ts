@@ -5,11 +5,14 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { findLab, hostPaths, type Lab, labHostAddress } from '../../../src/lab/index.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
+import { isSoak } from '../../support/tier.ts';
 
-/** Runs the commands in this README on a lab of eight hosts, the size that `npm start` creates. */
+/** The tests run the commands in this README. */
 const README = 'examples/slip-poule/README.md';
 const name = `e2e-slip-${process.pid}`;
-const size = ['--lab', name, '--managers', '3', '--workers', '5'];
+/** The soak tier has the eight hosts of `npm start`, as `demo-networks.test.ts` does in every tier. */
+const [managers, workers] = isSoak ? ['3', '5'] : ['1', '2'];
+const size = ['--lab', name, '--managers', managers, '--workers', workers];
 
 let lab: Lab;
 let tools: string;

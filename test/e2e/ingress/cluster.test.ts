@@ -38,7 +38,7 @@ function createArguments(name: string, flags: string): string[] {
     ...[
       '--health-cmd',
       'wget -q -O /dev/null 127.0.0.1:3000',
-      ...words('--health-interval 1s --health-start-period 60s'),
+      ...words('--health-interval 3s --health-start-period 60s'),
     ],
     ...MOUNTS.map((path) => `--mount=type=bind,ro,src=${path},dst=${path}`),
     ...['busybox', process.execPath, APP, '3000'],

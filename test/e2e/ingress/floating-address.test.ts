@@ -119,7 +119,11 @@ const faults: Record<string, (node: string) => Promise<() => unknown>> = {
   },
 };
 
-test.for(Object.entries(faults))('service returns while the holder of the address is %s', async ([name, inject]) => {
+/** To the other nodes, these look like a node that is cut off or killed. */
+const SOAK_FAULTS = ['unable to send', 'paused'];
+const selectedFaults = Object.entries(faults).filter(([name]) => isSoak || !SOAK_FAULTS.includes(name));
+
+test.for(selectedFaults)('service returns while the holder of the address is %s', async ([name, inject]) => {
   // The soak tier repeats the fault on the other nodes.
   const remaining = new Set(isSoak ? swarm.hosts : [await cluster.waitForRecovery()]);
   while (remaining.size > 0) {

@@ -7,6 +7,7 @@ import { succeedOnline } from '../../support/command.ts';
 import { requiresMicromamba } from '../../support/conda.ts';
 import { buildPackages, Machines } from '../../support/machines/machines.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 
 const { address } = Machines;
 const S3_ADDRESS = `${address(254)}:9000`;
@@ -70,8 +71,9 @@ describe('the loss of every machine', {
     await symlink(resolve('dist/ruche.mjs'), path('ruche'));
     await symlink(process.execPath, path('node'));
     await mkdir(path('s3/backups'), { recursive: true });
-    stopS3 = await serveS3At(['nsenter', ...machines.workstation], S3_ADDRESS, path('s3'));
     await writeFile(path('home/password'), 'sesame');
+    await createFastRepository(path('s3/backups'), path('home/password'));
+    stopS3 = await serveS3At(['nsenter', ...machines.workstation], S3_ADDRESS, path('s3'));
     await writeFile(path('home/secret'), S3.secretKey);
     await cp('examples/shop', path('shop'), { recursive: true });
     await writeFile(path('shop/db_password.txt'), 'honey');

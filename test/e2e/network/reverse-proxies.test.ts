@@ -96,7 +96,7 @@ describe(
       await docker(words('config create nginx -'), NGINX_CONFIG);
       await createService(
         'backend',
-        ...words(`--replicas ${REPLICAS} --update-monitor 1s --health-interval 1s --health-start-period 60s`),
+        ...words(`--replicas ${REPLICAS} --update-monitor 1s --health-interval 3s --health-start-period 60s`),
         ...['--health-cmd', 'wget -q -O /dev/null 127.0.0.1:8080'],
         ...words('-l traefik.enable=true -l traefik.swarm.lbswarm=true -l traefik.http.routers.backend.rule=Path(`/`)'),
         ...words('-l traefik.http.services.backend.loadbalancer.server.port=8080'),

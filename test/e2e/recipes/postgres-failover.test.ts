@@ -14,7 +14,7 @@ import { BUILDER, deployShop, prepareShop } from '../../support/recipe/shop.ts';
 import { soakOnly } from '../../support/skip.ts';
 import { inSoakTier } from '../../support/tier.ts';
 
-const FAULTS = ['power failure', 'partition', 'node pause'] as const;
+const FAULTS = ['power failure', 'partition', ...inSoakTier(['node pause'] as const)] as const;
 
 let directory: string;
 let swarm: LabSwarm;

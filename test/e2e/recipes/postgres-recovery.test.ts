@@ -10,6 +10,7 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres } from '../../support/postgres.ts';
 import { Database, edit } from '../../support/recipe/database.ts';
 import { importDebian } from '../../support/recipe/images.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 
 const SINGLE_SERVER = `
 name: shop
@@ -58,6 +59,7 @@ describe('the PostgreSQL recipe', requiresRestic, () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-recipe-'));
     await writeFile(join(directory, 'password'), 'sesame');
+    await createFastRepository(join(directory, 'repository'), join(directory, 'password'));
     swarm = await LabSwarm.up(`recipe-${process.pid}`, { managers: 1, workers: 2, heartbeat: 'short' });
     database = new Database(swarm);
     await importDebian(swarm.socketOf('node1'));

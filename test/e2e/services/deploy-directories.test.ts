@@ -10,6 +10,7 @@ import { requiresRestic } from '../../support/backups.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { advice, projectWith } from '../../support/compose-advice.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 import { SHORT_WAITS } from '../../support/short-waits.ts';
 import { engineIndependent } from '../../support/skip.ts';
 
@@ -243,6 +244,7 @@ test("a restore applies later releases again, and keeps what may be the applicat
   for (const path of ['site/changed', 'site/deleted', 'site/edited', 'seed/a', 'seed/b']) write(`saved/${path}`, '1');
   await deploy('--yes');
   await inside('node2', 'saved_app', 'echo mine > /site/edited; echo saved > /site/row');
+  await createFastRepository(join(root, 'backups'), join(root, 'password'));
   await exitsWith(0, ruche(`backup repository set ${root}/backups --password-file ${root}/password`, 'root'));
   await exitsWith(0, ruche('volume backup saved_app'));
 

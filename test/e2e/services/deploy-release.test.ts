@@ -27,7 +27,7 @@ services:
   db:
     build: {context: db, network: none}
     volumes: [data:/data]
-    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 2s, start_period: 5m}
+    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 10s, start_interval: 1s, start_period: 5m}
     deploy: {placement: *workers}
   migrate:
     <<: *app
@@ -39,7 +39,7 @@ services:
     <<: *app
     command: sh /app/serve
     depends_on: {migrate: {condition: service_completed_successfully}}
-    healthcheck: {test: busybox wget -q -O /dev/null 127.0.0.1:3000, interval: 2s, start_period: 5m}
+    healthcheck: {test: busybox wget -q -O /dev/null 127.0.0.1:3000, interval: 10s, start_interval: 1s, start_period: 5m}
     deploy:
       replicas: 2
       placement: *workers
@@ -154,7 +154,8 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
     expect(stdout).toContain('https://shop.test\n');
     for (const site of sites) await expect.poll(() => statusOf(site)).toBe(200);
     expect(await served()).toEqual(new Set(['image 1, schema 1']));
-    load = startLoad(sites, 200);
+    // Each request starts psql and a server process. Tests in `ingress` send requests at a higher rate.
+    load = startLoad(sites, 500);
   });
 
   test('an update runs the migration first', async () => {

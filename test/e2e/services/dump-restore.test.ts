@@ -1,5 +1,5 @@
 // The commands of the databases come from docs/guides/volume-backups.md.
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -12,6 +12,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importMariadb, requiresMariadb } from '../../support/mariadb.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
 
 const guide = await readFile('docs/guides/volume-backups.md', 'utf8');
@@ -88,6 +89,8 @@ describe('restores of dumps', {
     await importBusybox({ socket: swarm.socketOf('node3') });
     await importPostgres(swarm.socketOf('node1'), 'postgres:15');
     await importMariadb(swarm.socketOf('node1'), 'mariadb:10');
+    for (const name of ['repository', 'small'])
+      await createFastRepository(join(directory, name), join(directory, 'password'));
     await setRepository('repository');
   }, 400_000);
   afterAll(async () => {
@@ -190,17 +193,14 @@ describe('restores of dumps', {
     await setLabel('shop_db', 'command', 'cat /data/table');
 
     await writeFile(join(directory, 'new'), 'new');
-    const changePassword = (from: string, to: string) =>
-      succeed(
-        'restic',
-        `--no-cache -r ${directory}/small -p ${directory}/${from} key passwd --new-password-file ${directory}/${to}`.split(
-          ' ',
-        ),
-      );
-    await changePassword('password', 'new');
+    const [keys, savedKeys] = [join(directory, 'small/keys'), join(directory, 'keys')];
+    await cp(keys, savedKeys, { recursive: true });
+    const access = ['--no-cache', `--repo=${directory}/small`, `--password-file=${directory}/password`];
+    await succeed('restic', [...access, 'key', 'passwd', `--new-password-file=${directory}/new`]);
     await expect(restore('shop_db')).rejects.toThrow('wrong password');
     await expect(ruche('backup verify --repair --yes')).rejects.toThrow('wrong password');
-    await changePassword('new', 'password');
+    await rm(keys, { recursive: true });
+    await cp(savedKeys, keys, { recursive: true });
     expect(await ruche('backup verify')).toContain('intact');
     expect(await snapshots('shop_db')).toHaveLength(1);
   });

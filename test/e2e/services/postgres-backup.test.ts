@@ -17,7 +17,7 @@ const STACK = `services:
   db:
     image: postgres:15
     stop_signal: SIGINT
-    healthcheck: {test: pg_isready, interval: 1s, start_period: 2m}
+    healthcheck: {test: pg_isready, interval: 10s, start_interval: 1s, start_period: 2m}
     volumes: [data:/data]
     deploy:
       placement: {constraints: [node.role == worker]}

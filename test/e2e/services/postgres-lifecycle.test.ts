@@ -24,7 +24,7 @@ function composeFile(suffix: string): string {
       image: `${name}:15`,
       volumes,
       stop_signal: 'SIGINT',
-      healthcheck: { test: 'pg_isready', interval: '2s', timeout: '1m', start_period: '3m' },
+      healthcheck: { test: 'pg_isready', interval: '10s', start_interval: '1s', timeout: '1m', start_period: '3m' },
       deploy: { placement: { constraints: ['node.role==worker'] } },
     },
   ]);

@@ -5,6 +5,8 @@ import { run, succeed, waitFor } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { healthcheckInstruction } from '../../support/short-waits.ts';
+import { soakOnly } from '../../support/skip.ts';
 
 const ROWS_PER_BATCH = 1_000;
 const PARTITION_MS = 20_000;
@@ -62,11 +64,11 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
 
   beforeAll(async () => {
     swarm = await LabSwarm.up('postgres', { managers: 1, workers: 2, heartbeat: 'short' });
-    await importPostgres(swarm.socketOf('node1'), 'postgres:15');
+    await importPostgres(swarm.socketOf('node1'), 'postgres:15', healthcheckInstruction('pg_isready'));
     await docker(
       ...words('service create --detach --no-resolve-image --name db --stop-signal INT --constraint node.role==worker'),
       ...words('--mount type=volume,source=pgdata,target=/data'),
-      ...words('--health-cmd pg_isready --health-interval 1s --health-start-period 2m --restart-delay 1s postgres:15'),
+      ...words('--restart-delay 1s postgres:15'),
     );
     home = (await runningTask()).node;
     await sql('create table orders (id integer primary key)');
@@ -93,7 +95,7 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     expect(await events()).toMatch(new RegExp(`volume.node=${home}, volume.state=waiting`));
   });
 
-  test('keeps all rows through a reboot of its node', async () => {
+  test('keeps all rows through a reboot of its node', soakOnly, async () => {
     await expectRowsSurvive(async () => {
       await labOk(['kill', '--lab', swarm.lab.name, home]);
       await waitUntilWaiting();

@@ -10,6 +10,8 @@ import { importBusybox } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
+import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
 import { engineIndependent } from '../../support/skip.ts';
 
 describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
@@ -32,7 +34,8 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
 
   async function createService(name: string, node: string, ...options: (string | string[])[]) {
     await docker(
-      `service create --detach --no-resolve-image --name ${name} --stop-grace-period 0s --mount src=${name},dst=/data`,
+      `service create --detach --no-resolve-image --name ${name} ${SHORT_WAIT_FLAGS} --stop-signal KILL`,
+      `--mount src=${name},dst=/data`,
       `--label ruche.volume.nodes=${node} --label ruche.volume.affinity=require`,
       ...options,
       'busybox sleep 86400',
@@ -43,6 +46,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-backup-'));
     await writeFile(join(directory, 'password'), 'password\n');
+    await createFastRepository(join(directory, 'repository'), join(directory, 'password'));
     swarm = await LabSwarm.up('backups', { managers: 3, workers: 2, heartbeat: 'long' });
     await swarm.switchToDockerEngine('node5');
     await importBusybox({ socket: swarm.socketOf('node5') });
@@ -99,10 +103,15 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       expect(existsSync(join(await pathOf(node, kept), 'newer'))).toBe(true);
 
       await ruche(restore, `--yes --node ${other}`);
-      expect((await runningTask(name, second.id)).node).toBe(other);
+      const third = await runningTask(name, second.id);
+      expect(third.node).toBe(other);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(other, name))).toBe(original);
       expect([...(await volumesOn(node)), ...(await volumesOn(other))].join()).not.toContain('-staged-');
       expect(existsSync(marker)).toBe(false);
+
+      // Later tests use this service, and its health check would take a third of a core.
+      await docker(`service update --detach --no-resolve-image --no-healthcheck ${name}`);
+      await runningTask(name, third.id);
     });
 
     test('stores the output of a command only if the command succeeds', engineIndependent(name), async () => {

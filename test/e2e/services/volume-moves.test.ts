@@ -14,7 +14,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
-import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
+import { healthcheckInstruction, SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
 import { inSoakTier, isSoak } from '../../support/tier.ts';
 
 const PHASES = ['staging', 'stopping', 'finishing', 'swapping', 'starting'] as const;
@@ -117,11 +117,11 @@ describe('volume moves', () => {
     }
 
     beforeAll(async () => {
-      await importPostgres(swarm.socketOf('node1'), 'postgres:15');
+      await importPostgres(swarm.socketOf('node1'), 'postgres:15', healthcheckInstruction('pg_isready'));
       await docker(
         'service create --no-resolve-image --name db --mount src=pgdata,dst=/data --constraint node.role==worker',
         '--label ruche.volume.affinity=require --stop-signal SIGINT --restart-delay 1s',
-        '--health-cmd pg_isready --health-interval 1s --health-timeout 1m --health-start-period 2m postgres:15',
+        'postgres:15',
       );
       await sql('create table journal (id int primary key)');
     });

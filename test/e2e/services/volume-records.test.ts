@@ -12,7 +12,9 @@ import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 import { SHORT_WAIT_FLAGS, SHORT_WAITS, withShortMonitor } from '../../support/short-waits.ts';
+import { engineIndependent } from '../../support/skip.ts';
 
 const WAIT_MS = 180_000;
 
@@ -87,40 +89,48 @@ for (const [engine, node, options] of [
       expect(await inside(`${engine}_db`, 'cat /data/log')).toMatch(/^(old\n)+(db\n?)+$/);
     });
 
-    test('an operator imports a directory before the first deployment, and exports it unchanged', async () => {
-      const stack = `${engine}-import`;
-      const [name, path] = [`${stack}_data`, join(directory, stack)];
-      await shell(`mkdir $1; ${FILL_VOLUME}`, path, '/etc/hostname');
-      await fromLaptop(`volume import ${name} ${path} --stack ${stack} --node ${node}`);
-      expect(await deploy(stack, 'db')).toContain(`/data is the volume ${name} on ${node}`);
-      expect(await inside(`${stack}_db`, 'stat -c %u:%a /data /data/dir/file')).toBe('70:750\n1234:4751');
+    test(
+      'an operator imports a directory before the first deployment, and exports it unchanged',
+      engineIndependent(engine),
+      async () => {
+        const stack = `${engine}-import`;
+        const [name, path] = [`${stack}_data`, join(directory, stack)];
+        await shell(`mkdir $1; ${FILL_VOLUME}`, path, '/etc/hostname');
+        await fromLaptop(`volume import ${name} ${path} --stack ${stack} --node ${node}`);
+        expect(await deploy(stack, 'db')).toContain(`/data is the volume ${name} on ${node}`);
+        expect(await inside(`${stack}_db`, 'stat -c %u:%a /data /data/dir/file')).toBe('70:750\n1234:4751');
 
-      await expect(fromLaptop(`volume export ${name} ${path}.tgz`)).rejects.toThrow('--yes');
-      await fromLaptop(`volume export ${name} ${path}.tgz --yes`);
-      await shell(`mkdir $1-copy; tar -xf $1.tgz -C $1-copy --xattrs --xattrs-include='*'`, path);
-      expect(await shell(DESCRIBE_VOLUME, `${path}-copy`)).toBe(await shell(DESCRIBE_VOLUME, path));
-      await expect(fromLaptop(`volume export ${name} ${path}-out --yes`)).rejects.toThrow('setuid');
-    });
+        await expect(fromLaptop(`volume export ${name} ${path}.tgz`)).rejects.toThrow('--yes');
+        await fromLaptop(`volume export ${name} ${path}.tgz --yes`);
+        await shell(`mkdir $1-copy; tar -xf $1.tgz -C $1-copy --xattrs --xattrs-include='*'`, path);
+        expect(await shell(DESCRIBE_VOLUME, `${path}-copy`)).toBe(await shell(DESCRIBE_VOLUME, path));
+        await expect(fromLaptop(`volume export ${name} ${path}-out --yes`)).rejects.toThrow('setuid');
+      },
+    );
 
-    test('an import replaces the data of a running service only if its stream is complete', async () => {
-      const stack = `${engine}-import`;
-      const [name, service, path] = [`${stack}_data`, `${stack}_db`, join(directory, stack)];
-      const { id } = await runningTask(service);
-      await inside(service, 'echo two > /data/dir/file; chmod 640 /data/dir/file');
-      const importFrom = (producer: string) => fromLaptop(`volume import ${name} - --yes`, `${producer} |`);
-      await expect(importFrom(`zcat ${path}.tgz | head -c 1536`)).rejects.toThrow('unexpected EOF');
-      await expect(importFrom('head -c 50000000 /dev/urandom')).rejects.toThrow('invalid archive');
-      await expect(importFrom(`head -c 2000000 ${path}.tgz`)).rejects.toThrow('invalid archive');
-      expect([(await runningTask(service)).id, await inside(service, 'cat /data/dir/file')]).toEqual([id, 'two']);
+    test(
+      'an import replaces the data of a running service only if its stream is complete',
+      engineIndependent(engine),
+      async () => {
+        const stack = `${engine}-import`;
+        const [name, service, path] = [`${stack}_data`, `${stack}_db`, join(directory, stack)];
+        const { id } = await runningTask(service);
+        await inside(service, 'echo two > /data/dir/file; chmod 640 /data/dir/file');
+        const importFrom = (producer: string) => fromLaptop(`volume import ${name} - --yes`, `${producer} |`);
+        await expect(importFrom(`zcat ${path}.tgz | head -c 1536`)).rejects.toThrow('unexpected EOF');
+        await expect(importFrom('head -c 50000000 /dev/urandom')).rejects.toThrow('invalid archive');
+        await expect(importFrom(`head -c 2000000 ${path}.tgz`)).rejects.toThrow('invalid archive');
+        expect([(await runningTask(service)).id, await inside(service, 'cat /data/dir/file')]).toEqual([id, 'two']);
 
-      const kept = /\S+-before-\w+/.exec(await fromLaptop(`volume import ${name} ${path}.tgz --yes`))?.[0];
-      await runningTask(service, id);
-      expect(await inside(service, 'cat /data/dir/file')).toBe('one');
-      await fromLaptop(`volume export ${kept} ${path}-out`);
-      expect(await shell('cat $1; stat -c %u:%a $1', `${path}-out/dir/file`)).toBe('two\n1234:640');
-      await fromLaptop(`volume rm ${kept} --yes`);
-      await ruche(`stack rm ${stack} --volumes --yes`);
-    });
+        const kept = /\S+-before-\w+/.exec(await fromLaptop(`volume import ${name} ${path}.tgz --yes`))?.[0];
+        await runningTask(service, id);
+        expect(await inside(service, 'cat /data/dir/file')).toBe('one');
+        await fromLaptop(`volume export ${kept} ${path}-out`);
+        expect(await shell('cat $1; stat -c %u:%a $1', `${path}-out/dir/file`)).toBe('two\n1234:640');
+        await fromLaptop(`volume rm ${kept} --yes`);
+        await ruche(`stack rm ${stack} --volumes --yes`);
+      },
+    );
 
     test('an anonymous volume is adopted from a running task, and survives a failed release', async () => {
       const stack = `${engine}-anon`;
@@ -231,6 +241,7 @@ describe('in a cluster', () => {
   });
 
   test('a deployment finds a volume that was restored before it', requiresRestic, async () => {
+    await createFastRepository(join(directory, 'backups'), join(directory, 'password'));
     await ruche(`backup repository set ${directory}/backups --password-file ${directory}/password`);
     await deploy('shop', 'db', pinnedTo('node1'));
     await inside('shop_db', 'echo orders > /data/table');

@@ -8,6 +8,7 @@ import { apiCallOk } from '../api-call.ts';
 import { importImages } from '../busybox.ts';
 import { succeed, waitFor } from '../command.ts';
 import type { LabSwarm } from '../lab-swarm.ts';
+import { healthcheckInstruction } from '../short-waits.ts';
 import type { Calls, TrafficCalls, TrafficPlan } from './client.ts';
 
 const PORT = 8080;
@@ -57,24 +58,17 @@ export class Traffic {
 
   /** Resolves when the service is running and the load has started. */
   static async start(swarm: LabSwarm, replicas: number, everyMs: number): Promise<Traffic> {
-    await importImages({ socket: swarm.socketOf('node1') }, { 'traffic:1': [], 'traffic:2': [] });
+    const instructions = [healthcheckInstruction(`wget -q -O /dev/null 127.0.0.1:${PORT}`)];
+    await importImages({ socket: swarm.socketOf('node1') }, { 'traffic:1': instructions, 'traffic:2': instructions });
     const docker = (...args: string[]) => runDocker(swarm, 'node1', args);
     await docker('network', 'create', '-d', 'overlay', 'traffic');
     const mounts = MOUNTS.flatMap((path) => ['--mount', `type=bind,readonly,source=${path},target=${path}`]);
     const create = ['service', 'create', '-q', '--detach', '--no-resolve-image', '--network', 'traffic', '--name'];
-    const health = [
-      '--health-cmd',
-      `wget -q -O /dev/null 127.0.0.1:${PORT}`,
-      '--health-interval',
-      '500ms',
-      '--health-start-period',
-      '30s',
-    ];
     const serviceFlags = ['--replicas', String(replicas), '-p', `${PORT}:${PORT}`, '--update-parallelism', '2'];
     const command = [process.execPath, join(import.meta.dirname, 'server.ts'), String(PORT)];
-    await docker(...create, 'served', ...serviceFlags, ...health, ...mounts, 'traffic:1', ...command);
+    await docker(...create, 'served', ...serviceFlags, ...mounts, 'traffic:1', ...command);
     const pinFlags = ['--constraint', 'node.hostname==node1', '--label', 'ruche.unreachable.timeout=1h'];
-    await docker(...create, 'client', ...pinFlags, 'traffic:1', 'sleep', '86400');
+    await docker(...create, 'client', ...pinFlags, '--no-healthcheck', 'traffic:1', 'sleep', '86400');
     await waitForConvergence(swarm, 'served', replicas);
     await waitForConvergence(swarm, 'client', 1);
     const vip = await docker('service', 'inspect', 'served', '--format', '{{json .Endpoint.VirtualIPs}}');
