@@ -36,7 +36,7 @@ test('compaction sorts the record, and drops older lines and deleted tests', () 
 
 test('a total says how much of it is assumed', () => {
   expect(describeCost(['a', 'b'], readCosts(path))).toBe('30 CPU seconds');
-  expect(describeCost(['a', 'new'], readCosts(path))).toBe('130 CPU seconds (1 of 2 not measured, assumed 120 each)');
+  expect(describeCost(['a', 'new'], readCosts(path))).toBe('70 CPU seconds (1 of 2 not measured, assumed 60 each)');
 });
 
 test('rejects a malformed line', () => {

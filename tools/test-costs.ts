@@ -10,8 +10,8 @@ import type { Measurement } from '../test/support/cost-meter.ts';
 export const COSTS_FILE = 'test/costs.txt';
 /** The environment variable that holds the commit to record. Without it, a run measures and records nothing. */
 export const RECORDED_COMMIT = 'RUCHE_TEST_RECORDED_COMMIT';
-/** The cost of a test that has not been measured, in CPU seconds. It is near the median of the measured tests. */
-export const ASSUMED_COST = 120;
+/** The cost of a test that has not been measured, in CPU seconds. A random sample of 11 such tests had a mean of 52. */
+export const ASSUMED_COST = 60;
 
 export interface Pass {
   /** The CPU seconds on the reference machine of `test/support/cost-meter.ts`. */

@@ -46,7 +46,7 @@ test('prefers a new test, and says that its cost is assumed', () => {
   const input = inputOf({ [DNS]: pass(GATE_BUDGET, 1) }, { tests: [...CORE, DNS, MESH] });
   const plan = planGate(input);
   expect(plan.others).toEqual([MESH]);
-  expect(describePlan(plan, input.costs)).toMatch(/Others +1 tests, 120 CPU seconds \(1 of 1 not measured/);
+  expect(describePlan(plan, input.costs)).toMatch(/Others +1 tests, 60 CPU seconds \(1 of 1 not measured/);
 });
 
 test('charges a resumed run for the tests that have passed', () => {
@@ -69,11 +69,11 @@ test('charges for the core and the simulator, and fills the rest with tests that
 });
 
 test('names what it leaves out, and reports an overrun of the full tier', () => {
-  const passes = { [DNS]: pass(3000, 1), [MESH]: pass(3000, 2), [SSO]: pass(4001, 1) };
+  const passes = { [DNS]: pass(3000, 1), [MESH]: pass(3000, 2), [SSO]: pass(11_001, 1) };
   const input = inputOf(passes, { changedFiles: ['src/network/index.ts'] });
   const text = describePlan(planGate(input), input.costs);
   expect(text).toContain('although their areas have changed:\n  network/ mesh\n\nLeft out:\n  dashboard/ sso\n');
   expect(text.match(/OVER BUDGET.*/g)).toEqual([
-    'OVER BUDGET: the full tier may cost 10000, but costs 10001 CPU seconds.',
+    'OVER BUDGET: the full tier may cost 17000, but costs 17001 CPU seconds.',
   ]);
 });

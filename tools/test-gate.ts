@@ -7,7 +7,8 @@ import { type Costs, costOf, describeCost, totalCost } from './test-costs.ts';
 export const GATE_BUDGET = 3600;
 export const CORE_BUDGET = 2200;
 export const SIMULATOR_BUDGET = 300;
-export const FULL_TIER_BUDGET = 10_000;
+/** The estimated cost of the tier, rounded up. CONTRIBUTING.md explains it. */
+export const FULL_TIER_BUDGET = 17_000;
 
 /** The files that the gate always runs. To add one when the budget is spent, make another one cheaper. */
 export const CORE: readonly string[] = [
