@@ -81,7 +81,7 @@ export { digestRecords, updateDigest } from './protocol/record-digest.ts';
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
 export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';
-export type { Link, LinkListener } from './transport/link.ts';
+export type { CloseListener, Link, LinkListener } from './transport/link.ts';
 export type { Authorizer, PeerLink, Remote } from './transport/peers/network.ts';
 export { Peers, type PeersOptions } from './transport/peers/peers.ts';
 export { type RejectionEvent, RejectionLog } from './transport/peers/rejection-log.ts';

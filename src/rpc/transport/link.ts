@@ -24,4 +24,4 @@ export interface LinkListener {
 }
 
 /** @param isHostAlive Set if the other side's kernel announced the close. It does so when a process exits, but not when its host dies. */
-export type CloseListener = (reason: string, isHostAlive?: boolean) => void;
+export type CloseListener = (reason: string, isHostAlive: boolean) => void;

@@ -1,5 +1,5 @@
 import { messageOf } from '../../../src/base/index.ts';
-import type { Connection } from '../../../src/rpc/index.ts';
+import type { CloseListener, Connection } from '../../../src/rpc/index.ts';
 import type { Process } from '../virtual/index.ts';
 import type { Item } from './channel.ts';
 
@@ -21,7 +21,7 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
   #isClosed = false;
   #closeReason: string | undefined;
   #messageListener: ((message: Receive) => void) | undefined;
-  #closeListener: ((reason: string) => void) | undefined;
+  #closeListener: CloseListener | undefined;
 
   constructor(options: ConnectionEndOptions<Send, Receive>) {
     this.#options = options;
@@ -43,7 +43,7 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
     for (const message of this.#buffered.splice(0)) void this.process.nextTick().then(() => this.#deliver(message));
   }
 
-  onClose(listener: (reason: string) => void): void {
+  onClose(listener: CloseListener): void {
     this.#closeListener = listener;
     if (this.#closeReason !== undefined) this.#notifyClosed(this.#closeReason);
   }
@@ -86,6 +86,6 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
 
   #notifyClosed(reason: string): void {
     const listener = this.#closeListener;
-    if (listener !== undefined) void this.process.nextTick().then(() => listener(reason));
+    if (listener !== undefined) void this.process.nextTick().then(() => listener(reason, false));
   }
 }

@@ -81,7 +81,7 @@ export class ConnectionAcceptor {
       if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${formatMs(timeoutMs)}`);
     });
     connection.onMessage((message) => this.#onMessage(client, message));
-    connection.onClose((_reason, isHostAlive = false) => {
+    connection.onClose((_reason, isHostAlive) => {
       client.isClosed = true;
       cancelTimeout();
       this.#connectionCount--;

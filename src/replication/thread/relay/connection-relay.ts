@@ -18,7 +18,7 @@ export type FromRelay =
   | { readonly kind: 'data'; readonly id: number; readonly bytes: Uint8Array }
   /** This many of the written bytes have been handed to the network. */
   | { readonly kind: 'sent'; readonly id: number; readonly bytes: number }
-  | { readonly kind: 'closed'; readonly id: number; readonly reason: string }
+  | { readonly kind: 'closed'; readonly id: number; readonly reason: string; readonly isHostAlive: boolean }
   | { readonly kind: 'rejected'; readonly address: string; readonly error: SerializedError };
 
 export type ToRelay =
@@ -79,10 +79,10 @@ export class ConnectionRelay {
         if (connection.unreadBytes >= MAX_UNREAD_BYTES) link.setPaused?.(true);
         this.#channel.post({ kind: 'data', id, bytes: chunk });
       },
-      closed: (reason) => {
+      closed: (reason, isHostAlive) => {
         this.#links.delete(id);
         this.#blocked.delete(id);
-        this.#channel.post({ kind: 'closed', id, reason });
+        this.#channel.post({ kind: 'closed', id, reason, isHostAlive });
       },
     });
   }

@@ -81,7 +81,7 @@ test("relays a connection's peer, its bytes in order, and its close to the other
   const received: string[] = [];
   link.listen({
     data: (chunk) => received.push(chunk.toString()),
-    closed: (reason) => received.push(`closed: ${reason}`),
+    closed: (reason, isHostAlive) => received.push(`closed: ${reason}, host alive: ${isHostAlive}`),
   });
   onAuthenticated();
   // A view into a larger buffer, like most chunks.
@@ -90,8 +90,8 @@ test("relays a connection's peer, its bytes in order, and its close to the other
   link.end();
   await expect.poll(() => local.calls).toEqual(['write 3', 'end']);
   expect(isAuthenticated).toBe(true);
-  local.listener?.closed('gone');
-  await expect.poll(() => received).toEqual(['early', 'late', 'closed: gone']);
+  local.listener?.closed('gone', true);
+  await expect.poll(() => received).toEqual(['early', 'late', 'closed: gone, host alive: true']);
 });
 
 test('pauses reading from the network while the other thread does not consume the data', async () => {

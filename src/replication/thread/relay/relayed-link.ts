@@ -54,7 +54,7 @@ class RelayedLink implements Link {
   #listener: LinkListener | undefined;
   /** Data that arrived before a listener was set. */
   readonly #buffered: Uint8Array[] = [];
-  #closed: string | undefined;
+  #closed: { readonly reason: string; readonly isHostAlive: boolean } | undefined;
   #unacknowledgedBytes = 0;
 
   constructor(id: number, channel: RelayChannel) {
@@ -86,14 +86,14 @@ class RelayedLink implements Link {
     else this.#deliver(this.#listener, bytes);
   }
 
-  closed(reason: string): void {
-    this.#closed = reason;
-    if (this.#buffered.length === 0) this.#listener?.closed(reason);
+  closed(reason: string, isHostAlive: boolean): void {
+    this.#closed = { reason, isHostAlive };
+    if (this.#buffered.length === 0) this.#listener?.closed(reason, isHostAlive);
   }
 
   #flushBuffered(listener: LinkListener): void {
     for (const bytes of this.#buffered.splice(0)) this.#deliver(listener, bytes);
-    if (this.#closed !== undefined) listener.closed(this.#closed);
+    if (this.#closed !== undefined) listener.closed(this.#closed.reason, this.#closed.isHostAlive);
   }
 
   #deliver({ data }: LinkListener, { buffer, byteOffset, byteLength }: Uint8Array): void {
@@ -139,14 +139,14 @@ export function acceptRelayedConnections(
     else if (message.kind === 'sent') link.waitingBytes -= message.bytes;
     else {
       links.delete(id);
-      link.closed(message.reason);
+      link.closed(message.reason, message.isHostAlive);
     }
   };
   const inbox = new FairInbox(handleMessage);
   channel.listen((message) => inbox.put(message));
   return (reason) => {
     isClosed = true;
-    for (const link of links.values()) link.closed(reason);
+    for (const link of links.values()) link.closed(reason, false);
     links.clear();
   };
 }

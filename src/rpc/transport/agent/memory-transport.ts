@@ -7,6 +7,7 @@ import {
   encodeManagerMessage,
 } from '../../protocol/message-codec.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
+import type { CloseListener } from '../link.ts';
 import type { AgentConnection, Connection, ManagerConnection, Transport } from './transport.ts';
 
 /** The limit of queued messages in one direction. A receiver that exceeds it is disconnected, as on a socket. */
@@ -83,7 +84,7 @@ class MemoryConnection<Send, Receive> implements Connection<Send, Receive> {
   #isPumping = false;
   #isClosed = false;
   #messageListener: ((message: Receive) => void) | undefined;
-  #closeListener: ((reason: string) => void) | undefined;
+  #closeListener: CloseListener | undefined;
   /** Retained for a close listener that is set after the connection has closed. */
   #closeReason: string | undefined;
 
@@ -108,7 +109,7 @@ class MemoryConnection<Send, Receive> implements Connection<Send, Receive> {
     this.#pump();
   }
 
-  onClose(listener: (reason: string) => void): void {
+  onClose(listener: CloseListener): void {
     assert(this.#closeListener === undefined, 'the close listener is already set');
     this.#closeListener = listener;
     if (this.#closeReason !== undefined) this.#notifyClosed();
@@ -173,6 +174,6 @@ class MemoryConnection<Send, Receive> implements Connection<Send, Receive> {
   #notifyClosed(): void {
     const listener = this.#closeListener;
     const reason = this.#closeReason ?? '';
-    this.#schedule(() => listener?.(reason));
+    this.#schedule(() => listener?.(reason, false));
   }
 }

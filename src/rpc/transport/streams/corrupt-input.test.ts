@@ -109,7 +109,7 @@ test('corrupt input only fails the affected connection or call', async () => {
     server.addConnection({ link, remote: { address: 'x', certificate: cluster.certificateOf('b') } });
     for (const chunk of splitRandomly(corrupt(up, random), random)) link.listener?.data(chunk);
     if (link.hasEnded || link.isDestroyed) closedCount++;
-    link.listener?.closed('the test is finished');
+    link.listener?.closed('the test is finished', false);
     if (run % 100 === 0) await waitForDelivery();
   }
   await waitForDelivery();
@@ -125,7 +125,7 @@ test('corrupt input only fails the affected connection or call', async () => {
     const using = use(client).catch((error) => error);
     for (let tick = 0; link.listener === undefined && tick < 50; tick++) await undefined;
     for (const chunk of splitRandomly(corrupt(down, random), random)) link.listener?.data(chunk);
-    link.listener?.closed('the test is finished');
+    link.listener?.closed('the test is finished', false);
     client.close('the test is finished');
     const result = await using;
     expect(result === undefined || result instanceof RucheError).toBe(true);

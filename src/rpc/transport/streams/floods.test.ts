@@ -148,7 +148,7 @@ test('unauthenticated peers share one budget for incomplete messages, and small 
   await waitForDelivery();
   expect(received).toEqual([16 * 1024]);
 
-  for (const { listener } of links) listener?.closed('the test is finished');
+  for (const { listener } of links) listener?.closed('the test is finished', false);
   const last = connect();
   last(12, FLOW_CONTROLLED);
   last(1, FLOW_CONTROLLED | END_MESSAGE);
@@ -187,6 +187,6 @@ test('rejects a malformed message that is read after its connection has closed',
   await waitForDelivery();
   frame(frameKinds.data, FLOW_CONTROLLED | END_MESSAGE | END_STREAM, 1, Uint8Array.of(9, 9, 9));
   link.listener?.data(flush());
-  link.listener?.closed('the peer disconnected');
+  link.listener?.closed('the peer disconnected', false);
   await expect(Array.fromAsync(stream)).rejects.toBeInstanceOf(RucheError);
 });

@@ -94,7 +94,7 @@ export class Session implements Multiplexer {
     });
     link.listen({
       data: (chunk) => this.#read(chunk),
-      closed: (reason, isHostAlive = false) => {
+      closed: (reason, isHostAlive) => {
         this.#cancelLinger();
         this.#markClosed(rpcError('connection-lost', { reason, isHostAlive }));
       },
