@@ -44,7 +44,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     folders: ['src/node/backup/', 'src/cli/recovery/'],
-    tests: ['cluster/backup', 'cluster/recovery', 'install/disaster', 'unit'],
+    tests: ['cluster/backup', 'cluster/recovery', 'install/disaster', 'install/node-replacement', 'unit'],
   },
   { folders: ['src/ingress/', 'src/control/network/ingress/'], tests: ['ingress/'] },
   {
@@ -110,7 +110,7 @@ export const AREAS: readonly Area[] = [
   { folders: ['src/provision/', 'packaging/'], tests: ['install/'] },
   { folders: ['src/migrate/'], tests: ['cluster/migrate'] },
   { folders: ['src/lab/', 'examples/', 'tools/demo/'], tests: ['cluster/lab', 'demos/'] },
-  { folders: ['recipes/', 'src/cli/recipe/'], tests: ['recipes/'] },
+  { folders: ['recipes/', 'src/cli/recipe/'], tests: ['recipes/', 'install/node-replacement'] },
   { folders: ['web/', 'src/api/dashboard/'], tests: ['dashboard/'] },
   { folders: ['test/sim/'], tests: ['sim-', 'unit'] },
 ];

@@ -76,6 +76,8 @@ export interface VolumesPort {
     signal: AbortSignal,
     onUnreadable?: (snapshot: BackupSnapshot) => void,
   ): Promise<readonly BackupSnapshot[]>;
+  /** Reports whether the snapshot of a project directory says which of the project's files it has. */
+  listsProjectFiles(access: RepositoryAccess, snapshot: BackupSnapshot, signal: AbortSignal): Promise<boolean>;
   readSnapshot(
     access: RepositoryAccess,
     snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>,

@@ -3,10 +3,12 @@ import { messageOf } from '../base/index.ts';
 import type { DataReplica } from '../contract/index.ts';
 import {
   addNodes,
+  checkNewMachine,
   createCluster,
   Packages,
   planReboot,
   prepareMachines,
+  type Report,
   removeNode,
   SshSession,
   upgradeCluster,
@@ -18,11 +20,11 @@ import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
-import { collect, parseTime, quietOption } from './options.ts';
+import { collect, collectLabel, parseTime, quietOption } from './options.ts';
 import { printable, printPlain, writeError, writeOutput } from './output.ts';
 import { confirm } from './prompt.ts';
 import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
-import { recoverNode } from './recovery/node.ts';
+import { NodeReplacement, type ReplaceFlags } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
 import { usageError } from './volume/errors.ts';
 import { moveReplica } from './volume/move.ts';
@@ -57,6 +59,7 @@ const managersOption = [
   '--managers <count>',
   'Number of managers (default: 1, or 3 from three machines, or 5 from twenty)',
 ] as const;
+const roleOption = (description: string) => new Option('--role <role>', description).choices(['worker', 'manager']);
 
 /** Registers `ruche cluster` and `ruche node`. */
 export function registerCluster(program: Command): void {
@@ -112,7 +115,7 @@ export function registerCluster(program: Command): void {
   registerSettings(cluster);
   registerFeatureLevel(cluster);
 
-  const node = program.command('node').description('List nodes, and add or remove them over SSH');
+  const node = program.command('node').description('List nodes, and add, remove or replace them over SSH');
   withConnection(node.command('ls'))
     .description('List the nodes')
     .option('--json', 'Print the list as JSON')
@@ -123,23 +126,47 @@ export function registerCluster(program: Command): void {
     .option(...packagesOption)
     .option(...keyOption)
     .option(...advertiseOption)
-    .addOption(new Option('--role <role>', 'Role of the new nodes').choices(['worker', 'manager']).default('worker'))
-    .action(async (targets: string[], flags: InstallFlags & { role: string }) => {
-      const options = { ...flags, packages: await Packages.open(flags.packages, flags.packagesKey) };
+    .addOption(roleOption('Role of the new nodes').default('worker'))
+    .option('--label <key=value>', 'Label of the new nodes (repeatable)', collectLabel)
+    .action(async (targets: string[], flags: InstallFlags & { role: string; label?: Record<string, string> }) => {
+      const packages = await Packages.open(flags.packages, flags.packagesKey);
+      const options = { ...flags, packages, labels: flags.label ?? {} };
       await withSession(async (session) => addNodes(session, await resolveDaemon(flags), targets, options));
     });
   withConnection(node.command('rm <node>'))
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
     .option('--move-to <node>', 'First move the services that have local volumes to this node, with their data')
-    .addOption(
-      new Option(
-        '--restore',
-        'Give up a node that is down, and restore its volumes on others from their backups',
-      ).conflicts(['force', 'moveTo']),
-    )
-    .option('-y, --yes', 'Do not prompt before a move or a restore')
+    // This is the old spelling of `ruche node replace`.
+    .addOption(new Option('--restore').conflicts(['force', 'moveTo']).hideHelp())
+    .option('-y, --yes', 'Do not prompt before a move')
     .action(remove);
+  withConnection(node.command('replace <node> [user@host]'))
+    .description('Give up a node that is down, restore its data on the others, and add a new machine in its place')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Do not prompt after the plan')
+    .option('-f, --force', 'Confirm that the machine is off, if it had a task that must never run twice')
+    .addOption(roleOption("Role of the new node (default: the old node's)"))
+    .option(...packagesOption)
+    .option(...keyOption)
+    .option(...advertiseOption)
+    .action(replace);
+}
+
+async function replace(name: string, target: string | undefined, flags: InstallFlags & ReplaceFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const replacement = new NodeReplacement(daemon, name, flags, printProgress);
+  const advice = () => replacement.advice;
+  if (target === undefined) {
+    if ((flags.packages ?? flags.packagesKey ?? flags.advertise) !== undefined)
+      throw usageError('--packages, --packages-key and --advertise need a new machine');
+    return await withAdvice(() => replacement.run(undefined), advice);
+  }
+  const options = { ...flags, packages: await Packages.open(flags.packages, flags.packagesKey) };
+  await withSession(async (session) => {
+    const add = await checkNewMachine(session, daemon, target, options);
+    await replacement.run({ target, add });
+  }, advice);
 }
 
 async function reboot(names: string[], flags: ConnectionOptions & { dryRun?: true; yes?: true }): Promise<void> {
@@ -162,8 +189,8 @@ interface RemoveFlags extends ConnectionOptions {
 }
 
 async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlags): Promise<void> {
+  if (flags.restore) return await replace(name, undefined, { ...flags, ...(yes && { yes }) });
   const daemon = await resolveDaemon(flags);
-  if (flags.restore) return await recoverNode(daemon, name, { yes });
   const moveData =
     moveTo === undefined
       ? undefined
@@ -219,20 +246,30 @@ async function restore(location: string, targets: string[], { managers, ...flags
   });
 }
 
-/** Prints an operation's progress with the elapsed time, and closes its connections however it ends. */
-async function withSession(operation: (session: SshSession) => Promise<void>): Promise<void> {
+const REPEAT_ADVICE = 'You can run the command again. It continues where it stopped.';
+
+const printProgress: Report = (name, message) =>
+  writeError(`[${process.uptime().toFixed(0).padStart(3)} s] ${printable(`${name}: ${message}`)}\n`);
+
+/** Like `withAdvice`, for an operation that uses SSH. Its connections are closed however it ends. */
+async function withSession(
+  operation: (session: SshSession) => Promise<void>,
+  advice: () => readonly string[] = () => [REPEAT_ADVICE],
+): Promise<void> {
   if (process.platform === 'win32') throw cliError('ssh-setup-on-windows');
-  const elapsed = () => `[${process.uptime().toFixed(0).padStart(3)} s]`;
-  const session = new SshSession((name, message) => writeError(`${elapsed()} ${printable(`${name}: ${message}`)}\n`));
+  const session = new SshSession(printProgress);
+  await withAdvice(() => operation(session), advice).finally(() => session.close());
+}
+
+/** Runs an operation. If it fails or is interrupted, the error ends with the lines that say how to continue. */
+async function withAdvice(operation: () => Promise<void>, advice: () => readonly string[]): Promise<void> {
   const interrupted = Promise.withResolvers<never>();
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.once(signal, () => interrupted.reject(cliError('cluster-command-interrupted')));
   try {
-    await Promise.race([operation(session), interrupted.promise]);
+    await Promise.race([operation(), interrupted.promise]);
   } catch (cause) {
-    const lines = messageOf(cause).split(/\r*\n/).map(printable);
+    const lines = [...messageOf(cause).split(/\r*\n/), ...advice()].map(printable);
     throw cliError('cluster-command-failed', { lines, cause });
-  } finally {
-    await session.close();
   }
 }

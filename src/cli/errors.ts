@@ -66,8 +66,7 @@ export const cliError = defineErrors({
   },
   'cluster-command-failed': {
     kind: 'unavailable',
-    message: ({ lines }: { lines: readonly string[] }) =>
-      `${lines.join('\n')}\nYou can run the command again. It continues where it stopped.`,
+    message: ({ lines }: { lines: readonly string[] }) => lines.join('\n'),
   },
   'floating-address-failing': {
     kind: 'unavailable',

@@ -28,6 +28,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],
   'ruche node rm': ['ruche node rm server4', 'ruche node rm server4 --move-to server5'],
+  'ruche node replace': ['ruche node replace server2 root@192.0.2.4', 'ruche node replace server2 --dry-run'],
   'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token manager', 'ruche join-token --quiet worker'],

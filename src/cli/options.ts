@@ -17,6 +17,13 @@ export function collect(value: string, previous: readonly string[] = []): readon
   return [...previous, value];
 }
 
+/** Collects the values of a repeatable option that has the form `KEY=VALUE`. */
+export function collectLabel(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
+  const at = text.indexOf('=');
+  if (at < 1) throw new InvalidArgumentError('Use KEY=VALUE.');
+  return { ...previous, [text.slice(0, at)]: text.slice(at + 1) };
+}
+
 /** Converts the duration in an option to whole seconds. */
 export function parseSeconds(option: string, value: string): number {
   const nanoseconds = parseDurationWithDays(value);

@@ -42,7 +42,10 @@ const planSchema = named('RecoveryPlan', {
       ),
     }),
   ),
-  Services: Type.Optional(list(text(), 'For a node, the services that may depend on its data.')),
+  Services: Type.Optional(list(text(), 'For a node, the services that must be stable afterward.')),
+  NeedNode: Type.Optional(list(text(), 'Those of them with a replica that no remaining node can take.')),
+  Failing: Type.Optional(list(text(), 'The other services of their stacks, which are failing already.')),
+  CanBackUp: Type.Optional(flag('For a node, whether the cluster can save its state afterward.')),
   Warnings: list(text()),
 });
 export type RecoveryPlan = Type.Static<typeof planSchema>;
@@ -67,6 +70,8 @@ const unstableServices = list(
     Name: text(),
     Unstable: integer('The number of replicas that are neither stable nor completed.'),
     Down: integer('How many of those are not ready either.'),
+    Unplaced: integer('How many of those no node can take.'),
+    Desired: integer('The number of replicas that the service should have.'),
     Reason: text(),
     IsFetchingImage: flag('The reason then shows the progress.'),
   }),
@@ -116,7 +121,10 @@ export const recoveryOperations = {
     summary: 'Remove a worker that is down, and restore its volumes on other nodes',
     permission: ['recovery', 'create'],
     deadline: 'unbounded',
-    request: Type.Object({ DryRun }, strict('NodeRecoveryRequest', 'DryRun')),
+    request: Type.Object(
+      { DryRun, Force: Type.Optional(flag('true if the machine is off, so that none of its tasks can still run')) },
+      strict('NodeRecoveryRequest', 'DryRun and Force'),
+    ),
     response: planSchema,
   },
   'GET /recovery': {

@@ -35,6 +35,11 @@ export const controlError = defineErrors({
     rpc: 'FailedPrecondition',
     message: ({ id }: { id: string }) => `node ${id} is not down and can't be removed`,
   },
+  'node-has-data': {
+    kind: 'conflict',
+    message: ({ node, id, data }: { node: string; id: string; data: string }) =>
+      `node ${node} has the data in ${data}; continue from the backups with "ruche node replace ${id}", or use --force to leave the data behind`,
+  },
   'node-may-write': {
     kind: 'conflict',
     message: ({ node, service, advice }: { node: string; service: string; advice: string }) =>

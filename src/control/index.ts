@@ -35,6 +35,8 @@ export {
   type MembershipView,
   nodeRemoval,
   planMembers,
+  rejectAbandonedData,
+  rejectUnstoppedWriter,
 } from './cluster/members/index.ts';
 export {
   type Delivery,
@@ -48,17 +50,17 @@ export {
   type SendDelivery,
 } from './cluster/notifications/index.ts';
 export {
+  affectedServices,
   type ClusterRestorePlan,
   chooseState,
   clusterRestoreStart,
   type DataPlan,
-  dependentServices,
   type MissingVolume,
   missingVolumes,
+  nodeRecovery,
   planClusterRestore,
-  planRecoveries,
+  planNodeRecovery,
   recoveryCancellation,
-  recoveryCreation,
   restoredStateChanges,
   unreadyServices,
 } from './cluster/recovery/index.ts';

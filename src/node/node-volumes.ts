@@ -8,6 +8,7 @@ import { VOLUME_NAME } from '../model/index.ts';
 import {
   BackupRunner,
   exportVolume,
+  hasArchivedState,
   type OpenImage,
   openFileSet,
   operationRunner,
@@ -142,6 +143,7 @@ export async function openNodeVolumes(
       openRepository: (access, signal) => restic.openOrCreate(access, signal),
       listSnapshots: (access, signal, onUnreadable) =>
         listings.run(() => restic.list(access, signal, onUnreadable), signal),
+      listsProjectFiles: (access, snapshot, signal) => hasArchivedState(restic.read(access, snapshot, signal)),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
     leaderIo: { ready: attached.promise, backups, operations: operationRunner(options), checks: transport },

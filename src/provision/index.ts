@@ -2,13 +2,16 @@
 export {
   addNodes,
   type CreateOptions,
+  checkNewMachine,
   createCluster,
   type JoinOptions,
+  type NodeSettings,
   type PreparedMachines,
   prepareMachines,
 } from './join.ts';
 export { type JoinTokens, readJoinTokens } from './join-tokens.ts';
 export { type Machine, type Membership, type Report, SshSession } from './machine.ts';
+export { getNode, inheritedLabels } from './nodes.ts';
 export { Packages } from './packages.ts';
 export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';

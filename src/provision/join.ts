@@ -30,6 +30,11 @@ export interface JoinOptions {
   readonly advertise?: string;
 }
 
+export interface NodeSettings {
+  readonly role: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
 export interface CreateOptions extends JoinOptions {
   readonly managers?: number;
   /** Whether the cluster encrypts its traffic. It is undefined for a restore, which takes its settings from the backup. */
@@ -123,12 +128,34 @@ export async function addNodes(
   session: SshSession,
   cluster: DaemonAddress,
   targets: readonly string[],
-  options: JoinOptions & { readonly role: string },
+  options: JoinOptions & NodeSettings,
 ): Promise<void> {
   // This rejects a user who cannot add nodes before anything is installed.
   await readJoinTokens(cluster);
+  await addChecked(session, cluster, await checkJoiningMachines(session, targets, options), options);
+}
+
+/** Checks that a machine is in no cluster and that Ruche can be installed on it. Returns the function that adds it. */
+export async function checkNewMachine(
+  session: SshSession,
+  cluster: DaemonAddress,
+  target: string,
+  options: JoinOptions,
+): Promise<(settings: NodeSettings) => Promise<void>> {
+  const candidates = await checkJoiningMachines(session, [target], options);
+  const member = candidates.find(({ membership }) => membership !== undefined);
+  if (member !== undefined) throw member.machine.error('it is already in a cluster; name a new machine, or none');
+  await requireJoinable(candidates, cluster, options.packages);
+  return (settings) => addChecked(session, cluster, candidates, { ...options, ...settings });
+}
+
+async function addChecked(
+  session: SshSession,
+  cluster: DaemonAddress,
+  candidates: readonly JoiningMachine[],
+  options: JoinOptions & NodeSettings,
+): Promise<void> {
   const nodes = await listNodes(cluster);
-  const candidates = await checkJoiningMachines(session, targets, options);
   const others = nodes
     .filter((node) => healthProblem(node) === undefined && !isListed(node, candidates))
     .sort((a, b) => trueFirst(isManager(a), isManager(b)));
@@ -142,7 +169,7 @@ export async function addNodes(
   await installAll(candidates, cluster, options.packages);
   const managers = options.role === 'manager' ? candidates : [];
   await verifyConnectivity(candidates, managers, await readNetwork(cluster), peers);
-  await joinAll(cluster, candidates, managers, 'active');
+  await joinAll(cluster, candidates, managers, 'active', options.labels);
 }
 
 interface ClusterNetwork extends DataPathSettings {
@@ -263,8 +290,8 @@ async function requireSameCluster(
     );
 }
 
-/** Installs Ruche on the machines that are in no cluster. The others must belong to `cluster`. */
-async function installAll(
+/** Throws if a machine belongs to another cluster, or if it would get another version than `cluster` runs. */
+async function requireJoinable(
   candidates: readonly JoiningMachine[],
   cluster: DaemonAddress | undefined,
   { version }: Packages,
@@ -279,9 +306,18 @@ async function installAll(
         `the cluster runs ${required ?? 'Docker'}, but the packages have version ${version}; use --packages, or first run: ruche cluster upgrade`,
       );
   }
+}
+
+/** Installs Ruche on the machines that are in no cluster. The others must belong to `cluster`. */
+async function installAll(
+  candidates: readonly JoiningMachine[],
+  cluster: DaemonAddress | undefined,
+  packages: Packages,
+): Promise<void> {
+  await requireJoinable(candidates, cluster, packages);
   await mapAll(
     candidates.filter(({ membership }) => membership === undefined),
-    (candidate) => install(candidate, version),
+    (candidate) => install(candidate, packages.version),
   );
 }
 
@@ -290,6 +326,7 @@ async function joinAll(
   candidates: readonly JoiningMachine[],
   managers: readonly JoiningMachine[],
   Availability: 'active' | 'pause',
+  labels: NodeSettings['labels'] = {},
 ): Promise<void> {
   const { Worker: JoinToken } = await readJoinTokens(cluster);
   const { DataPathPort } = await fetchApi<SwarmDetails>(cluster, '/swarm');
@@ -322,7 +359,7 @@ async function joinAll(
     const Role = managerPort === undefined ? 'worker' : 'manager';
     await updateNode(cluster, id, (node) => ({
       Role,
-      Labels: { ...node.Spec.Labels, [SSH_LABEL]: machine.target },
+      Labels: { ...node.Spec.Labels, ...labels, [SSH_LABEL]: machine.target },
       ...(isUnverified(node) && { Availability }),
     }));
     await waitUntilHealthy(machine, id);

@@ -16,6 +16,7 @@ import {
   listNodes,
   listTasks,
   nameOf,
+  REBOOT_LABEL,
   requireSameNode,
   updateNode,
 } from './nodes.ts';
@@ -23,8 +24,6 @@ import { waitUntilDrained } from './remove.ts';
 import { RESTART_GRACE_MS, resumeMembership, upgradeOrder, waitForOtherManagers } from './upgrade.ts';
 import { mapAll, waitUntilClear } from './wait.ts';
 
-/** A node has this label while it is drained for a reboot. It holds the earlier availability, so that another run can restore it. */
-const REBOOT_LABEL = 'ruche.reboot';
 /** A reboot empties /run. */
 const MARKER_FILE = '/run/ruche-reboot';
 /** The limit for each step. The firmware of a large server can take ten minutes. */

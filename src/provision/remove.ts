@@ -100,7 +100,7 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
   if (replicas.length > 0 && node.Status.State === 'down')
     throw machineError(
       name,
-      'it has the data of services, and it is down; add --restore to continue from the backups, or use --force to leave the data behind',
+      'it has the data of services, and it is down; continue from the backups with "ruche node replace", or use --force to leave the data behind',
     );
   if (replicas.length > 0)
     throw machineError(

@@ -66,10 +66,10 @@ export function recoveryNotes(view: View, permissions: Permissions | undefined):
     if (!isReplicated && !hasBackup) continue;
     const name = nameOf('node', node);
     const reference = view.byName('node', name).length === 1 ? formatShellArgument(name) : node.ID;
-    const advice = isReplicated
-      ? `rebuild its replicas on another node with: ruche node rm ${reference}`
-      : `continue from its backups with: ruche node rm ${reference} --restore`;
-    notes.push({ Message: `${name} is down and has data; if it will not return, ${advice}` });
+    const remedy = isReplicated ? 'rebuild its replicas' : 'continue from its backups';
+    notes.push({
+      Message: `${name} is down and has data; if it will not return, ${remedy} with: ruche node replace ${reference} [USER@HOST]`,
+    });
   }
   return notes;
 }

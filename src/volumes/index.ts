@@ -12,6 +12,7 @@ export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';
+export { hasArchivedState } from './project/archived-state.ts';
 export { type OpenImage, openFileSet } from './project/file-set.ts';
 export { ProjectVolumes } from './project/project-volumes.ts';
 export { Subpaths } from './project/subpaths.ts';

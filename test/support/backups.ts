@@ -92,6 +92,7 @@ export function recoveryScripts(heading: string): string[] {
   const preamble = `ruche() { '${process.execPath}' '${resolve('dist/ruche.mjs')}' "$@"; }\n`;
   return Array.from(
     section.matchAll(/```sh\n(.*?)\n```/gs),
-    ([, script = '']) => preamble + script.replaceAll(/\\\n +/g, '').replaceAll(/cluster restore|node rm/g, '$& --yes'),
+    ([, script = '']) =>
+      preamble + script.replaceAll(/\\\n +/g, '').replaceAll(/cluster restore|node replace/g, '$& --yes'),
   );
 }

@@ -164,7 +164,7 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     rehearsal: IsRehearsal || undefined,
     dryRun: DryRun || undefined,
   }),
-  'POST /nodes/{id}/recovery': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
+  'POST /nodes/{id}/recovery': ({ DryRun, Force }) => ({ dryRun: DryRun || undefined, force: Force || undefined }),
   'POST /volume-operations/restore': ({ Snapshots, DryRun }) => ({
     snapshots: Snapshots?.join(','),
     dryRun: DryRun || undefined,

@@ -1,20 +1,16 @@
 /** `ruche cluster restore`. Each step finds out from the cluster whether it is still needed, so the command can be repeated. */
-import { messageOf, poll } from '../../base/index.ts';
+import { messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type ClusterRestoreInfo, type ClusterRestoreRequest, v1 } from '../../contract/index.ts';
 import { parseBackupLocation } from '../../model/index.ts';
-import { systemClock } from '../../os/index.ts';
 import type { Report } from '../../provision/index.ts';
 import { formatUtcTime, printPlain } from '../output.ts';
-import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
 import { usageError, volumeCliError } from '../volume/errors.ts';
 import { type CredentialFlags, readCredentials } from '../volume/repository.ts';
-import { followRecovery, printRecoveryPlan } from './follow.ts';
+import { describeMissing, followRecovery, printRecoveryPlan, warnIfDegraded } from './follow.ts';
 import type { RestoreTarget } from './targets.ts';
-
-/** The proxies and the copies of images can lag behind the tasks. */
-const HEALTH_TIMEOUT_MS = 30_000;
 
 export interface ClusterRestoreFlags extends CredentialFlags {
   readonly lab?: string;
@@ -62,7 +58,7 @@ export async function restoreCluster(
     report(name, 'reading the repository');
     const plan = await send(true);
     printRecoveryPlan(
-      `Plan: ${request.IsRehearsal ? 'rehearse the recovery of' : 'restore'} cluster ${plan.ClusterID}`,
+      [`Plan: ${request.IsRehearsal ? 'rehearse the recovery of' : 'restore'} cluster ${plan.ClusterID}`],
       plan,
     );
     if (request.IsRehearsal)
@@ -85,7 +81,7 @@ export async function restoreCluster(
   );
   await target.join(IsStarted ? 'active' : 'pause');
   await retryDuringOutage('recovery', () => fetchApi(daemon, v1('POST /cluster-restore/start')));
-  problems.push(...(await followRecovery(daemon, progress)));
+  problems.push(...describeMissing(await followRecovery(daemon, progress)));
   // The services do not wait for the images of earlier revisions.
   const unrestored = await restoreImages(
     daemon,
@@ -95,11 +91,8 @@ export async function restoreCluster(
   printPlain(...[...Warnings, ...unrestored].map((warning) => `Warning: ${warning}`));
   if (problems.length > 0) throw volumeCliError('recovery-incomplete', { problems });
 
-  const isHealthy = async () =>
-    (await retryDuringOutage('recovery', () => fetchApi(daemon, v1('GET /status')))).Health === 'healthy';
-  await poll(systemClock(), { timeoutMs: HEALTH_TIMEOUT_MS, intervalMs: POLL_MS }, isHealthy);
+  await warnIfDegraded(daemon);
   printPlain('The data is restored, and all services are running.');
-  if (!(await isHealthy())) printPlain('Warning: the cluster is degraded; run: ruche status');
   if (!request.IsRehearsal) printPlain('If the machines have new addresses, update your DNS records.');
 }
 

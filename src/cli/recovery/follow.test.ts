@@ -8,7 +8,9 @@ function minuteOfStall(
   const detector = new StallDetector();
   return Array.from({ length: 60 }, (_, minute) => minute).find((minute) => {
     const { Reason, IsFetchingImage = false, IsWorking = false } = stateAt(minute);
-    const Services = [{ ID: 'web', Name: 'web', Unstable: 1, Down: 1, Reason, IsFetchingImage }];
+    const Services = [
+      { ID: 'web', Name: 'web', Unstable: 1, Down: 1, Unplaced: 0, Desired: 1, Reason, IsFetchingImage },
+    ];
     return detector.isStalled({ IsWorking, Volumes: [], Services }, minute * 60_000);
   });
 }

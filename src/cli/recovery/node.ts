@@ -1,27 +1,139 @@
+/** `ruche node replace`. The cluster restores the data by itself, and this command adds the new machine meanwhile. */
+import { formatList, formatShellArgument, messageOf, plural } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { v1 } from '../../contract/index.ts';
-import { demoteNode } from '../../provision/index.ts';
-import { detachOnInterrupt } from '../interrupt.ts';
-import { printNote, printPlain } from '../output.ts';
+import { type RecoveryPlan, v1 } from '../../contract/index.ts';
+import { demoteNode, getNode, inheritedLabels, type NodeSettings, type Report } from '../../provision/index.ts';
+import { printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
+import { backUpState } from '../volume/backup.ts';
 import { volumeCliError } from '../volume/errors.ts';
-import { followRecovery, printRecoveryPlan } from './follow.ts';
+import { describeMissing, followRecovery, printRecoveryPlan, type UnstableService, warnIfDegraded } from './follow.ts';
 
-/** Removes a node that is down, and waits until its volumes are restored on others. */
-export async function recoverNode(
-  daemon: DaemonAddress,
-  name: string,
-  { yes }: { readonly yes: true | undefined },
-): Promise<void> {
-  const request = (DryRun: boolean) =>
-    fetchApi(daemon, v1('POST /nodes/{id}/recovery', { id: name, body: { DryRun } }), { timeoutMs: 0 });
-  printRecoveryPlan(`Plan: remove ${name}, and restore its data on other nodes`, await request(true));
-  if (!yes) await confirm(`The services lose what they wrote on ${name} after these backups. Continue?`);
-  await demoteNode(daemon, name);
-  const { Services } = await request(false);
-  printPlain(`Removed ${name}.`);
-  const stopDetaching = detachOnInterrupt(() => 'The recovery continues. To see its progress, run: ruche status');
-  const problems = await followRecovery(daemon, printNote, Services).finally(stopDetaching);
-  if (problems.length > 0) throw volumeCliError('recovery-incomplete', { problems });
-  printPlain('The data is restored, and the services that depend on it are running.');
+/** A service that was failing may only have lacked the data. It gets this long to recover after all others have. */
+const FAILING_GRACE_MS = 30_000;
+
+export interface ReplaceFlags {
+  readonly role?: string;
+  readonly force?: true;
+  readonly dryRun?: true;
+  readonly yes?: true;
+}
+
+export interface NewMachine {
+  readonly target: string;
+  add(settings: NodeSettings): Promise<void>;
+}
+
+export class NodeReplacement {
+  /** How to continue if the command ends now. The cluster forgets the role and the labels of the old node, so these lines have them. */
+  advice: readonly string[] = [];
+  readonly #daemon: DaemonAddress;
+  readonly #name: string;
+  readonly #flags: ReplaceFlags;
+  readonly #report: Report;
+
+  constructor(daemon: DaemonAddress, name: string, flags: ReplaceFlags, report: Report) {
+    this.#daemon = daemon;
+    this.#name = name;
+    this.#flags = flags;
+    this.#report = report;
+  }
+
+  /** @throws {RucheError} `recovery-incomplete` if data is missing, an affected service does not run, or a step has failed. */
+  async run(machine: NewMachine | undefined): Promise<void> {
+    const node = await getNode(this.#daemon, this.#name);
+    const settings = { role: this.#flags.role ?? node.Spec.Role ?? 'worker', labels: inheritedLabels(node) };
+    printPlan(this.#name, await this.#submit(node.ID, { DryRun: true }), settings, machine);
+    if (this.#flags.dryRun) return;
+    if (!this.#flags.yes) await confirm(`Give up ${this.#name}, with all data that exists only there?`);
+
+    this.advice = [`If ${this.#name} is still in "ruche node ls", run the command again with: --role ${settings.role}`];
+    await demoteNode(this.#daemon, node.ID);
+    const plan = await this.#submit(node.ID, { DryRun: false });
+    this.#report(this.#name, 'removed');
+    const statusAdvice = `${this.#name} is removed. To see what the cluster still waits for, run: ruche status`;
+    const addAdvice = `To add a machine in its place, run: ${addCommand(settings, machine?.target ?? 'USER@HOST')}`;
+    this.advice = [statusAdvice, addAdvice];
+
+    // One step that fails does not keep the others from running.
+    const problems: string[] = [];
+    await machine?.add(settings).then(
+      () => (this.advice = [statusAdvice]),
+      (error) => problems.push(messageOf(error)),
+    );
+    const outcome = await this.#awaitServices(plan);
+    problems.push(...outcome.problems);
+    if (plan.CanBackUp) await backUpState(this.#daemon).catch((error) => problems.push(messageOf(error)));
+    printPlain(...outcome.warnings.map((warning) => `Warning: ${warning}`));
+    if (problems.length > 0) throw volumeCliError('recovery-incomplete', { problems });
+
+    if (outcome.warnings.length === 0) await warnIfDegraded(this.#daemon);
+    if (plan.Items.length > 0) printPlain('The data is restored, and the services that use it are running.');
+    if (machine === undefined) printPlain(`Removed ${this.#name}. ${addAdvice}`);
+    else printPlain(`Replaced ${this.#name}. If DNS records point to it, update them.`);
+  }
+
+  #submit(id: string, { DryRun }: { readonly DryRun: boolean }): Promise<RecoveryPlan> {
+    const body = { DryRun, ...(this.#flags.force && { Force: true }) };
+    return fetchApi(this.#daemon, v1('POST /nodes/{id}/recovery', { id, body }), { timeoutMs: 0 });
+  }
+
+  /** Waits for everything that can recover with the present nodes, and describes the rest. */
+  async #awaitServices({ Services: required, Failing = [] }: RecoveryPlan) {
+    const isRequired = ({ Name }: UnstableService) => required?.includes(Name) ?? true;
+    const wasFailing = ({ Name }: UnstableService) => Failing.includes(Name);
+    const needsNode = ({ Unstable, Unplaced }: UnstableService) => Unplaced === Unstable;
+    const follow = (selects: (service: UnstableService) => boolean, timeoutMs?: number) =>
+      followRecovery(
+        this.#daemon,
+        (line) => this.#report('cluster', line),
+        (service) => selects(service) && !needsNode(service),
+        timeoutMs,
+      );
+
+    const { Volumes, Services } = await follow(isRequired);
+    const unstable = Services.filter(isRequired);
+    // Such a service works, with fewer replicas.
+    const reduced = unstable.filter((service) => needsNode(service) && service.Unplaced < service.Desired);
+    const failing = (await follow(wasFailing, FAILING_GRACE_MS)).Services.filter(wasFailing);
+    return {
+      problems: describeMissing({ Volumes, Services: unstable.filter((service) => !reduced.includes(service)) }),
+      warnings: [
+        ...reduced.map(({ Name, Unplaced }) => `${Name} needs another node for ${plural(Unplaced, 'replica')}`),
+        ...failing.map(({ Name, Reason }) => `${Name} was failing before this command, and still is: ${Reason}`),
+      ],
+    };
+  }
+}
+
+const labelTexts = ({ labels }: NodeSettings) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+
+function addCommand(settings: NodeSettings, target: string): string {
+  const labels = labelTexts(settings).flatMap((label) => ['--label', label]);
+  return ['ruche', 'node', 'add', '--role', settings.role, ...labels, target].map(formatShellArgument).join(' ');
+}
+
+function printPlan(name: string, plan: RecoveryPlan, settings: NodeSettings, machine: NewMachine | undefined): void {
+  const { Items, NeedNode = [], Failing = [], CanBackUp } = plan;
+  const labels = labelTexts(settings).join(', ');
+  const hasBackups = Items.some(({ Snapshot }) => Snapshot !== undefined);
+  const steps = [`Remove ${name} from the cluster.`];
+  const warnings = [...plan.Warnings];
+  if (hasBackups) {
+    steps.push('Restore the data below on other nodes.');
+    warnings.push(
+      "what was written after these backups is lost; other services' data will be newer, and may refer to it",
+    );
+  }
+  if (machine !== undefined) {
+    steps.push(`Add ${machine.target} as a ${settings.role}${labels && `, with the labels ${labels}`}.`);
+    if (NeedNode.length > 0) steps.push(`Start the missing replicas of ${formatList(NeedNode)} there.`);
+  } else {
+    if (NeedNode.length > 0) warnings.push(`the missing replicas of ${formatList(NeedNode)} need a new machine`);
+    if (settings.role === 'manager') warnings.push('the cluster lacks a manager until you add or promote one');
+  }
+  if (CanBackUp) steps.push('Back up the cluster state.');
+  if (Failing.length > 0) warnings.push(`these services are failing already: ${formatList(Failing)}`);
+  const heading = [`Plan: replace ${name}`, ...steps.map((step) => `  ${step}`)];
+  printRecoveryPlan(heading, { ...plan, Warnings: warnings });
 }

@@ -58,6 +58,14 @@ function printSaved(status: BackupStatus): void {
   printWarnings([status]);
 }
 
+/** @throws {RucheError} `volume-backup-failed` */
+export async function backUpState(daemon: DaemonAddress): Promise<void> {
+  const status = await follow(daemon, await fetchApi(daemon, v1('POST /backups/state')));
+  if (status.State === 'failed')
+    throw volumeCliError('volume-backup-failed', { service: status.Name, reason: printable(status.Problem ?? '') });
+  printSaved(status);
+}
+
 /** Backs up each service that has a schedule or data, and then the cluster state. One failure does not stop the others. */
 export async function backUpEverything(flags: ConnectionOptions): Promise<void> {
   const daemon = await resolveDaemon(flags);

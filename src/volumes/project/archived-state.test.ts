@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeComment, encodeHeader, readTar } from '../../images/tar/index.ts';
 import { MAX_PROJECT_ENTRIES } from '../../model/index.ts';
-import { decodeArchivedState, encodeArchivedState } from './archived-state.ts';
+import { decodeArchivedState, encodeArchivedState, hasArchivedState } from './archived-state.ts';
 
 const files = Buffer.concat([encodeHeader({ ...BARE_HEADER, name: 'file' }), END_OF_ARCHIVE]);
 
@@ -28,6 +28,15 @@ test('the listing of the largest directory fits, and both tar and an import skip
 test('other archives have no state', () => {
   for (const start of [files, encodeComment('a commit'), Buffer.alloc(0)])
     expect(decodeArchivedState(start)).toBeUndefined();
+});
+
+test('the start of an archive shows whether it has a state', async () => {
+  async function* endless(start: Buffer) {
+    yield start;
+    for (;;) yield Buffer.alloc(65_536);
+  }
+  expect(await hasArchivedState(endless(archiveWith(['file'])))).toBe(true);
+  expect(await hasArchivedState(endless(files))).toBe(false);
 });
 
 test('a listing cannot name a path outside of the volume', () => {

@@ -45,3 +45,15 @@ export function decodeArchivedState(start: Buffer): ArchivedState | undefined {
   if (findViolation(stateSchema, state) === undefined && state.bases.every(isTree)) return state;
   throw refused("the snapshot has an invalid list of the project's files; save it with --output, and import that file");
 }
+
+/** Reports whether an archive has a state. It reads only the start. */
+export async function hasArchivedState(archive: AsyncIterable<Uint8Array>): Promise<boolean> {
+  const start: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of archive) {
+    start.push(chunk);
+    length += chunk.length;
+    if (length >= MAX_COMMENT_BYTES) break;
+  }
+  return decodeComment(Buffer.concat(start))?.startsWith(PREFIX) === true;
+}

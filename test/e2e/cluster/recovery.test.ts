@@ -33,6 +33,8 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
     const script = recoveryScripts(heading)
       .join('\n')
       .replace(/s3:.* secret/, source())
+      // A lab's hosts have no SSH.
+      .replace(/ root@\S+/, '')
       .replaceAll('--lab rehearsal', `--lab ${LAB}`);
     const env = { DOCKER_HOST: `unix://${swarm.socketOf('node1')}` };
     return succeed('sh', ['-ec', `${script} ${options}`], { env, timeoutMs: TIMEOUT_MS });
@@ -91,8 +93,8 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
   test('replaces a lost manager with the command that the status names', async () => {
     await expect(runGuide('Replace one node')).rejects.toThrow('node2 is not down');
     await swarm.kill('node2');
-    await waitFor('the status has advice', async () => (await status()).includes('ruche node rm node2 --restore'));
-    await runGuide('Replace one node');
+    await waitFor('the status has advice', async () => (await status()).includes('ruche node replace node2'));
+    expect(await runGuide('Replace one node')).toContain('ruche node add --role manager USER@HOST');
     for (const stack of ['shop', 'blog']) expect(await inTask(`${stack}_db`, 'cat /data/table')).toBe(stack);
     expect(await docker('node ls --format {{.Hostname}}')).toBe('node1\nnode3');
   });

@@ -86,7 +86,8 @@ describe('PostgreSQL with backups on S3', { ...requirements }, () => {
     const isDown = async () => (await docker(`node inspect --format {{.Status.State}} ${node}`)) === 'down';
     await waitFor('the node is down', isDown);
     // A task with required data is replaced only when its node is removed.
-    await docker(`node rm ${node}`);
+    await expect(docker(`node rm ${node}`)).rejects.toThrow('has the data in shop_data');
+    await docker(`node rm --force ${node}`);
     const isWaiting = async () => (await docker('service ps --no-trunc shop_db')).includes(`waiting for ${node}`);
     await waitFor('the task waits for its data', isWaiting);
   }

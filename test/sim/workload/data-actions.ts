@@ -5,14 +5,12 @@ import {
   findOperation,
   findRepository,
   findVolumeRecord,
-  nodeRemoval,
+  nodeRecovery,
   operationCreation,
   phaseCompletion,
   planImport,
   planMove,
-  planRecoveries,
   planRestore,
-  recoveryCreation,
   repositoryUpdate,
   servicesOfStack,
   volumeReset,
@@ -88,7 +86,8 @@ function decide(
       now,
     );
   }
-  if (kind === 'recover') return node && nodeRecovery(world, view, node, context);
+  if (kind === 'recover')
+    return node && nodeRecovery(view, node, { snapshots: world.data.snapshots, isForced: false }, context);
   const lost = [...view.find('volumeRecord', 'stack', DATA_STACK)].find(({ Problem }) => Problem === 'missing');
   if (lost === undefined) return undefined;
   const reset = volumeReset(view, lost, view.get('node', lost.NodeID), context);
@@ -105,14 +104,6 @@ function upload(world: World, view: View, id: string, now: number): Transaction 
   // No task writes a negative entry, so the invariant notices a task that lacks the imported data.
   const Receipts = volumesOfOperation(operation).map((name) => host.data.stage(id, name, [-now]));
   return phaseCompletion(view, operation, { Receipts }, now);
-}
-
-/** Does what `ruche node rm --restore` does. */
-function nodeRecovery(world: World, view: View, node: Node, context: WriteContext): Transaction {
-  const { snapshots } = world.data;
-  const { recoveries } = planRecoveries(view, [...view.find('volumeRecord', 'node', node.ID)], snapshots);
-  const creations = recoveries.map((recovery) => recoveryCreation(view, recovery, 'replicas', context));
-  return allOf([nodeRemoval(view, node, false, context.now), ...creations]);
 }
 
 async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Promise<void> {

@@ -1,5 +1,5 @@
 import { waitUntil } from '../../../base/index.ts';
-import { checkPromotion, demotionPreconditions, nodeRemoval } from '../../../control/index.ts';
+import { checkPromotion, demotionPreconditions, nodeRemoval, rejectAbandonedData } from '../../../control/index.ts';
 import { acceptNodeSpec, type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -58,9 +58,13 @@ async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
     exchange,
     (_view, { Spec, Internal }) => Spec.Role === 'worker' && Internal.Role === 'manager',
   );
-  await commit(ports.swarm, exchange.signal, 'the node', (view, now) =>
-    nodeRemoval(view, findSubject(view, 'node', exchange), isForced, now),
-  );
+  await commit(ports.swarm, exchange.signal, 'the node', (view, now) => {
+    const node = findSubject(view, 'node', exchange);
+    // Docker's own reasons for a refusal come first.
+    const removal = nodeRemoval(view, node, isForced, now);
+    if (!isForced) rejectAbandonedData(view, node);
+    return removal;
+  });
   return empty();
 }
 

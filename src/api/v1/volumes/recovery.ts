@@ -1,20 +1,22 @@
-import { formatList, formatTimestamp, plural, RucheError } from '../../../base/index.ts';
+import { formatList, formatTimestamp, messageOf, plural, RucheError } from '../../../base/index.ts';
 import type { ClusterRestoreInfo, ClusterRestoreRequest, RecoveryPlan } from '../../../contract/index.ts';
 import {
-  allOf,
+  affectedServices,
+  canRebuild,
   chooseState,
   clusterRestoreStart,
   controlError,
   type DataPlan,
-  dependentServices,
+  findRepository,
   imagesToReplicate,
-  nodeRemoval,
+  nodeRecovery,
   planClusterRestore,
-  planRecoveries,
+  planNodeRecovery,
   type RepositoryAccess,
-  recoveryCreation,
+  rejectUnstoppedWriter,
   repositoryAccess,
   restoredStateChanges,
+  servicesOfRecord,
   unreadyServices,
 } from '../../../control/index.ts';
 import {
@@ -22,8 +24,10 @@ import {
   CLUSTER_RESTORE_ID,
   type ClusterRestore,
   clockOffsetMs,
+  isRehearsal,
   nameOf,
   parseInstant,
+  projectDirectories,
 } from '../../../model/index.ts';
 import { describeRecoveries } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -49,8 +53,7 @@ export function recoveryHandlers(ports: ApiPorts) {
       await commit(swarm, signal, 'the nodes', (view) => clusterRestoreStart(view, requireClusterRestore(view)));
       return json({});
     },
-    'POST /nodes/{id}/recovery': async (exchange, { DryRun = false }) =>
-      json(await recoverNode(ports, exchange, DryRun)),
+    'POST /nodes/{id}/recovery': async (exchange, body) => json(await recoverNode(ports, exchange, body)),
     'GET /recovery': async ({ signal }) => {
       const view = await consistentView(swarm, signal);
       return json({ ...describeRecoveries(view), Services: unreadyServices(view, requireManager(swarm).storeNow()) });
@@ -102,7 +105,8 @@ async function restoreCluster(
     ...images.map(({ Name, Snapshot }) => ({ Kind: 'image' as const, Name, Snapshot: summaryOf(Snapshot) })),
     ...volumeItems(state, plan),
   ];
-  if (!request.DryRun) {
+  if (request.DryRun) warnings.push(...(await projectFileWarnings(ports, state, plan, access, signal)));
+  else {
     const context = { now: wall.now() - clockOffsetMs(state), random };
     await host.startManager(
       state,
@@ -121,6 +125,35 @@ async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal
     warnings.push(`the snapshot of ${Path.slice(1)} from ${formatTimestamp(Time)} cannot be read, so it is not used`);
   });
   return { all, warnings };
+}
+
+/** Names the snapshots to which the later releases of a project cannot be applied. Only a plan needs this, and it reads the repository. */
+async function projectFileWarnings(
+  ports: ApiPorts,
+  view: View,
+  { recoveries }: Pick<DataPlan, 'recoveries'>,
+  access: RepositoryAccess,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const { Name, RecordID, Snapshot } of recoveries.flatMap(({ Volumes }) => Volumes)) {
+    const record = view.get('volumeRecord', RecordID);
+    if (record === undefined || Snapshot?.Kind !== 'files') continue;
+    const directory = servicesOfRecord(view, record)
+      .flatMap(({ Spec }) => projectDirectories(Spec.TaskTemplate))
+      .find(({ Volume, Image }) => Volume === Name && Image !== undefined);
+    if (directory === undefined) continue;
+    try {
+      if (await requireVolumes(ports).listsProjectFiles(access, Snapshot, signal)) continue;
+      warnings.push(
+        `the project's files in ${directory.Path} return to their state of ${formatTimestamp(Snapshot.Time)}, because the backup of ${Name} does not list them, as with version 0.4; a deployment sends such a file again only after you change it`,
+      );
+    } catch (error) {
+      signal.throwIfAborted();
+      warnings.push(`the backup of ${Name} cannot be read: ${messageOf(error)}`);
+    }
+  }
+  return warnings;
 }
 
 /** The usual message suggests a new repository. */
@@ -186,33 +219,48 @@ async function restoreImage(ports: ApiPorts, exchange: Exchange) {
   return json({});
 }
 
-/** The node is removed in the transaction that holds its replicas, so none starts empty, and none gets old data while the node can return. */
-async function recoverNode(ports: ApiPorts, exchange: Exchange, isDryRun: boolean): Promise<RecoveryPlan> {
+async function recoverNode(
+  ports: ApiPorts,
+  exchange: Exchange,
+  { DryRun = false, Force: isForced = false },
+): Promise<RecoveryPlan> {
   const { swarm, random } = ports;
   const { signal } = exchange;
   const findLostNode = (view: View) => {
     const node = findSubject(view, 'node', exchange);
     if (node.Status.State === 'down') return node;
-    throw invalid(`${nameOf('node', node)} is not down, so it has newer data than its backups; use --move-to instead`);
+    throw invalid(
+      `${nameOf('node', node)} is not down, so it has newer data than its backups; to retire it, use: ruche node rm --move-to`,
+    );
   };
   const initial = await consistentView(swarm, signal);
-  findLostNode(initial);
   const ClusterID = initial.cluster()?.ID ?? '';
-  const { all, warnings } = await listForRecovery(ports, repositoryAccess(initial), signal);
-  const snapshots = all.filter((snapshot) => snapshot.ClusterID === ClusterID);
-  const recordsIn = (view: View) => [...view.find('volumeRecord', 'node', findLostNode(view).ID)];
-  const planFor = (view: View) => planRecoveries(view, recordsIn(view), snapshots);
+  const hasRepository = findRepository(initial) !== undefined;
+  const records = [...initial.find('volumeRecord', 'node', findLostNode(initial).ID)];
+  // A node with nothing to restore can be replaced even if the repository is unreachable.
+  const needsBackups = records.some((record) => !canRebuild(initial, record));
+  const access = hasRepository && needsBackups ? repositoryAccess(initial) : undefined;
+  const listing = access && (await listForRecovery(ports, access, signal));
+  const snapshots = listing?.all.filter((snapshot) => snapshot.ClusterID === ClusterID) ?? [];
 
   const view = await consistentView(swarm, signal);
-  const plan = planFor(view);
-  const Items = volumeItems(view, plan);
-  const Services = dependentServices(view, recordsIn(view)).map((service) => nameOf('service', service));
-  if (!isDryRun)
-    await commit(swarm, signal, 'the node', (latest, now) => {
-      const creations = planFor(latest).recoveries.map((recovery) =>
-        recoveryCreation(latest, recovery, 'replicas', { now, random }),
-      );
-      return allOf([nodeRemoval(latest, findLostNode(latest), false, now), ...creations]);
-    });
-  return { ClusterID, Items, Services, Warnings: [...warnings, ...plan.warnings] };
+  const node = findLostNode(view);
+  const plannedAt = requireManager(swarm).storeNow();
+  // The removal checks this too, but by then the client has demoted the node.
+  if (!isForced && node.Internal.HasLeft !== true) rejectUnstoppedWriter(view, node, plannedAt);
+  const plan = planNodeRecovery(view, node, snapshots);
+  const description = {
+    ClusterID,
+    Items: volumeItems(view, plan),
+    ...affectedServices(view, node, plannedAt),
+    CanBackUp: hasRepository && !isRehearsal(view),
+    Warnings: [...(listing?.warnings ?? []), ...plan.warnings],
+  };
+  if (!DryRun)
+    await commit(swarm, signal, 'the node', (latest, now) =>
+      nodeRecovery(latest, findLostNode(latest), { snapshots, isForced }, { now, random }),
+    );
+  else if (access !== undefined)
+    description.Warnings.push(...(await projectFileWarnings(ports, view, plan, access, signal)));
+  return description;
 }

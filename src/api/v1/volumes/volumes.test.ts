@@ -38,6 +38,7 @@ const volumes: VolumesPort = {
   ],
   openRepository: async () => true,
   listSnapshots: async () => snapshots,
+  listsProjectFiles: () => expect.unreachable(),
   async *readSnapshot(_access, { ID }) {
     yield Buffer.from(`content of ${ID}`);
   },

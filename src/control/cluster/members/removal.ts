@@ -1,10 +1,11 @@
-import { formatMs, type Instant } from '../../../base/index.ts';
-import { clockOffsetMs, type Node, nameOf } from '../../../model/index.ts';
+import { formatList, formatMs, type Instant } from '../../../base/index.ts';
+import { clockOffsetMs, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { cooldownWrites } from '../../network/allocator/index.ts';
 import { findUnstoppedWriter } from '../../replicas/tasks/index.ts';
 import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
+import { canRebuild, isOfGlobalService, mayHaveData } from '../../volumes/records/index.ts';
 
 /**
  * Returns the transaction that removes a node and starts the cooldown of its addresses.
@@ -29,8 +30,24 @@ export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Inst
   };
 }
 
+/**
+ * Guards a removal that neither is forced nor restores the node's data. Data without required affinity does not count, as in Swarm.
+ *
+ * @throws {RucheError} `node-has-data`
+ */
+export function rejectAbandonedData(view: View, node: Node): void {
+  const isOnOtherNodes = ({ Name }: VolumeRecord) => [...view.find('volumeRecord', 'volume', Name)].length > 1;
+  const isDispensable = (record: VolumeRecord) =>
+    isOfGlobalService(record) ? isOnOtherNodes(record) : canRebuild(view, record);
+  const names = [...view.find('volumeRecord', 'node', node.ID)]
+    .filter((record) => record.IsRequired && mayHaveData(view, record) && !isDispensable(record))
+    .map(({ Name }) => Name);
+  if (names.length > 0)
+    throw controlError('node-has-data', { node: nameOf('node', node), id: node.ID, data: formatList(names.sort()) });
+}
+
 /** The removal gives up the node's tasks, so their replacements would start at once, beside containers that may still write. */
-function rejectUnstoppedWriter(view: View, node: Node, now: Instant): void {
+export function rejectUnstoppedWriter(view: View, node: Node, now: Instant): void {
   const writer = findUnstoppedWriter(view, node, now);
   if (writer === undefined) return;
   const { service, stoppedBy } = writer;

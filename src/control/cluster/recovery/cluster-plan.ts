@@ -89,7 +89,7 @@ export function planClusterRestore(
  * A global service that runs on one node is a common way to deploy a database, so its data counts like that of a replica. Only the hold
  * on a stack can keep such a service from starting on a new node.
  */
-function isOnlyGlobalCopy(view: View, record: VolumeRecord): boolean {
+export function isOnlyGlobalCopy(view: View, record: VolumeRecord): boolean {
   if (!isOfGlobalService(record) || isHostPath(record.Name)) return false;
   return servicesOfRecord(view, record).every(({ ID, Spec }) => {
     const runsElsewhere = [...view.tasksOfService(ID)].some((task) => isLive(task) && task.NodeID !== record.NodeID);

@@ -10,13 +10,15 @@ import {
   type Node,
   nameOf,
   type Recovery,
+  type Task,
   type VolumeOperation,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type OperationPlan, operationCreation, planRestore } from '../../data/operations/index.ts';
+import { fitsOnNode } from '../../placement/scheduler/index.ts';
 import { crashesAmong, isSettled, isUp, type ReplicaState, replicasOf } from '../../replicas/state/index.ts';
-import { newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { isLive, newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { findHold } from '../../volumes/holds/index.ts';
 import {
   activeRestores,
@@ -186,6 +188,9 @@ interface UnreadyService {
   /** The number of replicas that are not stable, and of those among them that are not ready or keep crashing. */
   readonly Unstable: number;
   readonly Down: number;
+  /** The number of unstable replicas that no node can take, and the number that the service should have. */
+  readonly Unplaced: number;
+  readonly Desired: number;
   readonly Reason: string;
   readonly IsFetchingImage: boolean;
 }
@@ -199,7 +204,12 @@ export function unreadyServices(view: View, now: Instant): UnreadyService[] {
     const unready = replicas.filter((replica) => !isSettled(replica) && !isHeld(replica));
     const Unstable = desired - (replicas.length - unready.length);
     if (Unstable <= 0) return [];
-    const counts = { Unstable, Down: Math.max(0, Unstable - unready.filter(isUp).length) };
+    const counts = {
+      Unstable,
+      Down: Math.max(0, Unstable - unready.filter(isUp).length),
+      Unplaced: unready.filter((replica) => lacksNode(view, replica)).length,
+      Desired: desired,
+    };
     const tasks = unready.flatMap(({ task }) => task ?? []);
     const fetching = tasks.find(({ Status }) => errorReasonOf(Status) === 'image-pending');
     // The history also has the errors of releases that were rolled back.
@@ -212,4 +222,17 @@ export function unreadyServices(view: View, now: Instant): UnreadyService[] {
       { ID: service.ID, Name: nameOf('service', service), ...counts, Reason, IsFetchingImage: fetching !== undefined },
     ];
   });
+}
+
+/**
+ * Reports whether a replica has no working node, and none could take it. The error of its task cannot tell, because it is outdated
+ * right after a node has joined.
+ */
+export function lacksNode(view: View, replica: ReplicaState): boolean {
+  if (replica.state !== 'waiting' || replica.task === undefined) return false;
+  const { reason, task } = replica;
+  if (reason !== 'unassigned' && reason !== 'node-down') return false;
+  // The tasks that are stopping, or that are on a lost node, are about to release their places.
+  const remains = (other: Task) => isLive(other) && view.get('node', other.NodeID ?? '')?.Status.State === 'ready';
+  return ![...view.list('node')].some((node) => fitsOnNode(view, node, task, remains));
 }

@@ -22,10 +22,13 @@ import {
 import { operationCreation, planRestore } from '../../data/operations/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { activeOperations, listOperations, volumeReset } from '../../volumes/records/index.ts';
+import { rejectAbandonedData } from '../members/index.ts';
 import {
+  affectedServices,
   chooseState,
   clusterRestoreStart,
   missingVolumes,
+  nodeRecovery,
   planClusterRestore,
   planRecoveries,
   recoveryCreation,
@@ -142,6 +145,18 @@ class RecoveryWorld extends StackWorld {
       this.changeLeader();
     }
     expect(this.quarantined).toEqual([]);
+  }
+
+  /** Turns off the node of a service's first task, and returns it. */
+  loseNodeOf(key: string) {
+    const { NodeID } = this.assignedTask(this.named(key).ID);
+    this.loseNode(NodeID);
+    this.run(30);
+    return this.node(NodeID);
+  }
+
+  replace(id: NodeId): void {
+    this.commit(nodeRecovery(this.view, this.node(id), { snapshots: this.snapshots, isForced: false }, this.context));
   }
 
   giveUp(name: string): void {
@@ -423,6 +438,53 @@ test('restores the files of one lost node while the rest of the stack runs', () 
   expect(world.taskIds('web')).toEqual(tasks);
 });
 
+test.each([
+  ['a replica', onSsd],
+  ['a global service', globalOnSsd],
+])('does not start %s without its data on the machine that inherits the labels', (_case, spec) => {
+  const world = new RecoveryWorld([stateful('db', ['data'], spec), web]);
+  world.save('db', 'files', 'data');
+  const node = world.loseNodeOf('db');
+  expect(() => rejectAbandonedData(world.view, node)).toThrow('has the data in data');
+  world.replace(node.ID);
+  world.run(30);
+  world.addNode({ labels: { disk: 'ssd' } });
+  world.run(30);
+  expect(world.counts('db')).toEqual([0]);
+  world.work();
+  expect(world.running(world.named('db').ID)).toMatchObject([{ Internal: { Volumes: [{ Generation: 2 }] } }]);
+  expect(world.counts('web')).toEqual([1]);
+});
+
+test.each([
+  ['a cache', { Labels: { 'ruche.volume.affinity': 'prefer' } }],
+  ['a service that runs on every node', { Mode: { Global: {} } }],
+])('the volume of %s does not prevent the removal of its node', (_case, spec) => {
+  const world = new RecoveryWorld([stateful('db', ['data'], spec)]);
+  const node = world.loseNodeOf('db');
+  expect(() => rejectAbandonedData(world.view, node)).not.toThrow();
+});
+
+test('tells the services that need a new machine from those that were failing already', () => {
+  const others = ['crashing', 'unplaced'].map((key) => service(key, 'web:1'));
+  const world = new RecoveryWorld([stateful('db', ['data'], onSsd), service('pinned', 'web:1', onSsd), web, ...others]);
+  const change = (key: string, task: ServiceSpec['TaskTemplate']) =>
+    world.updateService(world.named(key).ID, (spec) => ({
+      ...spec,
+      UpdateConfig: { Parallelism: 1, FailureAction: 'continue', Order: 'stop-first' },
+      TaskTemplate: { ...spec.TaskTemplate, ...task },
+    }));
+  change('crashing', { ContainerSpec: { Image: 'crash:1' } });
+  change('unplaced', { Placement: { Constraints: ['node.labels.disk==tape'] } });
+  world.run(120);
+  const node = world.loseNodeOf('db');
+  expect(affectedServices(world.view, node, world.clock.now())).toEqual({
+    Services: ['shop_db', 'shop_pinned', 'shop_web'],
+    NeedNode: ['shop_db', 'shop_pinned'],
+    Failing: ['shop_crashing', 'shop_unplaced'],
+  });
+});
+
 test('backs up the state at once, daily, and when a deployment has ended', () => {
   const world = new RecoveryWorld([web]);
   const dueIn = () => (backupStateOf(world.view, CLUSTER_BACKUP)?.dueAt ?? Number.NaN) - world.clock.now();
@@ -493,6 +555,18 @@ describe('a service with ruche.volume.rebuild', () => {
     world.run(30);
     expect([emptied(), world.counts('db')]).toEqual([rebuilt, [2 + rebuilt.length]]);
     expect(world.view.count('volumeRecord')).toBe(3);
+  });
+
+  test('has an unplaced replica from the loss of a node until the moment that another joins', () => {
+    const { world } = members();
+    const node = world.loseNodeOf('db');
+    expect(() => rejectAbandonedData(world.view, node)).not.toThrow();
+    expect(affectedServices(world.view, node, world.clock.now()).NeedNode).toEqual(['shop_db']);
+    world.replace(node.ID);
+    world.run(30);
+    expect(unreadyServices(world.view, world.clock.now())).toMatchObject([{ Unstable: 1, Unplaced: 1, Desired: 3 }]);
+    world.addNode();
+    expect(unreadyServices(world.view, world.clock.now())).toMatchObject([{ Unstable: 1, Unplaced: 0 }]);
   });
 
   test('gets an empty volume only while another replica is ready', () => {

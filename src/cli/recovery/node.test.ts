@@ -1,0 +1,76 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { fetchApi } from '../../client/index.ts';
+import type { RecoveryPlan, RecoveryProgress } from '../../contract/index.ts';
+import { type NewMachine, NodeReplacement } from './node.ts';
+
+const clock = vi.hoisted(() => ({ nowMs: 0 }));
+vi.mock('node:timers/promises', () => ({ setTimeout: async (ms: number) => void (clock.nowMs += ms) }));
+vi.mock('../../client/index.ts', async (original) => ({ ...(await original<object>()), fetchApi: vi.fn() }));
+
+const ADD_COMMAND = 'ruche node add --role manager --label zone=a';
+const db = {
+  ID: 'db',
+  Name: 'db',
+  Unstable: 1,
+  Down: 1,
+  Unplaced: 0,
+  Desired: 3,
+  Reason: 'broken',
+  IsFetchingImage: false,
+};
+
+/** Replaces a manager of a cluster whose progress never changes. */
+async function replace(plan: Partial<RecoveryPlan>, progress: Partial<RecoveryProgress>, machine?: NewMachine) {
+  const Spec = { Role: 'manager', Labels: { zone: 'a', 'ruche.ssh': 'old' } };
+  const responses: Record<string, object> = {
+    '/nodes/old': { ID: 'old', Version: { Index: 1 }, Spec },
+    '/nodes/old/update?version=1': {},
+    '/ruche/v1/nodes/old/recovery': { Items: [], Warnings: [], Services: ['db'], CanBackUp: true, ...plan },
+    '/ruche/v1/recovery': { IsWorking: false, Volumes: [], Services: [], ...progress },
+    '/ruche/v1/backups/state': {
+      ServedRequest: 'r',
+      Snapshots: [{ ID: 's', Kind: 'cluster', Volumes: [], SizeBytes: 1 }],
+    },
+    '/ruche/v1/status': { Health: 'healthy' },
+  };
+  vi.mocked(fetchApi).mockImplementation(
+    async (_daemon, target) => responses[typeof target === 'string' ? target : target.path],
+  );
+  clock.nowMs = 0;
+  vi.spyOn(performance, 'now').mockImplementation(() => clock.nowMs);
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const replacement = new NodeReplacement('socket', 'old', { yes: true }, () => undefined);
+  const error = await replacement.run(machine).catch(String);
+  return { error, output: write.mock.calls.map(([text]) => text).join(''), advice: replacement.advice.join('\n') };
+}
+
+test('succeeds without a wait if only a redundant replica needs a machine, and says how to add one', async () => {
+  const { error, output } = await replace({}, { Services: [{ ...db, Unplaced: 1 }] });
+  expect([error, clock.nowMs]).toEqual([undefined, 0]);
+  expect(output).toContain('db needs another node for 1 replica');
+  expect(output).toContain(`${ADD_COMMAND} USER@HOST`);
+});
+
+test.each([
+  ['no replica of a service has a node', { Services: [{ ...db, Unplaced: 1, Desired: 1 }] }],
+  ['a service does not recover', { Services: [db] }],
+  ['a volume is missing', { Volumes: [{ ID: 'v', Name: 'data', IsBlocked: true, Message: 'broken' }] }],
+])('fails if %s', async (_case, progress) => {
+  expect((await replace({}, progress)).error).toMatch(/incomplete:.*broken/s);
+});
+
+test('only warns about a service that was failing already', async () => {
+  const { error, output } = await replace({ Services: [], Failing: ['db'] }, { Services: [db] });
+  expect(error).toBeUndefined();
+  expect(output).toContain('db was failing before this command, and still is: broken');
+});
+
+test('does the other steps if the machine cannot join, and keeps its role and labels in the advice', async () => {
+  const add = vi.fn().mockRejectedValue(new Error('a port is blocked'));
+  const { error, output, advice } = await replace({}, {}, { target: 'root@new', add });
+  expect(add).toHaveBeenCalledWith({ role: 'manager', labels: { zone: 'a' } });
+  expect(error).toContain('a port is blocked');
+  expect(output).toContain('Saved the cluster state');
+  expect(advice).toContain(`${ADD_COMMAND} root@new`);
+});

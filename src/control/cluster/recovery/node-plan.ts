@@ -1,0 +1,83 @@
+/** Gives up one node that is down, for `ruche node replace`. */
+import type { Instant } from '../../../base/index.ts';
+import { type BackupSnapshot, type Node, nameOf, type Service } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { replicasOf } from '../../replicas/state/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { allOf } from '../../runtime/writes.ts';
+import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
+import { nodeRemoval } from '../members/index.ts';
+import { isOnlyGlobalCopy } from './cluster-plan.ts';
+import { type DataPlan, dependentServices, type PlannedRecovery, planRecoveries } from './data-plan.ts';
+import { lacksNode } from './progress.ts';
+import { recoveryCreation } from './writes.ts';
+
+/** Older failed starts do not show that a service is failing now. */
+const RECENT_FAILURES_MS = 15 * 60_000;
+
+/** Chooses the snapshots for the data of a node. `snapshots` are those of this cluster, oldest first. */
+export function planNodeRecovery(view: View, node: Node, snapshots: readonly BackupSnapshot[]): DataPlan {
+  const records = [...view.find('volumeRecord', 'node', node.ID)];
+  const { recoveries, warnings } = planRecoveries(view, records, snapshots, (record) => isOnlyGlobalCopy(view, record));
+  const stops = recoveries
+    .filter((recovery) => holdsStack(view, recovery))
+    .map(
+      ({ Stack }) => `the stack ${Stack} stops until its data is back, so that its global service cannot start empty`,
+    );
+  return { recoveries, warnings: [...warnings, ...stops] };
+}
+
+/**
+ * Returns the transaction that removes a node and holds its replicas. So none starts empty, and none gets old data while the node can return.
+ *
+ * @throws As `nodeRemoval` does.
+ */
+export function nodeRecovery(
+  view: View,
+  node: Node,
+  { snapshots, isForced }: { readonly snapshots: readonly BackupSnapshot[]; readonly isForced: boolean },
+  context: WriteContext,
+): Transaction {
+  const creations = planNodeRecovery(view, node, snapshots).recoveries.map((recovery) =>
+    recoveryCreation(view, recovery, holdsStack(view, recovery) ? 'stack' : 'replicas', context),
+  );
+  return allOf([nodeRemoval(view, node, isForced, context.now), ...creations]);
+}
+
+function holdsStack(view: View, { Volumes }: PlannedRecovery): boolean {
+  return Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? []).some(isOfGlobalService);
+}
+
+/** Each list has the names of services. */
+interface AffectedServices {
+  /** The services that must be stable before the recovery has succeeded. */
+  readonly Services: string[];
+  /** Those of them that had a replica on the node for which no other node is suitable. */
+  readonly NeedNode: string[];
+  /** The services that may depend on the data, but whose failure may have another cause. */
+  readonly Failing: string[];
+}
+
+/** Sorts the services that the loss of a node affects. The node must not have been removed yet. */
+export function affectedServices(view: View, node: Node, now: Instant): AffectedServices {
+  const records = [...view.find('volumeRecord', 'node', node.ID)];
+  const users = new Set(records.flatMap((record) => servicesOfRecord(view, record)));
+  const hosted = [...view.tasksOfNode(node.ID)].flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+  const statesOf = (service: Service) =>
+    replicasOf(view, service, { since: now - RECENT_FAILURES_MS, now, version: 'any' }).replicas;
+  const needsNode = (service: Service) => statesOf(service).some((replica) => lacksNode(view, replica));
+  const displaced = [...new Set([...users, ...hosted])].filter(needsNode);
+
+  const isFailing = (service: Service) => {
+    if (users.has(service) || displaced.includes(service)) return false;
+    return needsNode(service) || statesOf(service).some(({ state }) => state === 'failed');
+  };
+  const affected = [...new Set([...dependentServices(view, records), ...displaced])];
+  const failing = affected.filter(isFailing);
+  const namesOf = (services: readonly Service[]) => services.map((service) => nameOf('service', service)).sort();
+  return {
+    Services: namesOf(affected.filter((service) => !failing.includes(service))),
+    NeedNode: namesOf(displaced),
+    Failing: namesOf(failing),
+  };
+}
