@@ -16,7 +16,7 @@ export interface FileEntry {
 
 /** Lists the bundle's files by kind and name. */
 export interface FileIndex {
-  /** Pairs of a command line's first argument and the name of its program. */
+  /** Pairs of a command line's first one or two arguments and the name of its program. */
   readonly programsByArgument: ReadonlyArray<readonly [string, string]>;
   /** The program for all other arguments. */
   readonly defaultProgram: string;
@@ -77,7 +77,9 @@ export function run(require: NodeJS.Require, url: string): void {
     },
   };
 
-  const name = new Map(index.programsByArgument).get(process.argv[2] ?? '') ?? index.defaultProgram;
+  const [first = '', second = ''] = process.argv.slice(2);
+  const programs = new Map(index.programsByArgument);
+  const name = programs.get(`${first} ${second}`) ?? programs.get(first) ?? index.defaultProgram;
   const program = index.programs[name];
   if (program === undefined) throw new Error(`the bundle has no program named ${name}`);
   const code = index.precompiled.runtime === RUNTIME ? index.precompiled.programs[name] : undefined;

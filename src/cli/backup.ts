@@ -12,7 +12,7 @@ import { cliError } from './errors.ts';
 import { quietOption } from './options.ts';
 import { formatUtcTime, writeOutput } from './output.ts';
 import { version } from './version.ts';
-import { backUpEverything, listBackups } from './volume/backup.ts';
+import { type BackupFlags, backUp, backUpEverything, listBackups, withBackupOptions } from './volume/backup.ts';
 import { usageError } from './volume/errors.ts';
 import { registerRepository } from './volume/repository.ts';
 import { type VerifyFlags, verifyRepository } from './volume/verify.ts';
@@ -22,36 +22,30 @@ interface PassphraseOption {
 }
 
 const passphraseFile = '--passphrase-file <file>';
+const encryptionOption = [
+  passphraseFile,
+  "File with the passphrase to encrypt the output, or - for stdin (default: use the swarm's unlock key)",
+] as const;
 
 /** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
-  const backup = program
-    .command('backup')
-    .description('List and verify backups, set their repository, and back up the swarm state');
+  const backup = program.command('backup').description('Take, list and verify backups, and set their repository');
   withConnection(backup.command('ls'))
     .description('List the backups with their age, and the data that has none')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption())
     .action(listBackups);
-  withConnection(backup.command('now'))
+  withBackupOptions(backup.command('now [service]'))
     .description(
-      'Back up all volumes, the cluster state and its images. A task without a backup command is paused for its copy',
+      'Back up one service, or all volumes, the cluster state and its images. A task without a backup command is paused for its copy',
     )
-    .action(backUpEverything);
-  withConnection(backup.command('create <file>'))
-    .description('Write an encrypted backup of the swarm state while the managers keep running')
-    .option(
-      passphraseFile,
-      "File with the passphrase to encrypt the backup, or - for stdin (default: use the swarm's unlock key)",
-    )
-    .action(async (file: string, options: PassphraseOption & ConnectionOptions) => {
-      if (existsSync(file)) throw cliError('output-file-exists', { file });
-      if (!existsSync(dirname(file))) throw cliError('backup-directory-missing', { directory: dirname(file) });
-      const daemon = await resolveDaemon(options);
-      const Passphrase = options.passphraseFile && (await readPassphrase(options));
-      await downloadTo(file, daemon, '/ruche/backup', { Passphrase });
-      writeOutput(`Backup written to ${file}. ${verifyInstructions(file, daemon, options)}\n`);
-    });
+    .option('-o, --output <file>', 'Write only the cluster state, without volumes and images, to an encrypted file')
+    .option(...encryptionOption)
+    .action(backUpNow);
+  // This is the old spelling of `ruche backup now --output`.
+  withConnection(backup.command('create <file>', { hidden: true }))
+    .option(...encryptionOption)
+    .action(writeStateFile);
   withConnection(backup.command('verify [file]'))
     .description('Read all data in the backup repository, or check a backup file and summarize its contents')
     .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required with a file)")
@@ -69,45 +63,62 @@ export function registerBackup(program: Command): void {
   registerRepository(backup);
 }
 
-export function registerRestore(program: Command): void {
-  program
-    .command('restore <file>')
-    .description('Restore a swarm from a backup, with this host as its only manager (stop the daemon first)')
-    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
-    .option('--state <directory>', 'State directory of the daemon')
-    .option(
-      '--advertise-addr <address>',
-      'Address that other nodes use to reach this manager (format: <ip|interface>[:port])',
-    )
-    .option(
-      '--listen-addr <address>',
-      'Address to listen on for cluster traffic (format: <ip|interface>[:port])',
-      '0.0.0.0:2377',
-    )
-    .option(
-      '--force',
-      'Restore even if other managers of the swarm are still running; their state will be replaced',
-      false,
-    )
-    .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
-    .action(async (file: string, options: PassphraseOption & RestoreFlags) => {
-      await requireReadable('backup', file);
-      const { config, state, advertiseAddr = '', listenAddr, force: isForced } = options;
-      const flags = state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } };
-      const configuration = await readConfiguration(config, flags);
-      const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
-      const passphrase = await readPassphrase(options);
-      const content = await restoreOnHost({ file, passphrase, configuration, version, addresses, isForced });
-      writeOutput(`Restored: ${formatSummary(content)}. Start the daemon now.\n`);
-    });
+async function backUpNow(
+  service: string | undefined,
+  flags: BackupFlags & PassphraseOption & { readonly output?: string },
+): Promise<void> {
+  const { output } = flags;
+  if (output === undefined && flags.passphraseFile !== undefined) throw usageError('--passphrase-file needs --output');
+  if (service !== undefined && output !== undefined)
+    throw usageError('--output saves only the cluster state; to copy a volume to a file, use: ruche volume export');
+  if (service !== undefined) return await backUp(service, flags);
+  if (flags.files || flags.detach || flags.cancel || flags.json)
+    throw usageError('--files, --detach, --cancel and --json need the name of a service');
+  await (output === undefined ? backUpEverything(flags) : writeStateFile(output, flags));
 }
 
-interface RestoreFlags {
+async function writeStateFile(file: string, options: PassphraseOption & ConnectionOptions): Promise<void> {
+  if (existsSync(file)) throw cliError('output-file-exists', { file });
+  if (!existsSync(dirname(file))) throw cliError('backup-directory-missing', { directory: dirname(file) });
+  const daemon = await resolveDaemon(options);
+  const Passphrase = options.passphraseFile && (await readPassphrase(options));
+  await downloadTo(file, daemon, '/ruche/backup', { Passphrase });
+  writeOutput(`Backup written to ${file}. ${verifyInstructions(file, daemon, options)}\n`);
+}
+
+/** Returns the options that only `ruche cluster restore --offline` has. */
+export function offlineRestoreOptions(): Option[] {
+  const option = (flags: string, description: string) => new Option(flags, `With --offline, ${description}`);
+  return [
+    option(passphraseFile, "the file with the backup's passphrase or unlock key, or - for stdin"),
+    option('--config <file>', 'the configuration file (default: /etc/ruche/ruche.json)'),
+    option('--state <directory>', 'the state directory of the daemon'),
+    option(
+      '--advertise-addr <address>',
+      'the address at which other nodes reach this one (format: <ip|interface>[:port])',
+    ),
+    option('--listen-addr <address>', 'the address to listen on for cluster traffic (default: 0.0.0.0:2377)'),
+  ];
+}
+
+export interface OfflineRestoreFlags extends PassphraseOption {
   readonly config?: string;
   readonly state?: string;
   readonly advertiseAddr?: string;
-  readonly listenAddr: string;
-  readonly force: boolean;
+  readonly listenAddr?: string;
+  readonly force?: true;
+}
+
+/** Makes this machine the only manager of the cluster in a backup file. Its daemon must be stopped. */
+export async function restoreOffline(file: string, options: OfflineRestoreFlags): Promise<void> {
+  await requireReadable('backup', file);
+  const { config, state, advertiseAddr = '', listenAddr = '0.0.0.0:2377', force: isForced = false } = options;
+  const flags = state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } };
+  const configuration = await readConfiguration(config, flags);
+  const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
+  const passphrase = await readPassphrase(options);
+  const content = await restoreOnHost({ file, passphrase, configuration, version, addresses, isForced });
+  writeOutput(`Restored: ${formatSummary(content)}. Start the daemon now.\n`);
 }
 
 /** Returns a command that verifies a new backup. It gets the passphrase from the same source as the backup did. */

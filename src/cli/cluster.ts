@@ -14,6 +14,7 @@ import {
   upgradeCluster,
 } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
+import { type OfflineRestoreFlags, offlineRestoreOptions } from './backup.ts';
 import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -62,7 +63,10 @@ const managersOption = [
 const roleOption = (description: string) => new Option('--role <role>', description).choices(['worker', 'manager']);
 
 /** Registers `ruche cluster` and `ruche node`. */
-export function registerCluster(program: Command): void {
+export function registerCluster(
+  program: Command,
+  restoreOffline: (file: string, flags: OfflineRestoreFlags) => Promise<void>,
+): void {
   const cluster = program.command('cluster').description('Create, configure and upgrade a cluster');
   cluster
     .command('create <user@host...>')
@@ -78,13 +82,16 @@ export function registerCluster(program: Command): void {
     .option('--password-file <file>', 'File with the password, or - for stdin (default: generate one)')
     .option('--name <name>', 'Name of the docker context', DEFAULT_CONTEXT)
     .action(create);
-  withCredentials(cluster.command('restore <repository> [user@host...]'))
+  const restoreCommand = withCredentials(cluster.command('restore <repository-or-file> [user@host...]'))
     .description('Bring a lost cluster back from its backup repository, on new machines or in a lab')
     .option('--rehearsal', 'Make a copy that cannot affect the original (default in a lab)')
     .option('--no-rehearsal', 'Replace the original, even in a lab')
     .option('--cluster <id>', 'Cluster to restore, if several use the repository')
     .option('--before <time>', 'Use only backups from before this time, or older than a duration such as 2h', parseTime)
-    .option('--force', 'Restore even if the addresses of the former managers respond')
+    .option(
+      '--force',
+      'Restore even if the addresses of the former managers respond. With --offline, their state is replaced',
+    )
     .option('--dry-run', 'Install Ruche, which reads the repository, and only show the plan')
     .option('-y, --yes', 'Do not prompt after the plan')
     .addOption(
@@ -98,7 +105,17 @@ export function registerCluster(program: Command): void {
     .option(...managersOption)
     .option('-u, --username <name>', 'Administrator to log in as, who is created if necessary', 'admin')
     .option('--name <name>', `Name of the docker context (default: ${DEFAULT_CONTEXT}, or rehearsal)`)
-    .action(restore);
+    .option(
+      '--offline',
+      'Restore only the cluster state from a file, with this machine as the only manager (stop its daemon first)',
+    )
+    .action(async (source: string, targets: string[], flags: RestoreFlags & OfflineRestoreFlags, command: Command) => {
+      checkRestoreOptions(command);
+      if (!flags.offline) return await restore(source, targets, flags);
+      if (targets.length > 0) throw usageError('--offline restores the state on this machine, so name no other');
+      await restoreOffline(source, flags);
+    });
+  for (const option of offlineRestoreOptions()) restoreCommand.addOption(option);
   withConnection(cluster.command('upgrade [nodes...]'))
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
     .option(...packagesOption)
@@ -224,6 +241,17 @@ interface RestoreFlags extends InstallFlags, ClusterRestoreFlags {
   readonly managers?: string;
   readonly username: string;
   readonly name?: string;
+  readonly offline?: true;
+}
+
+/** Rejects the options of a restore from a repository in one from a file, and the reverse. */
+function checkRestoreOptions(command: Command): void {
+  const isOffline = command.opts<RestoreFlags>().offline === true;
+  const offlineOnly = ['--offline', ...offlineRestoreOptions().map(({ long }) => long)];
+  const given = command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
+  const misplaced = given.find(({ long }) => long !== '--force' && offlineOnly.includes(long) !== isOffline);
+  if (misplaced !== undefined)
+    throw usageError(`${misplaced.long} ${isOffline ? 'does not work with' : 'needs'} --offline`);
 }
 
 async function restore(location: string, targets: string[], { managers, ...flags }: RestoreFlags): Promise<void> {

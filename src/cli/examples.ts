@@ -19,6 +19,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche cluster restore': [
     'ruche cluster restore s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret root@192.0.2.1',
     'ruche cluster restore /mnt/backups --password-file password --lab rehearsal',
+    'ruche cluster restore --offline swarm.backup --passphrase-file passphrase --advertise-addr eth0',
   ],
   'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
   'ruche cluster reboot': ['ruche cluster reboot --dry-run', 'ruche cluster reboot server2 server3'],
@@ -121,7 +122,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche audit --user alice --action exec',
     'ruche audit --result denied --json',
   ],
-  'ruche backup create': ['ruche backup create swarm.backup --passphrase-file passphrase'],
+  'ruche backup now': [
+    'ruche backup now',
+    'ruche backup now shop_db',
+    'ruche backup now --output swarm.backup --passphrase-file passphrase',
+  ],
   'ruche backup verify': [
     'ruche backup verify',
     'ruche backup verify --repair',
@@ -135,14 +140,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche volume rm': ['ruche volume rm shop_data --node node2'],
   'ruche volume reset': ['ruche volume reset shop_data', 'ruche volume reset shop_data --to node3'],
   'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
-  'ruche volume backup': ['ruche volume backup shop_db'],
   'ruche volume snapshot ls': ['ruche volume snapshot ls shop_data'],
   'ruche volume restore': [
     'ruche volume restore shop_data --snapshot 4f2a9c1e --node node3',
     'ruche volume restore shop_db --snapshot latest',
     'ruche volume restore shop_db --snapshot latest --output dump.sql',
   ],
-  'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],
   'ruche migrate check': ['ruche migrate check -H ssh://root@manager1'],
   'ruche migrate export': ['ruche migrate export swarm.export --passphrase-file passphrase'],
   'ruche migrate import': ['ruche migrate import swarm.export --passphrase-file passphrase'],

@@ -1,5 +1,5 @@
 import { RucheError } from '../base/index.ts';
-import { identifyProject, serviceNameOf } from '../compose/index.ts';
+import { directoryVolumeName, identifyProject, serviceNameOf } from '../compose/index.ts';
 import { cliError } from './errors.ts';
 import { localFiles, projectPath } from './project-files.ts';
 
@@ -7,6 +7,8 @@ export interface LocalProject {
   readonly stack: string;
   /** The names of the services on the cluster, by their keys in the Compose files. */
   readonly services: ReadonlyMap<string, string>;
+  /** Returns the name on the cluster of a volume's key, or of a directory such as `./uploads`. */
+  volumeName(short: string): string | undefined;
 }
 
 /**
@@ -16,12 +18,19 @@ export interface LocalProject {
  */
 export function findProject(): LocalProject | undefined {
   try {
-    const { name, serviceKeys } = identifyProject({
+    const { name, serviceKeys, volumeName } = identifyProject({
       files: localFiles,
       variables: new Map(Object.entries(process.env).map(([key, value = '']) => [key, value])),
       workingDirectory: projectPath(process.cwd()),
     });
-    return { stack: name, services: new Map(serviceKeys.map((key) => [key, serviceNameOf(name, key)])) };
+    return {
+      stack: name,
+      services: new Map(serviceKeys.map((key) => [key, serviceNameOf(name, key)])),
+      volumeName(short) {
+        const directory = /^\.\/(.+?)\/*$/.exec(short)?.[1];
+        return directory === undefined ? volumeName(short) : directoryVolumeName(name, directory);
+      },
+    };
   } catch (cause) {
     if (cause instanceof RucheError && cause.code === 'compose-file-not-found') return undefined;
     throw cliError('project-unreadable', { cause });

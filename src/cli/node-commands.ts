@@ -1,6 +1,6 @@
 /** The commands that work on the state, the kernel or the daemon of this machine. The client package does not have them. */
 import type { Command } from 'commander';
-import { registerRestore } from './backup.ts';
+import { restoreOffline } from './backup.ts';
 import { registerDialStdio } from './connection.ts';
 import { registerDaemon } from './daemon.ts';
 import { registerDoctor, registerNetwork } from './doctor.ts';
@@ -15,7 +15,7 @@ export const nodeCommands = {
   registerLab,
   registerMigrate,
   registerNetwork,
-  registerRestore,
+  restoreOffline,
 };
 
 export type NodeCommands = typeof nodeCommands;
@@ -28,7 +28,7 @@ export const nodeCommandPlaceholders: NodeCommands = {
   registerLab: (program) => addPlaceholders(program, 'lab'),
   registerMigrate: (program) => addPlaceholders(program, 'migrate'),
   registerNetwork: (program) => addPlaceholders(program, 'network'),
-  registerRestore: (program) => addPlaceholders(program, 'restore'),
+  restoreOffline: () => Promise.reject(cliError('command-needs-node', { name: 'cluster restore --offline' })),
 };
 
 function addPlaceholders(program: Command, ...names: readonly string[]): void {

@@ -20,7 +20,7 @@ import { type NodeCommands, nodeCommandPlaceholders, nodeCommands } from './node
 import { registerNotify } from './notify.ts';
 import { writeOutput } from './output.ts';
 import { registerPortForward } from './port-forward.ts';
-import { acceptShortServiceNames } from './project.ts';
+import { acceptShortNames } from './project.ts';
 import { registerRebalance } from './rebalance.ts';
 import { registerRecipe } from './recipe/command.ts';
 import { registerRegistry } from './registry.ts';
@@ -64,7 +64,7 @@ function buildProgram(node: NodeCommands): Command {
   registerExplain(program);
 
   program.commandsGroup('Set up a cluster:');
-  registerCluster(program);
+  registerCluster(program, node.restoreOffline);
   node.registerDaemon(program);
   registerMembership(program);
 
@@ -98,7 +98,6 @@ function buildProgram(node: NodeCommands): Command {
   program.commandsGroup('Back up and migrate:');
   registerVolume(program);
   registerBackup(program);
-  node.registerRestore(program);
   node.registerMigrate(program);
 
   program.commandsGroup('Other commands:');
@@ -113,7 +112,7 @@ function buildProgram(node: NodeCommands): Command {
     });
   program.helpCommand(true);
 
-  acceptShortServiceNames(program);
+  acceptShortNames(program);
   addExamples(program);
   return program;
 }

@@ -2,10 +2,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { directoryVolumeName } from '../compose/index.ts';
 import { createProgram } from './program.ts';
 import { requireStack } from './project.ts';
 
-const SHOP = `name: shop\nservices: {web: {image: "web:\${UNSET_TAG:?}"}, db: {image: db, profiles: [data]}}`;
+const SHOP = `name: shop\nservices: {web: {image: "web:\${UNSET_TAG:?}"}, db: {image: db, profiles: [data]}}
+volumes: {data: , media: {external: true}, logs: {name: "\${COMPOSE_PROJECT_NAME}-logs"}}`;
 
 /** Works in a subdirectory of a directory with these files. */
 function enter(files: Readonly<Record<string, string>>): void {
@@ -19,14 +21,16 @@ function enter(files: Readonly<Record<string, string>>): void {
   });
 }
 
-/** Returns the arguments that the action of a command gets. */
-async function argumentsOf(line: string): Promise<string> {
+/** Returns what the action of a command gets: its arguments, its options and the command. */
+async function parametersOf(line: string): Promise<unknown[]> {
   const program = createProgram();
   const action = vi.fn();
   program.hook('preAction', (_program, command) => void command.action(action));
   await program.parseAsync(line.split(' '), { from: 'user' });
-  return action.mock.calls.flat().slice(0, -2).flat().join(' ');
+  return action.mock.calls.flat();
 }
+
+const argumentsOf = async (line: string) => (await parametersOf(line)).slice(0, -2).flat().join(' ');
 
 test.each([
   ['logs -f web db', 'shop_web shop_db'],
@@ -38,9 +42,27 @@ test.each([
   ['history --stack blog web', 'web'],
   ['deploy web', 'web'],
   ['volume rm db', 'db'],
+  ['volume rm data media logs blog_data /srv/data', 'shop_data media shop-logs blog_data /srv/data'],
+  ['volume export data data', 'shop_data data'],
+  ['volume export ./uploads/ ./uploads', `${directoryVolumeName('shop', 'uploads')} ./uploads`],
+  ['volume import data file --stack shop', 'shop_data file'],
+  ['volume import data file --stack blog', 'data file'],
+  ['volume snapshot ls data', 'shop_data'],
+  ['volume restore db', 'shop_db'],
+  ['backup now db', 'shop_db'],
+  ['logs data', 'data'],
 ])('in a project, "%s" is about: %s', async (line, expected) => {
   enter({ 'compose.yaml': SHOP });
   expect(await argumentsOf(line)).toBe(expected);
+});
+
+test.each([
+  ['what-if --scale web=3 --lose web', { scale: ['shop_web=3'], lose: ['web'] }],
+  ['volume restore db --volume data', { volume: ['shop_data'] }],
+  ['volume restore blog_data --as data', { as: 'shop_data' }],
+])('in a project, the options of "%s" accept short names', async (line, expected) => {
+  enter({ 'compose.yaml': SHOP });
+  expect((await parametersOf(line)).at(-2)).toMatchObject(expected);
 });
 
 test('finds the name in .env, and the services of included files', async () => {

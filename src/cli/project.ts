@@ -4,7 +4,6 @@ import { messageOf } from '../base/index.ts';
 import { cliError } from './errors.ts';
 import type { LocalProject } from './find-project.ts';
 import { printNote } from './output.ts';
-import { namesServices } from './service-names.ts';
 
 export interface StackFlag {
   readonly stack?: string;
@@ -36,32 +35,47 @@ export async function requireStack(explicitName: string | undefined, what = 'a s
   return stack;
 }
 
-/** Makes all commands accept `web` for the project's service `shop_web`, also in `web.2` and `web=3`. */
-export function acceptShortServiceNames(program: Command): void {
+/** Makes all commands accept `web` for the project's service `shop_web`, also in `web.2` and `web=3`, and `data` for its volume `shop_data`. */
+export function acceptShortNames(program: Command): void {
   program.hook('preAction', async (_program, command) => {
-    for (const [at, argument] of command.registeredArguments.entries()) {
-      const value: string | string[] | undefined = command.processedArgs[at];
-      if (!namesServices(command, argument) || !value?.length) continue;
-      const qualify = await qualifierFor(command);
-      command.processedArgs[at] = typeof value === 'string' ? qualify(value) : value.map(qualify);
+    // A deployment names the services of its own Compose files.
+    if (command.name() === 'deploy') return;
+    let qualifier: Qualifier | undefined;
+    const qualify = async (value: string | string[] | undefined, placeholder: string) => {
+      if (!/^(service|volume)/.test(placeholder) || !value?.length) return value;
+      qualifier ??= await qualifierFor(command);
+      const fullName = qualifier;
+      return typeof value === 'string'
+        ? fullName(value, placeholder)
+        : value.map((name) => fullName(name, placeholder));
+    };
+    for (const [at, argument] of command.registeredArguments.entries())
+      command.processedArgs[at] = await qualify(command.processedArgs[at], argument.name());
+    for (const option of command.options) {
+      const value = command.getOptionValue(option.attributeName());
+      const qualified = await qualify(value, /<(.+)>/.exec(option.flags)?.[1] ?? '');
+      if (qualified !== value) command.setOptionValue(option.attributeName(), qualified);
     }
   });
 }
 
-async function qualifierFor(command: Command): Promise<(name: string) => string> {
+/** Returns a full name. The placeholder in the command's usage, such as `volume-or-service`, says what it can name. */
+type Qualifier = (name: string, placeholder: string) => string;
+
+async function qualifierFor(command: Command): Promise<Qualifier> {
   const { stack } = command.opts<StackFlag>();
-  if (stack !== undefined) {
-    const isSelector = command.options.some((option) => option instanceof StackOption);
-    return (name) => (!isSelector || name.startsWith(`${stack}_`) ? name : `${stack}_${name}`);
-  }
-  try {
-    const project = await localProject();
-    return (name) => (project === undefined ? name : qualifyInProject(project, name));
-  } catch (error) {
+  if (stack !== undefined && command.options.some((option) => option instanceof StackOption))
+    return (name) => (name.startsWith(`${stack}_`) ? name : `${stack}_${name}`);
+  const project = await localProject().catch((error) => {
     // A file that is being edited must not keep anyone from reaching a service.
-    printNote(`Warning: services need their full names, because ${messageOf(error)}`);
-    return (name) => name;
-  }
+    printNote(`Warning: services and volumes need their full names, because ${messageOf(error)}`);
+    return undefined;
+  });
+  if (project === undefined || (stack !== undefined && stack !== project.stack)) return (name) => name;
+  return (name, placeholder) => {
+    const volume = placeholder.includes('volume') ? project.volumeName(name) : undefined;
+    return volume ?? (placeholder.includes('service') ? qualifyInProject(project, name) : name);
+  };
 }
 
 function qualifyInProject({ services }: LocalProject, name: string): string {

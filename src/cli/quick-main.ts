@@ -5,13 +5,13 @@ import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
 import { handleOutputErrors } from './output.ts';
-import { acceptShortServiceNames } from './project.ts';
+import { acceptShortNames } from './project.ts';
 import { createRoot, runProgram } from './root.ts';
 import { registerStatus } from './status.ts';
 
 const program = createRoot();
 for (const register of [registerDialStdio, registerExec, registerExplain, registerStatus]) register(program);
-acceptShortServiceNames(program);
+acceptShortNames(program);
 addExamples(program);
 handleOutputErrors();
 runProgram(program);

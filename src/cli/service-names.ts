@@ -4,7 +4,7 @@ import type { ConnectionOptions } from './connection.ts';
 import { objectNames } from './object-names.ts';
 
 /** Reports whether an argument names services of the cluster. A deployment names those of a Compose file instead. */
-export function namesServices(command: Command, argument: Argument): boolean {
+function namesServices(command: Command, argument: Argument): boolean {
   return argument.name().startsWith('service') && command.name() !== 'deploy';
 }
 

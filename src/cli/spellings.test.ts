@@ -11,6 +11,7 @@ test.each([
   ['notify add ops', 'notify create ops'],
   ['rollout abort web', 'rollout cancel web'],
   ['cron stop report', 'cron cancel report'],
+  ['restore swarm.backup --force', 'cluster restore --offline swarm.backup --force'],
   ['endpoint show', 'endpoint status'],
   ['backup swarm.backup', 'backup create swarm.backup'],
   ['backup --context prod --passphrase-file=key /a/b', 'backup create --context prod --passphrase-file=key /a/b'],
@@ -28,6 +29,17 @@ test.each([
   'stack abort shop',
 ])('"ruche %s" does not become another command', (line) => {
   expect(respell(line)).toBe(line);
+});
+
+test.each([
+  ['backup now --files', 'need the name of a service'],
+  ['backup now db --output file', 'only the cluster state'],
+  ['backup now --passphrase-file key', 'needs --output'],
+  ['cluster restore /backups root@new --state /tmp', '--state needs --offline'],
+  ['cluster restore --offline file --dry-run', '--dry-run does not work with --offline'],
+  ['cluster restore --offline file root@new', 'on this machine'],
+])('"ruche %s" is refused, because a part of it would have no effect', async (line, message) => {
+  await expect(createProgram().parseAsync(line.split(' '), { from: 'user' })).rejects.toThrow(message);
 });
 
 test('an option does not become a file name', () => {

@@ -24,6 +24,7 @@ export function composeOption(flags: string): Option {
 
 /** Returns the words of a command line in their current spelling. Arguments and options stay as they are. */
 export function currentSpelling(program: Command, words: readonly string[]): string[] {
+  if (words[0] === 'restore') return ['cluster', 'restore', '--offline', ...words.slice(1)];
   const path: string[] = [];
   let command = program;
   for (const word of words) {

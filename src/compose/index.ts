@@ -10,7 +10,7 @@ export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from '
 export { identifyProject, loadProject, type ProjectRequest } from './load/project.ts';
 export { serviceNameOf } from './translate/names.ts';
 export { maxPayloadBytes } from './translate/payloads.ts';
-export { mountedFileName } from './translate/relative-mounts.ts';
+export { directoryVolumeName, mountedFileName } from './translate/relative-mounts.ts';
 export { stackRequestOf } from './translate/request.ts';
 export { selectServices } from './translate/select.ts';
 export type { Stack, StackBuild, StackDirectory, StackPayload, StackService, StackVolume } from './translate/stack.ts';

@@ -121,7 +121,7 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
         : undefined,
     shrinkage:
       shrunk &&
-      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche volume backup ${name}`,
+      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche backup now ${name}`,
     pipeline:
       unchecked &&
       `the backup of ${name} may be incomplete, because its image has no shell that detects a failure in a pipeline; remove the pipeline from ruche.backup.command`,

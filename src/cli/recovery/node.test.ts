@@ -4,7 +4,11 @@ import type { RecoveryPlan, RecoveryProgress } from '../../contract/index.ts';
 import { type NewMachine, NodeReplacement } from './node.ts';
 
 const clock = vi.hoisted(() => ({ nowMs: 0 }));
-vi.mock('node:timers/promises', () => ({ setTimeout: async (ms: number) => void (clock.nowMs += ms) }));
+vi.mock('node:timers/promises', () => ({
+  setTimeout: async (ms: number) => {
+    clock.nowMs += ms;
+  },
+}));
 vi.mock('../../client/index.ts', async (original) => ({ ...(await original<object>()), fetchApi: vi.fn() }));
 
 const ADD_COMMAND = 'ruche node add --role manager --label zone=a';

@@ -1,17 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
 import { type ApiTarget, callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type BackupStatus, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import { describeVolumes, isHostPath, isJob, type Service } from '../../model/index.ts';
-import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
-import { usageError, volumeCliError } from './errors.ts';
+import { volumeCliError } from './errors.ts';
 import { ageOf, progressPrinter, shortId } from './output.ts';
 
-interface BackupFlags extends ConnectionOptions {
+export interface BackupFlags extends ConnectionOptions {
   readonly files?: true;
   readonly detach?: true;
   readonly cancel?: true;
@@ -21,12 +22,16 @@ interface BackupFlags extends ConnectionOptions {
 /** A backup that has read nothing for this long gets an explanation. */
 const SILENCE_MS = 15_000;
 
-export async function backUp(service: string | undefined, flags: BackupFlags): Promise<void> {
-  if (service === undefined) {
-    if (flags.files || flags.detach || flags.cancel) throw usageError('name the service to back up');
-    // This is the old spelling of `ruche backup ls`.
-    return await listBackups(flags);
-  }
+/** Adds the options for the backup of one service. */
+export function withBackupOptions(command: Command): Command {
+  return withConnection(command)
+    .option('--files', 'Copy the files, even if the service has a backup command')
+    .addOption(new Option('-d, --detach', "Return as soon as the service's backup has started").conflicts('cancel'))
+    .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'json']))
+    .option('--json', "Print the service's result as JSON");
+}
+
+export async function backUp(service: string, flags: BackupFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const cancel = async () => {
     await fetchApi(daemon, v1('POST /services/{id}/backup/cancel', { id: service }));

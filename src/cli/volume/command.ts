@@ -1,7 +1,8 @@
 import { type Command, Option } from 'commander';
 import { withConnection } from '../connection.ts';
 import { collect, quietOption } from '../options.ts';
-import { backUp } from './backup.ts';
+import { type BackupFlags, backUp, listBackups, withBackupOptions } from './backup.ts';
+import { usageError } from './errors.ts';
 import { listVolumes } from './list.ts';
 import { move } from './move.ts';
 import { listOperations } from './operation.ts';
@@ -10,7 +11,7 @@ import { listSnapshots, restore } from './restore.ts';
 import { exportVolume, importVolume } from './transfer.ts';
 
 export function registerVolume(program: Command): void {
-  const volume = program.command('volume').description('List, move, back up and restore the volumes of all nodes');
+  const volume = program.command('volume').description('List, move and restore the volumes of all nodes');
   withConnection(volume.command('ls'))
     .description('List the volumes of all nodes, with their size, services and last backup')
     .option('--no-size', 'Do not measure the volumes, which visits every file')
@@ -55,13 +56,12 @@ export function registerVolume(program: Command): void {
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listOperations);
-  withConnection(volume.command('backup [service]'))
-    .description('Back up a service now')
-    .option('--files', 'Copy the files, even if the service has a backup command')
-    .addOption(new Option('-d, --detach', 'Return as soon as the backup has started').conflicts('cancel'))
-    .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'json']))
-    .option('--json', 'Print the result as JSON')
-    .action(backUp);
+  // This is the old spelling of `ruche backup now`, and without a service, of `ruche backup ls`.
+  withBackupOptions(volume.command('backup [service]', { hidden: true })).action((service, flags: BackupFlags) => {
+    if (service !== undefined) return backUp(service, flags);
+    if (flags.files || flags.detach || flags.cancel) throw usageError('name the service to back up');
+    return listBackups(flags);
+  });
   const snapshot = volume.command('snapshot').description('List the snapshots in the backup repository');
   withConnection(snapshot.command('ls [volume-or-service]'))
     .description('List the snapshots that can be restored')
@@ -77,11 +77,11 @@ export function registerVolume(program: Command): void {
     )
     .option('--node <node>', 'Node to restore to; the service follows its data (default: where the volume is)')
     .addOption(
-      new Option('--volume <name>', 'Volume that a dump replaces, if its service has several. Repeat it for more')
+      new Option('--volume <volume>', 'Volume that a dump replaces, if its service has several. Repeat it for more')
         .argParser(collect)
         .conflicts(['as', 'output', 'cancel']),
     )
-    .option('--as <name>', 'Restore to a volume with another name')
+    .option('--as <volume>', 'Restore to a volume with another name')
     .addOption(
       new Option('-o, --output <file>', 'Save the dump or the tar archive to a file').conflicts([
         'node',

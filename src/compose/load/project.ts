@@ -9,7 +9,7 @@ import { interpolateTree } from './interpolate.ts';
 import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
-import { childOf, type Scope, type Tree, textOf } from './tree.ts';
+import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
 
 const defaultFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 const overrideFileNames = [
@@ -69,22 +69,38 @@ export function loadProject(request: ProjectRequest): Project {
   return { model, directory, source, writtenPaths, notes: reader.notes };
 }
 
+interface ProjectIdentity {
+  readonly name: string;
+  readonly serviceKeys: readonly string[];
+  /** Returns the full name of the volume with this key, if there is one. It throws if that name requires a missing variable. */
+  readonly volumeName: (key: string) => string | undefined;
+}
+
 /**
  * Returns the name of a project, and the keys of its services in all profiles. Unless the project includes other files, this works
  * without the variables that its services require, which often only a pipeline has.
  *
  * @throws As `loadProject` does.
  */
-export function identifyProject(request: ProjectRequest): { name: string; serviceKeys: string[] } {
+export function identifyProject(request: ProjectRequest): ProjectIdentity {
   const { reader, paths, name, scope } = openProject(request);
   const documents = paths.flatMap((path) => reader.documents(path));
   const hasIncludes = documents.some((document) => childOf(document, 'include') !== undefined);
   const trees = hasIncludes ? [combineFiles(reader, paths, scope)] : documents;
-  const serviceKeys = trees.flatMap((tree) => {
-    const services = childOf(tree, 'services');
-    return services?.kind === 'mapping' ? [...services.entries.keys()] : [];
-  });
-  return { name, serviceKeys };
+  const serviceKeys = trees.flatMap((tree) => [...entriesOf(childOf(tree, 'services')).keys()]);
+  const volumeName = (key: string) => {
+    const definitions = trees.flatMap((tree) => childOf(childOf(tree, 'volumes'), key) ?? []);
+    if (definitions.length === 0) return undefined;
+    const field = (fieldName: string) => {
+      const last = definitions.flatMap((definition) => childOf(definition, fieldName) ?? []).at(-1);
+      // Combined files are already interpolated.
+      return last === undefined || hasIncludes ? last : interpolateTree(last, scope);
+    };
+    const external = field('external');
+    const isExternal = external?.kind === 'mapping' || /^(true|y|yes|on)$/i.test(textOf(external) ?? '');
+    return textOf(field('name') ?? childOf(external, 'name')) ?? (isExternal ? key : `${name}_${key}`);
+  };
+  return { name, serviceKeys, volumeName };
 }
 
 function openProject(request: ProjectRequest) {

@@ -146,11 +146,9 @@ export class RelativeMounts {
     return [...this.#roots].filter((root) => root !== directory && isWithinPath(root, directory)).sort();
   }
 
-  /** The hash keeps `./data` apart from the named volume `data`. Changing this name would lose every stack's data. */
   #volumeName(source: string, qualifier = ''): string {
-    const path = relativePath(this.#translation.directory, source);
-    const stem = slug(path).slice(0, MAX_PATH_CHARACTERS_IN_NAME) || 'project';
-    return `${this.#translation.model.name}_${stem}-${shortHash(path + qualifier)}`;
+    const { model, directory } = this.#translation;
+    return directoryVolumeName(model.name, relativePath(directory, source), qualifier);
   }
 
   #displayPath(path: string): string {
@@ -206,6 +204,15 @@ function kindOf({ mode }: FileInfo): 'secret' | 'config' {
 export function mountedFileName(stack: string, path: string): string {
   const prefix = `${stack}_${slug(baseName(path))}`.slice(0, MAX_NAME_PREFIX_LENGTH);
   return `${prefix}-${shortHash(path)}`;
+}
+
+/**
+ * Returns the name of the volume for a directory within the project, such as `data`. The hash keeps it apart from the named volume
+ * `data`. Changing this name would lose every stack's data.
+ */
+export function directoryVolumeName(stack: string, path: string, qualifier = ''): string {
+  const stem = slug(path).slice(0, MAX_PATH_CHARACTERS_IN_NAME) || 'project';
+  return `${stack}_${stem}-${shortHash(path + qualifier)}`;
 }
 
 function slug(name: string): string {

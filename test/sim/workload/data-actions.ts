@@ -16,7 +16,7 @@ import {
   volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { DEFAULT_RETENTION, expectedVolumeOf, type Node, newId, volumesOfOperation } from '../../../src/model/index.ts';
+import { DEFAULT_RETENTION, expectedVolumeOf, newId, volumesOfOperation } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { DataAction } from '../plan/request.ts';
 import { randomStream } from '../virtual/index.ts';

@@ -17,7 +17,7 @@ export const backupError = defineErrors({
   'backup-already-requested': {
     kind: 'conflict',
     message: ({ service }: { service: string }) =>
-      `a backup of ${service} is already in progress; wait for it, or run: ruche volume backup --cancel ${service}`,
+      `a backup of ${service} is already in progress; wait for it, or run: ruche backup now --cancel ${service}`,
   },
   'backup-not-requested': {
     kind: 'conflict',
