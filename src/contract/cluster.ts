@@ -128,6 +128,7 @@ const serviceSummary = named('ServiceSummary', {
   Skipped: optional(flag()),
   Completed: optional(flag('Set for a one-shot service that has done its work. Like a job, it then needs no task.')),
   Autoscaled: optional(flag()),
+  UnsharedData: optional(list(text(), 'The volumes and host paths whose data further replicas would split.')),
 });
 export type ServiceSummary = Type.Static<typeof serviceSummary>;
 

@@ -135,6 +135,7 @@ export {
   volumeTransfer,
 } from './volumes.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
+export { describeSplitRisk } from './wording/services.ts';
 export {
   changedServices,
   describeEffects,

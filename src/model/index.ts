@@ -640,6 +640,7 @@ export {
   type UpdateConfig,
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
+export { unsharedData } from './service/unshared-data.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export type { UpdateReason } from './service/update-reason.ts';
 export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';

@@ -34,6 +34,7 @@ import { budgetProblems } from './services/budget.ts';
 import { imageProblems } from './services/image-problems.ts';
 import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
+import { splitDataWarnings } from './split-data.ts';
 import { stackProblems } from './stacks.ts';
 import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
@@ -106,6 +107,7 @@ export function* assessCluster(
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
       ...stacks,
       ...stoppingTaskWarnings(view, permissions, manager.storeNow()),
+      ...splitDataWarnings(view, permissions),
       ...backups.problems,
       ...backups.notes,
       ...cron.problems,

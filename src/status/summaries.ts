@@ -33,6 +33,7 @@ import {
   serviceModeKind,
   type Task,
   timestamp,
+  unsharedData,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { summarizeBudget } from './services/budget.ts';
@@ -93,6 +94,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const Budget = summarizeBudget(view, service);
   const Obstacle = updateObstacle(service);
   const UnreadyTasks = view.taskTotals(ID).unready;
+  const UnsharedData = unsharedData(Spec);
   const counts = serviceStatus(view, service);
   const isSkipped = Cron === undefined && service.JobStatus?.IsSkipped === true;
   const isCompleteJob =
@@ -134,6 +136,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
     ...(isSkipped && { Skipped: true }),
     ...(isAutoscaled(Spec) && { Autoscaled: true }),
+    ...(UnsharedData.length > 0 && { UnsharedData }),
   };
 }
 

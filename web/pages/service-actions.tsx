@@ -1,21 +1,24 @@
 import { useQuery } from '@tanstack/react-query';
 import { type ComponentType, useState } from 'react';
 import { useLocation } from 'wouter';
+import { describeSplitRisk } from '../../src/contract/wording/services.ts';
 import { Action, Confirm } from '../components/action.tsx';
-import { Loading } from '../components/basics.tsx';
+import { Loading, Notice } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Entries } from '../components/entries.tsx';
+import { Checkbox } from '../components/fields.tsx';
 import { get, post, request, send, v1 } from '../data/api.ts';
 import { changeFlags, count, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { Service, ServiceSpec, ServiceSummary } from '../data/types.ts';
 
-type FormProps = { service: Service };
+type FormProps = { service: Service; summary: ServiceSummary };
 
 const update = ({ ID, Version }: Service, spec: ServiceSpec, query = '') =>
   post(`/services/${ID}/update?version=${Version.Index}${query}`, spec);
 
-export function ServiceActions({ service: { ID, Name, Stack, Mode, Run, RunningTasks } }: { service: ServiceSummary }) {
+export function ServiceActions({ service }: { service: ServiceSummary }) {
+  const { ID, Name, Stack, Mode, Run, RunningTasks } = service;
   const [, navigate] = useLocation();
   const denied = denial.operate(Stack);
   const remove = () => request(`/services/${ID}`, { method: 'DELETE' }).then(() => navigate('/services'));
@@ -27,20 +30,20 @@ export function ServiceActions({ service: { ID, Name, Stack, Mode, Run, RunningT
         subject={Name}
         denied={denied ?? (Mode === 'replicated' ? undefined : 'This is not a replicated service.')}
       >
-        <WithSpec id={ID} form={Scale} />
+        <WithSpec summary={service} form={Scale} />
       </Action>
       <Action label="Update" subject={Name} denied={denied}>
-        <WithSpec id={ID} form={Update} />
+        <WithSpec summary={service} form={Update} />
       </Action>
       <Action
         label="Restart"
         subject={Name}
         denied={denied ?? (Run && 'A scheduled job is not restarted. Use Run to start it now.')}
       >
-        <WithSpec id={ID} form={Restart} />
+        <WithSpec summary={service} form={Restart} />
       </Action>
       <Action label="Roll back" subject={Name} denied={denied}>
-        <WithSpec id={ID} form={RollBack} />
+        <WithSpec summary={service} form={RollBack} />
       </Action>
       <Action label="Remove" subject={Name} denied={denied}>
         <Confirm verb="Remove" isDestructive command={`docker service rm ${Name}`} run={remove}>
@@ -53,26 +56,29 @@ export function ServiceActions({ service: { ID, Name, Stack, Mode, Run, RunningT
 }
 
 /** Reads the spec once. If someone else changes it while the form is open, the update fails instead of undoing that. */
-function WithSpec({ id, form: Form }: { id: string; form: ComponentType<FormProps> }) {
+function WithSpec({ summary, form: Form }: { summary: ServiceSummary; form: ComponentType<FormProps> }) {
   const { data, error } = useQuery({
-    queryKey: ['edit', id],
-    queryFn: () => get<Service>(`/services/${id}`),
+    queryKey: ['edit', summary.ID],
+    queryFn: () => get<Service>(`/services/${summary.ID}`),
     gcTime: 0,
     staleTime: Number.POSITIVE_INFINITY,
   });
-  return data ? <Form service={data} /> : <Loading error={error} />;
+  return data ? <Form service={data} summary={summary} /> : <Loading error={error} />;
 }
 
 const focus = (input: HTMLInputElement | null) => input?.focus();
 
-function Scale({ service }: FormProps) {
+function Scale({ service, summary }: FormProps) {
   const { Spec } = service;
   const [text, setText] = useState(String(Spec.Mode?.Replicated?.Replicas ?? 1));
   const Replicas = Number(text);
+  const [isAccepted, setAccepted] = useState(false);
+  const risk = describeSplitRisk(summary, Replicas);
   return (
     <Confirm
       verb="Scale"
-      isDestructive={Replicas === 0}
+      isDestructive={Replicas === 0 || risk !== undefined}
+      isDisabled={risk !== undefined && !isAccepted}
       command={`docker service scale ${Spec.Name}=${Replicas}`}
       run={() => update(service, { ...Spec, Mode: { Replicated: { Replicas } } })}
     >
@@ -88,6 +94,12 @@ function Scale({ service }: FormProps) {
           onChange={(event) => setText(event.target.value)}
         />
       </label>
+      {risk && (
+        <>
+          <Notice tone="warn">{risk}</Notice>
+          <Checkbox label="Split the data between nodes" checked={isAccepted} onChange={setAccepted} />
+        </>
+      )}
     </Confirm>
   );
 }

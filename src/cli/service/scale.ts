@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { plural } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { describeSplitRisk } from '../../contract/index.ts';
 import type { Service } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -8,16 +9,18 @@ import { detachOnInterrupt } from '../interrupt.ts';
 import { pickServices, readInventory } from '../inventory.ts';
 import { parseSeconds } from '../options.ts';
 import { printNote, printPlain } from '../output.ts';
+import { confirm } from '../prompt.ts';
 import { type Change, type ChangeFlags, readRollout, waitForChange, withChangeOptions } from './wait.ts';
 
 export function registerScale(program: Command): void {
   withChangeOptions(program.command('scale <service=count...>'))
     .summary('Set the number of replicas of services')
     .description('Set the number of replicas of services, and wait until they are ready')
+    .option('-y, --yes', 'Do not prompt before splitting the data of a volume between nodes')
     .action(scale);
 }
 
-async function scale(words: readonly string[], flags: ChangeFlags): Promise<void> {
+async function scale(words: readonly string[], flags: ChangeFlags & { readonly yes?: true }): Promise<void> {
   const timeoutSeconds = parseSeconds('--timeout', flags.timeout);
   const counts = new Map(words.map(parseCount));
   const daemon = await resolveDaemon(flags);
@@ -27,6 +30,9 @@ async function scale(words: readonly string[], flags: ChangeFlags): Promise<void
   );
   const unscalable = targets.find(({ Mode }) => Mode !== 'replicated');
   if (unscalable !== undefined) throw cliError('scale-mode-invalid', { name: unscalable.Name, mode: unscalable.Mode });
+  const risks = targets.flatMap((target) => describeSplitRisk(target, target.count) ?? []);
+  for (const risk of risks) printNote(`Warning: ${risk}`);
+  if (risks.length > 0 && !flags.yes) await confirm('Scale anyway?');
 
   const changes: Change[] = [];
   for (const { ID, Name, count } of targets) {

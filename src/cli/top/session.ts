@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, plural } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import type { FeedObject, ServiceSummary } from '../../contract/index.ts';
+import { describeSplitRisk, type FeedObject, type ServiceSummary } from '../../contract/index.ts';
 import type { Service } from '../../model/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
@@ -238,8 +238,11 @@ export class TopSession {
     this.#draw();
   }
 
-  async #scale({ ID, Name }: ServiceSummary, count: string): Promise<string> {
+  async #scale(service: ServiceSummary, count: string): Promise<string> {
+    const { ID, Name } = service;
     if (!/^\d{1,9}$/.test(count)) throw cliError('replica-count-invalid', { count });
+    if (describeSplitRisk(service, Number(count)) !== undefined)
+      return `Not scaled, because that can split its data. To confirm, run: ruche scale ${Name}=${count}`;
     const { Spec, Version } = await fetchApi<Service>(this.#daemon, `/services/${ID}`);
     const body = { ...Spec, Mode: { Replicated: { Replicas: Number(count) } } };
     await fetchApi(this.#daemon, `/services/${ID}/update?version=${Version.Index}`, { body });

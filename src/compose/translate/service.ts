@@ -8,6 +8,7 @@ import {
   requestsBudget,
   type ServiceSpec,
   type TaskSpec,
+  unsharedData,
 } from '../../model/index.ts';
 import { baseName } from '../files.ts';
 import type { ComposeBuild, ComposeService } from '../load/schema.ts';
@@ -157,10 +158,7 @@ function affinityLabel(
   const written = dataMounts(required);
   if (written.length === 0 && !recordedMounts(required).some(({ Type }) => Type === 'volume')) return {};
   const maxReplicas = Number(own(deploy?.labels, 'ruche.autoscale.max') ?? deploy?.replicas ?? scale ?? 1);
-  const hasOwnCopies =
-    Number(spec.TaskTemplate?.Placement?.MaxReplicas) === 1 ||
-    written.every(({ Source = '' }) => Source.includes('.Task.Slot'));
-  if (maxReplicas > 1 && !hasOwnCopies)
+  if (maxReplicas > 1 && unsharedData(required).length > 0)
     place.warn('Replicas on different nodes do not see the same data in a local volume.');
   if (own(deploy?.labels, AFFINITY_LABEL) !== undefined) return {};
   place.note(`A task stays on the node that has its volumes (${AFFINITY_LABEL}=require).`);

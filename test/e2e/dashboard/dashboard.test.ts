@@ -94,6 +94,26 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await see('4 / 4');
   });
 
+  test('asks before scaling can split the data of a volume', async () => {
+    const ContainerSpec = { Image: 'busybox', Mounts: [{ Type: 'volume', Source: 'uploads', Target: '/uploads' }] };
+    await api('/services/create', {
+      Name: 'files',
+      Mode: { Replicated: { Replicas: 0 } },
+      TaskTemplate: { ContainerSpec },
+    });
+    await visit('/services/files');
+    await button('Scale files').click();
+    await page.getByLabel('Replicas').fill('2');
+    await see('Each node has its own copy of uploads');
+    expect(await button('Scale').isDisabled()).toBe(true);
+    await page.screenshot({ path: '/tmp/replace-scale.png' }); // TEMP
+    await page.getByLabel('Split the data').check();
+    expect(await button('Scale').isDisabled()).toBe(false);
+    await button('Cancel').click();
+    await visit('/services');
+    await fetchApi(swarm.socketOf('node1'), '/services/files', { method: 'DELETE' });
+  });
+
   test.each([
     ['node2', 'the embedded engine'],
     ['node4', 'a Docker Engine'],
