@@ -1,15 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { fetchApi } from '../../client/index.ts';
+import { serveJson } from '../../../test/support/json-server.ts';
 import type { RecoveryPlan, RecoveryProgress } from '../../contract/index.ts';
 import { type NewMachine, NodeReplacement } from './node.ts';
-
-const clock = vi.hoisted(() => ({ nowMs: 0 }));
-vi.mock('node:timers/promises', () => ({
-  setTimeout: async (ms: number) => {
-    clock.nowMs += ms;
-  },
-}));
-vi.mock('../../client/index.ts', async (original) => ({ ...(await original<object>()), fetchApi: vi.fn() }));
 
 const ADD_COMMAND = 'ruche node add --role manager --label zone=a';
 const db = {
@@ -37,21 +29,30 @@ async function replace(plan: Partial<RecoveryPlan>, progress: Partial<RecoveryPr
     },
     '/ruche/v1/status': { Health: 'healthy' },
   };
-  vi.mocked(fetchApi).mockImplementation(
-    async (_daemon, target) => responses[typeof target === 'string' ? target : target.path],
-  );
-  clock.nowMs = 0;
-  vi.spyOn(performance, 'now').mockImplementation(() => clock.nowMs);
+  // Each request for the progress takes longer than any timeout.
+  let polls = 0;
+  vi.spyOn(performance, 'now').mockImplementation(() => polls * 3_600_000);
+  const socket = await serveJson(({ url = '' }) => {
+    if (url === '/ruche/v1/recovery') polls++;
+    return responses[url];
+  });
+  const report = vi.fn();
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
-  const replacement = new NodeReplacement('socket', 'old', { yes: true }, () => undefined);
+  const replacement = new NodeReplacement(socket, 'old', { yes: true }, report);
   const error = await replacement.run(machine).catch(String);
-  return { error, output: write.mock.calls.map(([text]) => text).join(''), advice: replacement.advice.join('\n') };
+  return {
+    error,
+    report,
+    output: write.mock.calls.map(([text]) => text).join(''),
+    advice: replacement.advice.join('\n'),
+  };
 }
 
 test('succeeds without a wait if only a redundant replica needs a machine, and says how to add one', async () => {
-  const { error, output } = await replace({}, { Services: [{ ...db, Unplaced: 1 }] });
-  expect([error, clock.nowMs]).toEqual([undefined, 0]);
+  const { error, output, report } = await replace({}, { Services: [{ ...db, Unplaced: 1 }] });
+  expect(error).toBeUndefined();
+  expect(report.mock.calls).toEqual([['old', 'removed']]);
   expect(output).toContain('db needs another node for 1 replica');
   expect(output).toContain(`${ADD_COMMAND} USER@HOST`);
 });

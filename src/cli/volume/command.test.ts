@@ -1,27 +1,16 @@
-import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Command } from 'commander';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { serveJson } from '../../../test/support/json-server.ts';
 import { registerVolume } from './command.ts';
 
 /** Runs `ruche volume` against a daemon that sends `body` for every request. Returns the requests and the output. */
 async function runVolume(body: object, ...words: readonly string[]) {
   const requests: string[] = [];
-  const server = createServer(({ method, url }, response) => {
+  const socket = await serveJson(({ method, url }) => {
     requests.push(`${method} ${url}`);
-    response.setHeader('content-type', 'application/json').end(JSON.stringify(body));
+    return body;
   });
-  const directory = await mkdtemp(join(tmpdir(), 'ruche-volume-'));
-  const socket = join(directory, 'api.sock');
-  await once(server.listen(socket), 'listening');
-  onTestFinished(async () => {
-    vi.restoreAllMocks();
-    server.close().closeAllConnections();
-    await rm(directory, { recursive: true });
-  });
+  onTestFinished(() => void vi.restoreAllMocks());
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const program = new Command();
   registerVolume(program);

@@ -6,7 +6,7 @@
  * - `cluster-plan.ts` and `restored-state.ts` turn a backup of the state into the first state of a cluster on new machines.
  */
 export { type ClusterRestorePlan, chooseState, planClusterRestore } from './cluster-plan.ts';
-export { type DataPlan, planRecoveries } from './data-plan.ts';
+export { type DataPlan, dependentServices, planRecoveries } from './data-plan.ts';
 export { recoveryLoop } from './loop.ts';
 export { affectedServices, nodeRecovery, planNodeRecovery } from './node-plan.ts';
 export { type MissingVolume, missingVolumes, unreadyServices } from './progress.ts';

@@ -9,7 +9,7 @@ import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index
 import { nodeRemoval } from '../members/index.ts';
 import { isOnlyGlobalCopy } from './cluster-plan.ts';
 import { type DataPlan, dependentServices, type PlannedRecovery, planRecoveries } from './data-plan.ts';
-import { lacksNode } from './progress.ts';
+import { unplacedReplicas } from './progress.ts';
 import { recoveryCreation } from './writes.ts';
 
 /** Older failed starts do not show that a service is failing now. */
@@ -65,7 +65,7 @@ export function affectedServices(view: View, node: Node, now: Instant): Affected
   const hosted = [...view.tasksOfNode(node.ID)].flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
   const statesOf = (service: Service) =>
     replicasOf(view, service, { since: now - RECENT_FAILURES_MS, now, version: 'any' }).replicas;
-  const needsNode = (service: Service) => statesOf(service).some((replica) => lacksNode(view, replica));
+  const needsNode = (service: Service) => unplacedReplicas(view, service, now).length > 0;
   const displaced = [...new Set([...users, ...hosted])].filter(needsNode);
 
   const isFailing = (service: Service) => {

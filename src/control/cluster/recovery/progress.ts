@@ -10,6 +10,7 @@ import {
   type Node,
   nameOf,
   type Recovery,
+  type Service,
   type Task,
   type VolumeOperation,
   type VolumeRecord,
@@ -207,7 +208,7 @@ export function unreadyServices(view: View, now: Instant): UnreadyService[] {
     const counts = {
       Unstable,
       Down: Math.max(0, Unstable - unready.filter(isUp).length),
-      Unplaced: unready.filter((replica) => lacksNode(view, replica)).length,
+      Unplaced: unplacedReplicas(view, service, now).filter((replica) => !isHeld(replica)).length,
       Desired: desired,
     };
     const tasks = unready.flatMap(({ task }) => task ?? []);
@@ -225,14 +226,17 @@ export function unreadyServices(view: View, now: Instant): UnreadyService[] {
 }
 
 /**
- * Reports whether a replica has no working node, and none could take it. The error of its task cannot tell, because it is outdated
- * right after a node has joined.
+ * Returns the replicas of a service that have no working node, unless a node could take one. The errors of their tasks cannot tell,
+ * because they are outdated right after a node has joined.
  */
-export function lacksNode(view: View, replica: ReplicaState): boolean {
-  if (replica.state !== 'waiting' || replica.task === undefined) return false;
-  const { reason, task } = replica;
-  if (reason !== 'unassigned' && reason !== 'node-down') return false;
+export function unplacedReplicas(view: View, service: Service, now: Instant): ReplicaState[] {
+  const { replicas } = replicasOf(view, service, { since: now, now, version: 'any' });
+  const waiting = replicas.filter(
+    (replica) => replica.state === 'waiting' && (replica.reason === 'unassigned' || replica.reason === 'node-down'),
+  );
+  const task = waiting[0]?.task;
+  if (task === undefined) return [];
   // The tasks that are stopping, or that are on a lost node, are about to release their places.
   const remains = (other: Task) => isLive(other) && view.get('node', other.NodeID ?? '')?.Status.State === 'ready';
-  return ![...view.list('node')].some((node) => fitsOnNode(view, node, task, remains));
+  return [...view.list('node')].some((node) => fitsOnNode(view, node, task, remains)) ? [] : waiting;
 }
