@@ -248,8 +248,8 @@ interface RestoreFlags extends InstallFlags, ClusterRestoreFlags {
 function checkRestoreOptions(command: Command): void {
   const isOffline = command.opts<RestoreFlags>().offline === true;
   const offlineOnly = ['--offline', ...offlineRestoreOptions().map(({ long }) => long)];
-  const given = command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
-  const misplaced = given.find(({ long }) => long !== '--force' && offlineOnly.includes(long) !== isOffline);
+  const passed = command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
+  const misplaced = passed.find(({ long }) => long !== '--force' && offlineOnly.includes(long) !== isOffline);
   if (misplaced !== undefined)
     throw usageError(`${misplaced.long} ${isOffline ? 'does not work with' : 'needs'} --offline`);
 }

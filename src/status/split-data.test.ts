@@ -12,7 +12,7 @@ test('reports a split from the scaling that causes it, and then the copy that is
   world.deploy([
     service('web', 'web:1', { Labels: { 'ruche.volume.affinity': 'require' }, container: mounting('uploads') }),
   ]);
-  const asksFor = (count: number) =>
+  const promptsFor = (count: number) =>
     describeSplitRisk(summarizeService(world.view, world.named('web')), count) !== undefined;
   const scale = (Replicas: number) => {
     world.updateService(world.named('web').ID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } }));
@@ -20,9 +20,9 @@ test('reports a split from the scaling that causes it, and then the copy that is
     return splitDataWarnings(world.view, undefined);
   };
   expect(scale(0)).toEqual([]);
-  expect([0, 1, 2].filter(asksFor)).toEqual([2]);
+  expect([0, 1, 2].filter(promptsFor)).toEqual([2]);
   expect(scale(2)).toEqual([{ Key: expect.any(String), Stack: 'shop', Message: expect.stringContaining('is split') }]);
-  expect([1, 2, 3].filter(asksFor)).toEqual([3]);
+  expect([1, 2, 3].filter(promptsFor)).toEqual([3]);
   expect(splitDataWarnings(world.view, new Permissions([{ Role: 'viewer', Stack: 'blog' }]))).toEqual([]);
   expect(scale(1)).toEqual([{ Stack: 'shop', Message: expect.stringContaining('former replicas') }]);
 });

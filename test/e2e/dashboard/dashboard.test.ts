@@ -106,7 +106,6 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await page.getByLabel('Replicas').fill('2');
     await see('Each node has its own copy of uploads');
     expect(await button('Scale').isDisabled()).toBe(true);
-    await page.screenshot({ path: '/tmp/replace-scale.png' }); // TEMP
     await page.getByLabel('Split the data').check();
     expect(await button('Scale').isDisabled()).toBe(false);
     await button('Cancel').click();

@@ -76,7 +76,6 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
 
   test('ends with a healthy cluster after one command', async () => {
     const output = await shell(replaceWith(4));
-    console.log(output); // TEMP
     expect(output).toContain("other services' data will be newer");
     expect(output).toContain('Saved the cluster state');
     expect(JSON.parse(await shell('ruche status --json'))).toMatchObject({

@@ -60,7 +60,7 @@ async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
   );
   await commit(ports.swarm, exchange.signal, 'the node', (view, now) => {
     const node = findSubject(view, 'node', exchange);
-    // Docker's own reasons for a refusal come first.
+    // Docker's own errors take precedence.
     const removal = nodeRemoval(view, node, isForced, now);
     if (!isForced) rejectAbandonedData(view, node);
     return removal;

@@ -5,6 +5,7 @@ import { type AccessApi, inStack, stackService, startAccessApi } from '../../../
 import { activeOperations, findOperation, listOperations } from '../../../control/index.ts';
 import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
 import { backupWarnings } from '../../../status/backups.ts';
+import type { Transaction, View } from '../../../store/index.ts';
 import { invalid } from '../../http/errors.ts';
 import type { VolumesPort } from '../../volumes-port.ts';
 
@@ -38,7 +39,7 @@ const volumes: VolumesPort = {
   ],
   openRepository: async () => true,
   listSnapshots: async () => snapshots,
-  listsProjectFiles: () => expect.unreachable(),
+  listsProjectFiles: async (_access, { ID }) => ID !== 'of-0.4',
   async *readSnapshot(_access, { ID }) {
     yield Buffer.from(`content of ${ID}`);
   },
@@ -277,5 +278,52 @@ describe('a move', () => {
     expect([(await cancel(stranger)).status, (await cancel(viewer)).status]).toEqual([404, 403]);
     expect((await cancel(operator)).body.Phase).toBe('failed');
     expect(JSON.stringify(await api.root('GET', '/ruche/v1/audit'))).toContain('shop_db.1 to other');
+  });
+});
+
+describe('a dead node with required data', () => {
+  const recover = (body: object) => api.root('POST', '/ruche/v1/nodes/dead/recovery', body);
+
+  beforeAll(async () => {
+    const Labels = { ...inStack('shop'), 'ruche.volume.affinity': 'require' };
+    const directory = { Kind: 'data', Volume: 'shop_files', Path: './site', Image: `sha256:${'a'.repeat(64)}` };
+    const container = {
+      Mounts: [mount('shop_files')],
+      Labels: { 'ruche.project.directories': JSON.stringify([directory]) },
+    };
+    const spec = { ...stackService('shop_site', container), Labels, Mode: { Replicated: { Replicas: 0 } } };
+    const { ID: ServiceID } = await api.root('POST', '/services/create', spec);
+    await addWorker('dead');
+    const failure = (latest: View): Transaction => {
+      const node = latest.get('node', 'dead') ?? expect.unreachable();
+      const down = {
+        ...node,
+        Status: { State: 'down' },
+        Spec: { Role: 'worker' },
+        Internal: { ...node.Internal, Role: 'worker' },
+      } as const;
+      const [model = expect.unreachable()] = latest.find('volumeRecord', 'volume', 'shop_data');
+      const record = { ...model, ID: 'files', Name: 'shop_files', NodeID: node.ID, Claims: [{ ServiceID, Slot: 1 }] };
+      const changes = [
+        { kind: 'put', table: 'node', object: down },
+        { kind: 'put', table: 'volumeRecord', object: { ...record, IsRequired: true } },
+      ] as const;
+      return { preconditions: [], changes };
+    };
+    await api.swarm.manager()?.update(failure, new AbortController().signal);
+  });
+
+  test('is not removed without force', async () => {
+    const { status, raw } = await api.send(await api.user('cleo', { Role: 'admin' }), 'DELETE', '/nodes/dead');
+    expect([status, raw]).toEqual([409, expect.stringContaining('ruche node replace dead')]);
+  });
+
+  test.each([
+    ['of-0.5', []],
+    ['of-0.4', [expect.stringContaining("the project's files in ./site return to their state of")]],
+  ])('has a plan that warns only if the snapshot %s brings back old files', async (ID, Warnings) => {
+    const [own = expect.unreachable()] = snapshots;
+    snapshots.push({ ...own, ID, Time: '2030-01-01T00:00:00Z', NodeID: 'dead', Volume: 'shop_files' });
+    expect(await recover({ DryRun: true })).toMatchObject({ Items: [{ Snapshot: { ID } }], Warnings });
   });
 });
