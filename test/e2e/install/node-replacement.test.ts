@@ -51,7 +51,8 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
     await mkdir(path('shop/uploads'));
     await writeFile(path('shop/compose.yaml'), PROJECT);
     await writeFile(path('password'), 'sesame');
-    await shell(`ruche cluster create root@${address(1)} root@${address(2)} root@${address(3)}`);
+    // Without WireGuard in the kernel, encrypting the copies of the database's image would take most of the time.
+    await shell(`ruche cluster create --no-encryption root@${address(1)} root@${address(2)} root@${address(3)}`);
     await importDebian(machines.socket(1));
     await importBusybox({ socket: machines.socket(1) });
     await shell(`ruche recipe add postgres
@@ -61,12 +62,15 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
       ruche backup repository set ${path('repository')} --password-file ${path('password')}
       ruche backup now
       ruche exec -n db psql -c 'CREATE TABLE orders AS SELECT generate_series(1, 1000) id'`);
+  }, 2 * TIMEOUT_MS);
+  afterAll(() => machines?.stop());
+
+  test('the status names the command', async () => {
     // The workstation has logged in to this manager.
     await machines.destroy('server1');
     const status = () => shell('ruche status || true');
     await expect.poll(status, { timeout: 180_000, interval: 3_000 }).toContain('ruche node replace server1');
-  }, 2 * TIMEOUT_MS);
-  afterAll(() => machines?.stop());
+  });
 
   test('changes nothing for a plan, or for a machine that is not new', async () => {
     expect(await shell('ruche node replace server1 --dry-run')).toContain('replicas of shop_db need a new machine');
