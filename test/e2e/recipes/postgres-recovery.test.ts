@@ -28,7 +28,7 @@ describe('the PostgreSQL recipe', requiresRestic, () => {
   let directory: string;
   let swarm: LabSwarm;
   let database: Database;
-  const { ruche, rucheWithInput, snapshots } = commandsOn(() => swarm.socketOf('node1'));
+  const { ruche, rucheWithInput, docker, snapshots } = commandsOn(() => swarm.socketOf('node1'));
   const deploy = () => ruche(`deploy --yes --pull never --builder cluster -f ${directory}/compose.yaml`);
   const repository = () => `${directory}/repository --password-file ${directory}/password`;
 
@@ -43,6 +43,17 @@ describe('the PostgreSQL recipe', requiresRestic, () => {
     await database.waitForCopies();
     for (const host of swarm.hosts)
       await expect.poll(() => database.query(host, 'SELECT count(*) FROM orders')).toBe(String(count));
+  }
+
+  async function lose(...hosts: string[]): Promise<void> {
+    await labOk(['wipe', '--yes', '--lab', swarm.lab.name, ...hosts]);
+    for (const host of hosts)
+      await expect.poll(() => docker(`node inspect ${host} --format {{.Status.State}}`)).toBe('down');
+  }
+
+  async function replace(...hosts: string[]): Promise<void> {
+    await swarm.start(...hosts);
+    for (const host of hosts) await swarm.join(host);
   }
 
   beforeAll(async () => {
@@ -116,6 +127,16 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     expect((await ruche('volume ls')).match(/shop_db-member-before-/g)).toHaveLength(3);
   });
 
+  test('rebuilds the member of a dead node on a new one', async () => {
+    await addOrder();
+    await lose('node2');
+    await database.waitForCopies(['node1', 'node3']);
+    await addOrder();
+    await ruche('node rm node2');
+    await replace('node2');
+    await expectOrders(1003);
+  });
+
   test('lets two empty members wait for the one with the data, until that takes over', async () => {
     const names = await Array.fromAsync(swarm.hosts, (host) => database.exec(host, 'hostname'));
     // The first member is among the empty ones, because only that one can found a cluster.
@@ -141,7 +162,7 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     }
 
     await ruche('exec -n shop_db.3 member take-over --accept-data-loss');
-    await expectOrders(1001);
+    await expectOrders(1003);
   });
 
   test('repairs a member with damaged data', async () => {
@@ -151,7 +172,7 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     await database.on(host).docker(`pause ${id}`);
     await succeed('sh', ['-ec', 'shred -n 1 "$0"/etcd-*/member/snap/db; rm "$0"/postgres/global/pg_control', path]);
     await database.on(host).docker(`rm --force ${id}`);
-    await expectOrders(1001);
+    await expectOrders(1003);
   });
 
   test('comes back on new machines from the repository', async () => {
@@ -164,6 +185,6 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     database = new Database(swarm);
     expect(await ruche(`cluster restore ${repository()} --lab ${name} --yes`)).toContain('all services are running');
     await addOrder();
-    await expectOrders(1003);
+    await expectOrders(1005);
   });
 });
