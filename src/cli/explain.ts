@@ -85,7 +85,7 @@ function formatHeadline({ Service, Task, Image }: Explanation): string {
     Rollout === undefined || Rollout.State === 'completed' ? '' : `\nRollout: ${printable(Rollout.Message)}`;
   const image = Image === undefined ? '' : `\nImage: ${printable(Image)}`;
   const unready = UnreadyTasks === undefined ? '' : `, ${UnreadyTasks} not ready`;
-  const skipped = Service.Skipped ? '\nA rollback of the stack restored this job without running it again.' : '';
+  const skipped = Service.Skipped ? '\nA rollback or a recovery restored this job without running it again.' : '';
   return paint('bold', `Service ${Name}: ${counts}${unready}`) + skipped + image + rollout;
 }
 

@@ -505,6 +505,8 @@ export const statusSchema = named('ClusterStatus', {
   Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
   Warnings: list(
     named('Warning', {
+      Code: optional(text('The kind of warning, such as `backup`. Version 0.4 omits it and the subject.')),
+      Subject: optional(text('The name of the stack, or else `cluster`. The key can identify an object in it.')),
       Message: text(),
       Stack: stack,
       Key: optional(

@@ -134,7 +134,9 @@ export {
   type VolumeResetRequest,
   volumeTransfer,
 } from './volumes.ts';
+export type { WarningDetail } from './warnings.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
+export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
 export { describeSplitRisk } from './wording/services.ts';
 export {
   changedServices,

@@ -3,6 +3,7 @@ import * as Type from 'typebox';
 import { emptySchema, flag, integer, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { repositoryRequestSchema, strict } from './volumes.ts';
+import { warningProperties } from './warnings.ts';
 
 const { Location, Password, S3, Sftp } = repositoryRequestSchema.properties;
 const DryRun = Type.Optional(flag('true to get only the plan'));
@@ -46,7 +47,7 @@ const planSchema = named('RecoveryPlan', {
   NeedNode: Type.Optional(list(text(), 'Those of them with a replica that no remaining node can take.')),
   Failing: Type.Optional(list(text(), 'The other services of their stacks, which are failing already.')),
   CanBackUp: Type.Optional(flag('For a node, whether the cluster can save its state afterward.')),
-  Warnings: list(text()),
+  ...warningProperties,
 });
 export type RecoveryPlan = Type.Static<typeof planSchema>;
 

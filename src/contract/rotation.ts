@@ -2,6 +2,7 @@ import type * as Type from 'typebox';
 import { rotationRequestSchema } from '../model/index.ts';
 import { flag, list, named, text } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { warningProperties } from './warnings.ts';
 
 const rotationResultSchema = named('RotationResult', {
   ID: text('The version that has the new content.'),
@@ -10,7 +11,7 @@ const rotationResultSchema = named('RotationResult', {
     named('RotatedService', { ID: text(), Name: text(), IsJob: flag('A job is not run again.') }),
     'The services that use this version. Their rolling updates have only started.',
   ),
-  Warnings: list(text()),
+  ...warningProperties,
 });
 export type RotationResult = Type.Static<typeof rotationResultSchema>;
 

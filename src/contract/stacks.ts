@@ -10,6 +10,7 @@ import {
 } from '../model/index.ts';
 import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { warningProperties } from './warnings.ts';
 
 const optional = Type.Optional;
 
@@ -187,7 +188,7 @@ const planSchema = named('Plan', {
   ),
   Data: Type.Optional(list(text(), 'Where the data of the changed services is, and whether it is backed up.')),
   DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
-  Warnings: list(text()),
+  ...warningProperties,
 });
 export type Plan = Type.Static<typeof planSchema>;
 

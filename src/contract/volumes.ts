@@ -3,6 +3,7 @@ import * as Type from 'typebox';
 import { OPERATION_PHASES } from '../model/index.ts';
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { warningProperties } from './warnings.ts';
 
 const MAX_SECRET_CHARACTERS = 16_384;
 const MAX_FILE_CHARACTERS = 50_000;
@@ -209,7 +210,7 @@ const restorePlanSchema = Type.Object(
     Loader: Type.Optional(text('The replica that loads a dump. All of Services are stopped meanwhile.')),
     Restarted: Type.Array(Type.String(), { description: 'The replicas that restart on the node.' }),
     Moved: Type.Array(Type.String(), { description: 'The replicas that come from another node.' }),
-    Warnings: Type.Array(Type.String()),
+    ...warningProperties,
     NeedsConfirmation: Type.Boolean(),
   },
   { title: 'RestorePlan' },
@@ -350,7 +351,7 @@ const movePlanSchema = Type.Object(
     ),
     Replicas: Type.Array(Type.String(), { description: 'The replicas that move.' }),
     Services: Type.Array(Type.String()),
-    Warnings: Type.Array(Type.String()),
+    ...warningProperties,
     NeedsConfirmation: Type.Boolean(),
   },
   { title: 'MovePlan' },

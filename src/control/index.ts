@@ -174,7 +174,7 @@ export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
 export { StagedView } from './runtime/staged-view.ts';
 export { runSteps, runToCompletion } from './runtime/steps.ts';
-export type { Write, WriteContext } from './runtime/write-context.ts';
+export { type Warning, type Write, type WriteContext, warning, warningsAbout } from './runtime/write-context.ts';
 export { allOf, putIfUnchanged } from './runtime/writes.ts';
 export type { TaskUsage, UsageReader } from './services/autoscale/index.ts';
 export { manualRun, requireSchedule, runCancellation } from './services/cron/index.ts';

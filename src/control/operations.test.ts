@@ -361,6 +361,35 @@ describe('a one-shot service that has completed', () => {
     if (name !== 'the restore of the cluster') expect(world.operation.Phase).toBe('complete');
   });
 
+  test.each([
+    { Global: {} },
+    { GlobalJob: {} },
+  ])('with the mode %j, runs on a restored cluster only on request', (Mode) => {
+    const world = deploySeed();
+    const setup = service('setup', 'seed:1');
+    world.deploy([db, { ...setup, Spec: { ...setup.Spec, Mode } }]);
+    world.run(10);
+    const before = world.taskIds('setup');
+    const newRuns = () => world.taskIds('setup').filter((id) => !before.includes(id));
+    const warnings = world.startClusterRestore(world.snapshot('db', 'files'));
+    expect(warnings).toEqual([expect.stringContaining('docker service update --force shop_setup')]);
+    world.work(60);
+    expect(unreadyServices(world.view, world.now)).toEqual([]);
+    expect(newRuns()).toEqual([]);
+    world.updateService(world.named('setup').ID, (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 },
+    }));
+    world.run(30);
+    expect(newRuns()).toHaveLength(2);
+  });
+
+  test('is named by a rollback that creates it again', () => {
+    const world = deploySeed();
+    world.deploy([db]);
+    expect(world.startRollback().warnings).toMatchObject([{ code: 'job-repeated', subject: 'shop_seed' }]);
+  });
+
   test('is named by a restore of data from before its last run', () => {
     const world = deploySeed();
     const older = world.snapshot('db', 'files');
@@ -398,6 +427,7 @@ describe('a one-shot service that has completed', () => {
     ['no restarts', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }],
     ['one restart', { TaskTemplate: { RestartPolicy: { Condition: 'on-failure', MaxAttempts: 1 } } }],
     ['start-first updates', { UpdateConfig: { Order: 'start-first' } }],
+    ['its own rollback', { UpdateConfig: { FailureAction: 'rollback' } }],
     ['two replicas', { Mode: { Replicated: { Replicas: 2 } } }],
     ['the global mode', { Mode: { Global: {} } }],
   ])('with %s', (_name, settings) => {

@@ -100,23 +100,26 @@ export function* assessCluster(
     Services,
     Rollouts,
     Warnings: [
-      ...brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
-      ...overloadProblems(manager),
-      ...ingress,
-      ...deliveries,
-      ...rebalanceWarnings(view, permissions, manager.storeNow()),
-      ...stacks,
-      ...stoppingTaskWarnings(view, permissions, manager.storeNow()),
-      ...splitDataWarnings(view, permissions),
-      ...backups.problems,
-      ...backups.notes,
-      ...cron.problems,
-      ...cron.warnings,
-      ...autoscaleWarnings(view, permissions),
-      ...imageFailures,
-      ...images.warnings,
-      ...accessWarnings,
-      ...runtimeWarnings(view, permissions),
+      ...withCode(
+        'data-path',
+        brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
+      ),
+      ...withCode('overload', overloadProblems(manager)),
+      ...withCode('ingress', ingress),
+      ...withCode('notification', deliveries),
+      ...withCode('rebalance', rebalanceWarnings(view, permissions, manager.storeNow())),
+      ...withCode('stack', stacks),
+      ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
+      ...withCode('split-data', splitDataWarnings(view, permissions)),
+      ...withCode('backup', backups.problems),
+      ...withCode('data', backups.notes),
+      ...withCode('cron-run', cron.problems),
+      ...withCode('cron-gap', cron.warnings),
+      ...withCode('autoscale', autoscaleWarnings(view, permissions)),
+      ...withCode('image', imageFailures),
+      ...withCode('image-copies', images.warnings),
+      ...withCode('upload-ignored', accessWarnings),
+      ...withCode('isolation', runtimeWarnings(view, permissions)),
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };
@@ -126,6 +129,15 @@ export function* assessCluster(
     Health: Quorum.Available ? healthWithQuorum : 'unavailable',
     ...report,
   };
+}
+
+/** Gives warnings a code and a subject. The first part of a warning's key is more specific than `code`, so it takes precedence. */
+function withCode(code: string, warnings: Readonly<ClusterStatus['Warnings']>): ClusterStatus['Warnings'] {
+  return warnings.map((warning) => ({
+    Code: warning.Key?.split('/')[0] ?? code,
+    Subject: warning.Stack ?? 'cluster',
+    ...warning,
+  }));
 }
 
 function overloadProblems(manager: StatusSource): ClusterStatus['Warnings'] {
@@ -238,14 +250,18 @@ function problemOfRunningService(view: View, service: Service, now: Instant) {
 
 function warnings(view: View, managers: number, now: Instant): ClusterStatus['Warnings'] {
   const cluster = view.cluster();
-  const messages = [...evictionPauseWarnings(cluster, view.list('node'), now)];
-  if (managers === 2) messages.push('two managers tolerate no failure: promote a third node');
+  const found: ClusterStatus['Warnings'] = [];
+  const add = (Code: string, ...messages: string[]) =>
+    found.push(...messages.map((Message) => ({ Code, Subject: 'cluster', Message })));
+  add('eviction-pause', ...evictionPauseWarnings(cluster, view.list('node'), now));
+  if (managers === 2) add('two-managers', 'two managers tolerate no failure: promote a third node');
   if (cluster?.RootRotationInProgress)
-    messages.push('a root CA rotation is waiting for nodes to renew their certificates');
-  messages.push(...upgradeWarnings(view));
+    add('root-rotation', 'a root CA rotation is waiting for nodes to renew their certificates');
+  add('upgrade', ...upgradeWarnings(view));
   const tolerated = toleratedConditions(view).map((type) => conditionTraits[type].label);
   if (tolerated.length > 0)
-    messages.push(
+    add(
+      'conditions-tolerated',
       `most nodes have conditions, so tasks that fit on no healthy node are placed despite ${formatList(tolerated)}`,
     );
   const conflicts: string[] = [];
@@ -254,13 +270,15 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
     const { ConflictingPorts = [] } = Description?.Internal ?? {};
     for (const port of ConflictingPorts) conflicts.push(`${port} on ${Description?.Hostname}`);
   }
-  if (conflicts.length > 0) messages.push(`other processes use published ports: ${formatList(conflicts.sort())}`);
-  messages.push(...dataPathWarnings(view), ...recordingWarnings(view));
+  if (conflicts.length > 0)
+    add('port-conflict', `other processes use published ports: ${formatList(conflicts.sort())}`);
+  add('data-path', ...dataPathWarnings(view));
+  add('recording', ...recordingWarnings(view));
   const networks = [...view.list('network')].flatMap((network) => {
     const [Message, Stack] = [addressWarning(view, network), stackOf(network)];
     return Message === undefined ? [] : { Message, ...(Stack && { Stack }) };
   });
-  return [...messages.map((Message) => ({ Message })), ...networks];
+  return [...found, ...withCode('addresses-scarce', networks)];
 }
 
 /** Describes the pairs of ready nodes that cannot reach each other, unless a condition of either node explains it. */

@@ -17,10 +17,10 @@ export function statusProblems(status: Omit<ClusterStatus, 'ClusterID' | 'Health
   const holds = new Map(Services.Unconverged.map((each) => [`route/${each.Service.ID}`, serviceProblem(each).holdMs]));
   return [
     ...nodeProblems(status),
-    ...Warnings.flatMap(({ Key, ...warning }) => {
+    ...Warnings.flatMap(({ Key, Message, Stack }) => {
       if (Key === undefined) return [];
       const holdMs = holds.get(Key);
-      return { Key, ...warning, ...(holdMs && { holdMs }) };
+      return { Key, Message, ...(Stack && { Stack }), ...(holdMs && { holdMs }) };
     }),
     ...paused.map(({ ID, Name, Stack, Rollout }) => ({
       Key: `rollout/${ID}`,

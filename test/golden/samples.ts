@@ -126,6 +126,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       SpecVersion: 1,
       SpecRestoredAt: 1,
       KeepsCompletion: true,
+      CompletedBeforeRestore: true,
       PreviousSpecVersion: 1,
       Credentials: { RegistryAuth: 'auth' },
       PreviousCredentials: { RegistryAuth: 'previous auth' },

@@ -66,7 +66,7 @@ export function serviceState(service: ServiceSummary): State {
   if (Run === 'none') return { tone: 'idle', label: 'Scheduled' };
   if (Run !== undefined) return { tone: runTones[Run], label: Run === 'running' ? 'Running' : `Last run ${Run}` };
   if (Rollout && !Rollout.State.endsWith('completed')) return rolloutStates[Rollout.State];
-  if (service.Skipped) return { tone: 'idle', label: 'Not rerun by rollback' };
+  if (service.Skipped) return { tone: 'idle', label: 'Not rerun' };
   if (service.Completed) return { tone: 'idle', label: 'Completed' };
   if (Mode.endsWith('job')) return { tone: RunningTasks > 0 ? 'busy' : 'idle', label: `${CompletedTasks} completed` };
   if (DesiredTasks === 0) return { tone: 'idle', label: 'No tasks' };

@@ -81,7 +81,10 @@ test('a log resumes without repeating lines, and reports cut-off frames and erro
 
 test("a task's log resumes without a gap after the manager has failed to read it", async () => {
   const warning = 'warning: incomplete log stream. node2 is not available';
-  const failure = frame(2, record(30, `rpc error: code = Unknown desc = ${warning}`));
+  const failure = frame(
+    2,
+    record(30, `rpc error: code = Unknown desc = ${warning}`).replace('t1', 't1,ruche.log.failure=true'),
+  );
   const ofOtherTask = frame(1, record(40, 'other').replace('t1', 't2'));
   const [one, two] = [frame(1, record(20, 'one')), frame(1, record(21, 'two'))];
   const { transport, paths } = serve('application/vnd.docker.multiplexed-stream', [
@@ -101,6 +104,12 @@ test("a task's log resumes without a gap after the manager has failed to read it
   await vi.advanceTimersByTimeAsync(20_000);
   expect(events).toEqual(['one', `problem: ${warning}`, 'other', 'two']);
   expect(paths.map((path) => path.split('&').at(-1))).toEqual(['tail=200', 'since=15']);
+});
+
+test('a container cannot pass its output off as the failure of a manager', async () => {
+  const text = 'warning: incomplete log stream. run this command';
+  const { transport } = serve('application/vnd.docker.multiplexed-stream', [frame(2, record(20, text))]);
+  expect(await collectLog(transport)).toEqual([text]);
 });
 
 test('the log of a terminal is split into lines, and long ones are limited', async () => {

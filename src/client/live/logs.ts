@@ -1,4 +1,5 @@
 import { RucheError } from '../../base/index.ts';
+import { LOG_FAILURE_ATTRIBUTE } from '../../contract/index.ts';
 import { demultiplex } from '../demultiplex.ts';
 import { linesOf, pause, type StreamResponse, type StreamTransport } from './transport.ts';
 
@@ -11,10 +12,10 @@ const OVERLAP_SECONDS = 5;
 const RENEW_MS = 8_000;
 /** How far a request goes back for such a task. It repeats the lines of all tasks, for as long as a node is down. */
 const MAX_CATCH_UP_SECONDS = 60;
-/** Matches the line with which a manager reports that it cannot read the log of a task. The group is the message. */
-const TASK_FAILURE = /^(?:rpc error: code = Unknown desc = )?(warning: incomplete log stream\..*)/;
-/** Matches a record with a timestamp and details. The groups are the time, the task ID and the text. */
-const RECORD = /^(\d\S+) \S*?swarm\.task\.id=(\w+)\S* (.*)$/s;
+/** Docker puts this before the errors of a manager. It means nothing to a reader. */
+const RPC_ERROR_PREFIX = 'rpc error: code = Unknown desc = ';
+/** Matches a record with a timestamp and details. The groups are the time, the task ID, further details and the text. */
+const RECORD = /^(\d\S+) \S*?swarm\.task\.id=(\w+)(\S*) (.*)$/s;
 
 export interface LogLine {
   /** RFC 3339 with nine fractional digits, so the text sorts by time. */
@@ -55,14 +56,13 @@ export async function readLog(transport: StreamTransport, source: string, option
     onProblem(undefined);
     for await (const record of recordsOf(response, maxRecordLength)) {
       const clipped = record.length > maxRecordLength ? `${record.slice(0, maxRecordLength)} [truncated]` : record;
-      const [, time, taskId = '', text = ''] = RECORD.exec(clipped) ?? [];
-      const failure = TASK_FAILURE.exec(text)?.[1];
+      const [, time, taskId = '', details = '', text = ''] = RECORD.exec(clipped) ?? [];
       if (time === undefined) onProblem(clipped);
-      else if (failure !== undefined) {
+      else if (details === `,${LOG_FAILURE_ATTRIBUTE}=true`) {
         // This record has the current time, so counting it as a line would skip the lines that are missing.
         failed.add(taskId);
         lagging.add(taskId);
-        onProblem(failure);
+        onProblem(text.replace(RPC_ERROR_PREFIX, '').trimEnd());
         onTaskFailure();
       } else if (time > (seen.get(taskId) ?? '')) {
         newest.set(taskId, time);

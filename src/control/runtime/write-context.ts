@@ -20,29 +20,50 @@ export interface Write {
   readonly warnings: readonly Warning[];
 }
 
-/** A setting that was accepted, but that may not do what the user expects. Only people read `message`. */
+/** A setting or a plan that was accepted, but that may not do what the user expects. Only people read `message`. */
 export interface Warning {
   readonly code:
     | 'addresses-scarce'
     | 'affinity-unmatched'
+    | 'already-failing'
     | 'autoscaled'
+    | 'backup-doubtful'
+    | 'backup-missing'
+    | 'budget-exhausted'
     | 'certificate'
     | 'data-at-risk'
+    | 'data-left-behind'
+    | 'data-not-restored'
+    | 'deployment-ended'
     | 'driver'
+    | 'file-conflict'
     | 'image'
+    | 'job-not-repeated'
+    | 'job-repeated'
     | 'job-unscheduled'
     | 'label-ignored'
+    | 'no-check'
+    | 'no-rollback'
+    | 'outage'
+    | 'placement'
     | 'rotation-kept'
     | 'route'
+    | 'service-omitted'
+    | 'setting'
     | 'spec'
+    | 'volume'
     | 'volume-kept'
     | 'volume-nodes-kept';
-  /** The name of the service or network. */
+  /** The name of the service, network, volume, image or stack, or else `cluster`. */
   readonly subject: string;
   readonly message: string;
 }
 
 export type WarningMessages = Partial<Record<Warning['code'], readonly string[]>>;
+
+export function warning(code: Warning['code'], subject: string, message: string): Warning {
+  return { code, subject, message };
+}
 
 /** Returns a warning for each message, in the order of the keys. */
 export function warningsAbout(subject: string, messages: WarningMessages): Warning[] {
@@ -50,9 +71,9 @@ export function warningsAbout(subject: string, messages: WarningMessages): Warni
   return codes.flatMap((code) => (messages[code] ?? []).map((message) => ({ code, subject, message })));
 }
 
-/** Formats a warning for a list that covers several objects. */
-export function formatWarning({ subject, message }: Warning): string {
-  return `${subject}: ${message}`;
+/** Puts the subject before the message, for a list that covers several objects. */
+export function withNamedSubject({ code, subject, message }: Warning): Warning {
+  return { code, subject, message: `${subject}: ${message}` };
 }
 
 /** Converts a store time to the time of day. */

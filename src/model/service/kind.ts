@@ -48,7 +48,9 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
-    ...(service.Internal.KeepsCompletion ? [{ name: 'the field KeepsCompletion', level: LEVEL_0_5 } as const] : []),
+    ...(['KeepsCompletion', 'CompletedBeforeRestore'] as const)
+      .filter((field) => service.Internal[field])
+      .map((field) => ({ name: `the field ${field}`, level: LEVEL_0_5 }) as const),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {

@@ -85,8 +85,8 @@ export class HostPortProber implements PortProber {
     let completeRounds = 0;
     while (completeRounds <= EXTRA_ROUNDS && (completeRounds > 0 || clock.now() < deadline)) {
       for (const [index, { address }] of probe.peers.entries()) {
-        const hasHeardPeer = results[index]?.blockedPorts.length === 0;
-        const packets = packetsOf(probe).filter(({ kind }) => kind !== 'ack' || hasHeardPeer);
+        const hasReceivedAllProbes = results[index]?.blockedPorts.length === 0;
+        const packets = packetsOf(probe).filter(({ kind }) => kind !== 'ack' || hasReceivedAllProbes);
         await send(probe, address, packets);
       }
       await sleep(clock, ROUND_INTERVAL_MS);

@@ -85,7 +85,7 @@ export class OperationWorld extends RouteWorld {
       volumes: undefined,
     });
     this.commit(operationCreation(this.view, 'op', plan, this.now));
-    return plan.warnings;
+    return plan.warnings.map(({ message }) => message);
   }
 
   /** Replaces all nodes with two new ones, and returns the warnings of the plan. */

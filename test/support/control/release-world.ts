@@ -20,7 +20,9 @@ export class ReleaseWorld extends RouteWorld {
     });
     const file = JSON.stringify({ name: 'shop', services: { ...generated, mail: { image: 'mail:1' } } });
     const { Services = [], ...rest } = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
-    return this.start(Services, { ...rest, TimeoutSeconds: 40 }).warnings.join('\n');
+    return this.start(Services, { ...rest, TimeoutSeconds: 40 })
+      .warnings.map(({ message }) => message)
+      .join('\n');
   }
 
   /** Makes `mail` crash from now on. */

@@ -8,6 +8,7 @@ import {
   historyKinds,
   historyLimit,
   lastTimeOf,
+  type WarningDetail,
 } from '../../../contract/index.ts';
 import { stackOf, visibleView } from '../../../control/index.ts';
 import {
@@ -79,10 +80,16 @@ async function* readExcerpt(history: History, { After, Through }: IndexRange) {
 }
 
 /** Returns a warning for `ruche status` if this manager cannot store its history. */
-export function historyWarnings(swarm: SwarmControl): Array<{ Message: string }> {
+export function historyWarnings(swarm: SwarmControl): WarningDetail[] {
   const error = swarm.history?.()?.health.writeError;
   if (error === undefined) return [];
-  return [{ Message: `this manager cannot write its history (${error}): check the disk of its state directory` }];
+  return [
+    {
+      Code: 'history',
+      Subject: 'cluster',
+      Message: `this manager cannot write its history (${error}): check the disk of its state directory`,
+    },
+  ];
 }
 
 function requireHistory(swarm: SwarmControl): History {

@@ -1,6 +1,6 @@
 import { assert } from '../../../base/index.ts';
 import type { RotationResult } from '../../../contract/index.ts';
-import { decideRotation, type RotationStep } from '../../../control/index.ts';
+import { decideRotation, type RotationStep, type Warning } from '../../../control/index.ts';
 import { isJob, type PayloadKind } from '../../../model/index.ts';
 import { authorizeRotation } from '../../access/rotation-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -9,6 +9,7 @@ import { findPayloadVersion } from '../../lookup/objects.ts';
 import { commit } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { warningFields } from '../warnings.ts';
 
 export function rotationHandlers(ports: ApiPorts) {
   return {
@@ -27,7 +28,7 @@ async function rotate(
   const permissions = identity?.permissions;
   const isRestricted = identity !== undefined && !identity.permissions.isAdmin;
   const author = isRestricted ? { Name: identity.user.Spec.Name, Grants: identity.permissions.grants } : undefined;
-  const Warnings: string[] = [];
+  const warnings: Warning[] = [];
   const commitStep = async (reference: string): Promise<RotationStep> => {
     let step: RotationStep | undefined;
     await commit(swarm, exchange.signal, `the ${kind}`, (view, now) => {
@@ -42,7 +43,7 @@ async function rotate(
     });
     assert(step !== undefined, 'a committed step must have been decided');
     exchange.subject = { id: step.successor.ID, name: step.successor.Spec.Name, services: step.services };
-    Warnings.push(...step.warnings);
+    warnings.push(...step.warnings);
     return step;
   };
 
@@ -53,5 +54,5 @@ async function rotate(
     Name: Spec.Name ?? '',
     IsJob: isJob(Spec) || Internal.KeepsCompletion === true,
   }));
-  return { ID: step.successor.ID, Name: step.successor.Spec.Name ?? '', Services, Warnings };
+  return { ID: step.successor.ID, Name: step.successor.Spec.Name ?? '', Services, ...warningFields(warnings) };
 }

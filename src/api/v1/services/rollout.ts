@@ -10,11 +10,11 @@ import {
   serviceRestart,
   serviceRollback,
 } from '../../../control/index.ts';
+import { isUp, replicaState } from '../../../control/replicas/state/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
   endedOnItsOwn,
-  isReady,
   nameOf,
   parseInstant,
   type Service,
@@ -103,6 +103,7 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
   const offsetMs = clockOffsetMs(view);
   const startedAt = parseInstant(service.UpdateStatus?.StartedAt ?? service.UpdatedAt) ?? 0;
   const tasks = [...view.tasksOfService(service.ID)];
+  const observation = { since: view.storeTime, now: view.storeTime, version: 'any' } as const;
   const describe = (spec: ServiceSpec | undefined, own: readonly Task[]): RolloutStatus['Current'] => {
     const live = own.filter(isLive);
     const running = live.filter((task) => isKnownToRun(view, task));
@@ -110,7 +111,7 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
     return {
       Image: spec?.TaskTemplate?.ContainerSpec?.Image ?? '',
       Tasks: live.length,
-      Ready: running.filter(({ Status }) => isReady(Status)).length,
+      Ready: running.filter((task) => isUp(replicaState(view, service, [task], observation))).length,
       Failures: failed.length,
       RunningTaskIDs: running.map(({ ID }) => ID),
     };

@@ -1,10 +1,10 @@
 import { RucheError, Semaphore, withTimeout } from '../../../base/index.ts';
 import type { Plan } from '../../../contract/index.ts';
-import { Forecast, predictFit } from '../../../control/index.ts';
+import { Forecast, predictFit, warning, warningsAbout } from '../../../control/index.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { runInSlices } from '../slices.ts';
-import type { Decision } from './plan.ts';
+import { type Decision, withWarnings } from './plan.ts';
 
 /** Each forecast holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_FORECASTS = 2;
@@ -39,15 +39,14 @@ export function fitChecker({ swarm, clock, random }: ApiPorts): FitChecker {
         Unplaced,
         ...(locations.length > 0 && { Volumes: [...locations] }),
       } as const;
-      const fallbacks = stopsFirst.map(
-        (name) => `${name}: a new task does not fit beside the old one, so the update stops the old task first`,
+      const fallbacks = stopsFirst.map((name) =>
+        warning(
+          'outage',
+          name,
+          `${name}: a new task does not fit beside the old one, so the update stops the old task first`,
+        ),
       );
-      return {
-        ...plan,
-        Fit,
-        Warnings: [...plan.Warnings, ...fallbacks],
-        DataWarnings: [...plan.DataWarnings, ...lostData],
-      };
+      return withWarnings({ ...plan, Fit }, fallbacks, warningsAbout(plan.Stack, { 'data-left-behind': lostData }));
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
       // The submission has checked the claims, so the other owner is a service of this stack that gives its claim up.

@@ -11,6 +11,8 @@ import {
   type ServiceChange,
   type Submission,
   taskEffects,
+  type Warning,
+  warningsAbout,
 } from '../../../control/index.ts';
 import {
   equalCanonical,
@@ -22,6 +24,7 @@ import {
   updatePolicy,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { warningDetails } from '../warnings.ts';
 import { compareFields } from './fields.ts';
 
 /** A decision about a request, and the state on which it was made. */
@@ -73,7 +76,7 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     return { Name: name, Action: 'update', Fields } as const;
   });
   const manualFields = new Map(ManualChanges.map(({ Name, Fields }) => [Name, Fields]));
-  return {
+  const plan = {
     Stack: proposed.stack,
     Revision: submission.revision,
     ...(stored?.Current !== undefined && { Current: stored.Current }),
@@ -85,11 +88,24 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     Data: describePlannedData(proposed.view, changes),
-    DataWarnings: [
-      ...dataLeftBehind(view, proposed.stack, changes),
-      ...dataAtRisk(proposed.view, proposed.stack, changes),
-    ],
-    Warnings: [...proposed.warnings, ...submission.warnings],
+    DataWarnings: [],
+    Warnings: [],
+  };
+  const warnings = [...warningsAbout(proposed.stack, { setting: proposed.warnings }), ...submission.warnings];
+  const dataWarnings = warningsAbout(proposed.stack, {
+    'data-left-behind': dataLeftBehind(view, proposed.stack, changes),
+    'data-at-risk': dataAtRisk(proposed.view, proposed.stack, changes),
+  });
+  return withWarnings(plan, warnings, dataWarnings);
+}
+
+/** Adds warnings to a plan. The user must confirm `dataWarnings`. */
+export function withWarnings(plan: Plan, warnings: readonly Warning[], dataWarnings: readonly Warning[]): Plan {
+  return {
+    ...plan,
+    Warnings: [...plan.Warnings, ...warnings.map(({ message }) => message)],
+    DataWarnings: [...plan.DataWarnings, ...dataWarnings.map(({ message }) => message)],
+    WarningDetails: [...(plan.WarningDetails ?? []), ...warningDetails([...warnings, ...dataWarnings])],
   };
 }
 

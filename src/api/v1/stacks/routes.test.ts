@@ -186,7 +186,13 @@ test('the status reports a stack that a failed deployment has left behind', asyn
   expect(await finish()).toMatchObject({ State: 'failed' });
   const { Warnings } = await api.root('GET', '/ruche/v1/status');
   expect(Warnings).toEqual([
-    { Key: 'stack/shop', Stack: 'shop', Message: expect.stringContaining('revision 1 of stack shop failed') },
+    {
+      Code: 'stack',
+      Subject: 'shop',
+      Key: 'stack/shop',
+      Stack: 'shop',
+      Message: expect.stringContaining('revision 1 of stack shop failed'),
+    },
   ]);
 });
 

@@ -10,6 +10,7 @@ import {
   proposeRequest,
   proposeRollback,
   rollbackTarget,
+  warningsAbout,
   withComposeStartup,
   withExistingVolumes,
 } from '../../../control/index.ts';
@@ -92,8 +93,8 @@ async function deploy(
     : await resolveTags(ports, accepted, exchange.signal);
   const data = isCheckOnly ? undefined : await prepareData(ports, request, exchange);
   return submit(exchange, {
-    warnings: [...warnings, ...(data?.warnings ?? [])],
-    dataWarnings: data?.questions,
+    warnings: warningsAbout(exchange.param('name'), { image: warnings, volume: data?.warnings ?? [] }),
+    dataWarnings: warningsAbout(exchange.param('name'), { 'data-at-risk': data?.questions ?? [] }),
     beforeWrites: data?.adopt,
     filePolicy: isCheckOnly
       ? undefined

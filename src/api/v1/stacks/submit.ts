@@ -1,6 +1,13 @@
 import type { Instant } from '../../../base/index.ts';
 import type { Plan, PlanQuery } from '../../../contract/index.ts';
-import { decideSubmission, type ProposedRevision, type RevisionContext, visibleView } from '../../../control/index.ts';
+import {
+  decideSubmission,
+  type ProposedRevision,
+  type RevisionContext,
+  visibleView,
+  type Warning,
+  warningsAbout,
+} from '../../../control/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import { authorizeProposedRevision } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
@@ -8,7 +15,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
-import { type Decision, describePlan, fingerprintOf } from './plan.ts';
+import { type Decision, describePlan, fingerprintOf, withWarnings } from './plan.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 
 export interface SubmitRequest {
@@ -18,8 +25,8 @@ export interface SubmitRequest {
   readonly forgetsVolumes?: boolean;
   /** Leaves the prediction out of a dry run. */
   readonly skipsFit?: boolean;
-  readonly warnings?: readonly string[];
-  readonly dataWarnings?: readonly string[] | undefined;
+  readonly warnings?: readonly Warning[];
+  readonly dataWarnings?: readonly Warning[] | undefined;
   /** Without it, the files in the volumes of project directories are not checked. */
   readonly filePolicy?: FilePolicy | undefined;
   /** Runs after the authorization, unless the request is a dry run. */
@@ -88,12 +95,13 @@ async function submit(
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
   const files =
     request.filePolicy && (await checkProjectFiles(ports, planned, { ...request.filePolicy, isDryRun }, signal));
-  const plan = {
-    ...described,
-    Data: [...(described.Data ?? []), ...(files?.notes ?? [])],
-    Warnings: [...(request.warnings ?? []), ...described.Warnings, ...(files?.warnings ?? [])],
-    DataWarnings: [...(request.dataWarnings ?? []), ...described.DataWarnings, ...(files?.questions ?? [])],
-  };
+  const aboutFiles = (messages: readonly string[] = []) =>
+    warningsAbout(described.Stack, { 'file-conflict': messages });
+  const plan = withWarnings(
+    { ...described, Data: [...(described.Data ?? []), ...(files?.notes ?? [])] },
+    [...(request.warnings ?? []), ...aboutFiles(files?.warnings)],
+    [...(request.dataWarnings ?? []), ...aboutFiles(files?.questions)],
+  );
   if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 
   const { preparations } = planned.proposed;

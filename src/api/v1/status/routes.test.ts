@@ -36,6 +36,6 @@ test('reports an overloaded manager as a problem', async () => {
   };
   const { Warnings, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal);
   const Message = expect.stringContaining(`manager ${node.Description?.Hostname} is overloaded`);
-  expect(Warnings).toContainEqual({ Key: 'overload', Message });
+  expect(Warnings).toContainEqual({ Code: 'overload', Subject: 'cluster', Key: 'overload', Message });
   expect(Health).toBe('degraded');
 });

@@ -64,7 +64,7 @@ async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node
   if (restarted.length > 0) Steps.push(`Restart ${formatList(restarted)}.`);
   if (moved.length > 0) Steps.push(`Move ${formatList(moved)} to ${Hostname}.`);
   if (services.length === 0) Steps.push('No service uses it yet.');
-  Steps.push(...warnings.map((warning) => `Warning: ${warning}.`));
+  Steps.push(...warnings.map(({ message }) => `Warning: ${message}.`));
   return { NodeID, Hostname, Steps, NeedsConfirmation: exists || record !== undefined || services.length > 0 };
 }
 

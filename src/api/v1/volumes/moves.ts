@@ -10,6 +10,7 @@ import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { warningFields } from '../warnings.ts';
 import { volumesOnTarget } from './operations.ts';
 
 export function moveHandlers(ports: ApiPorts) {
@@ -55,7 +56,7 @@ async function startMove(ports: ApiPorts, exchange: Exchange, request: MoveReque
     Volumes,
     Replicas: replicas.map(nameOfReplica),
     Services: [...new Set(replicas.map(({ service }) => nameOf('service', service)))],
-    Warnings: [...warnings],
+    ...warningFields(warnings),
     NeedsConfirmation: replicas.length > 1 || warnings.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
   if (request.DryRun) return json(plan);

@@ -147,7 +147,7 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
     `Give up the recorded data of ${what}. No files are deleted, and its backups stay.`,
     await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
-    ...jobWarnings(view, users).map((warning) => `Warning: ${warning}.`),
+    ...jobWarnings(view, users).map(({ message }) => `Warning: ${message}.`),
   ];
   const plan = planOf(exchange, request, { id: record.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;

@@ -18,6 +18,8 @@ import {
   restoredStateChanges,
   servicesOfRecord,
   unreadyServices,
+  type Warning,
+  warning,
 } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
@@ -40,6 +42,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
+import { warningFields } from '../warnings.ts';
 import { credentialsOf, requireLocation } from './repository.ts';
 
 export function recoveryHandlers(ports: ApiPorts) {
@@ -115,14 +118,20 @@ async function restoreCluster(
       signal,
     );
   }
-  return { ClusterID: saved.ClusterID, Items, Warnings: [...warnings, ...plan.spec.Warnings] };
+  return { ClusterID: saved.ClusterID, Items, ...warningFields([...warnings, ...plan.warnings]) };
 }
 
 /** A plan must not pass over a damaged snapshot without saying so. */
 async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal: AbortSignal) {
-  const warnings: string[] = [];
+  const warnings: Warning[] = [];
   const all = await requireVolumes(ports).listSnapshots(access, signal, ({ Path, Time }) => {
-    warnings.push(`the snapshot of ${Path.slice(1)} from ${formatTimestamp(Time)} cannot be read, so it is not used`);
+    warnings.push(
+      warning(
+        'backup-doubtful',
+        Path.slice(1),
+        `the snapshot of ${Path.slice(1)} from ${formatTimestamp(Time)} cannot be read, so it is not used`,
+      ),
+    );
   });
   return { all, warnings };
 }
@@ -134,8 +143,8 @@ async function projectFileWarnings(
   { recoveries }: Pick<DataPlan, 'recoveries'>,
   access: RepositoryAccess,
   signal: AbortSignal,
-): Promise<string[]> {
-  const warnings: string[] = [];
+): Promise<Warning[]> {
+  const warnings: Warning[] = [];
   for (const { Name, RecordID, Snapshot } of recoveries.flatMap(({ Volumes }) => Volumes)) {
     const record = view.get('volumeRecord', RecordID);
     if (record === undefined || Snapshot?.Kind !== 'files') continue;
@@ -146,11 +155,15 @@ async function projectFileWarnings(
     try {
       if (await requireVolumes(ports).listsProjectFiles(access, Snapshot, signal)) continue;
       warnings.push(
-        `the project's files in ${directory.Path} return to their state of ${formatTimestamp(Snapshot.Time)}, because the backup of ${Name} does not list them, as with version 0.4; a deployment sends such a file again only after you change it`,
+        warning(
+          'file-conflict',
+          Name,
+          `the project's files in ${directory.Path} return to their state of ${formatTimestamp(Snapshot.Time)}, because the backup of ${Name} does not list them, as with version 0.4; a deployment sends such a file again only after you change it`,
+        ),
       );
     } catch (error) {
       signal.throwIfAborted();
-      warnings.push(`the backup of ${Name} cannot be read: ${messageOf(error)}`);
+      warnings.push(warning('backup-doubtful', Name, `the backup of ${Name} cannot be read: ${messageOf(error)}`));
     }
   }
   return warnings;
@@ -254,13 +267,12 @@ async function recoverNode(
     Items: volumeItems(view, plan),
     ...affectedServices(view, node, plannedAt),
     CanBackUp: hasRepository && !isRehearsal(view),
-    Warnings: [...(listing?.warnings ?? []), ...plan.warnings],
   };
+  const warnings = [...(listing?.warnings ?? []), ...plan.warnings];
   if (!DryRun)
     await commit(swarm, signal, 'the node', (latest, now) =>
       nodeRecovery(latest, findLostNode(latest), { snapshots, isForced }, { now, random }),
     );
-  else if (access !== undefined)
-    description.Warnings.push(...(await projectFileWarnings(ports, view, plan, access, signal)));
-  return description;
+  else if (access !== undefined) warnings.push(...(await projectFileWarnings(ports, view, plan, access, signal)));
+  return { ...description, ...warningFields(warnings) };
 }

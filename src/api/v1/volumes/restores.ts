@@ -16,6 +16,7 @@ import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
+import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
 import { volumesOnTarget } from './operations.ts';
 
@@ -76,7 +77,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     ...(spec.Source.Kind === 'dump' && { Loader: `${services[0]?.Spec.Name}.${spec.Source.Slot}` }),
     Restarted: [...restarted],
     Moved: [...moved],
-    Warnings: [...warnings],
+    ...warningFields(warnings),
     NeedsConfirmation: services.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
   const ID = newId(ports.random);

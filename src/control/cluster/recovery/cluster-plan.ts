@@ -2,20 +2,27 @@ import { formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   type ClusterRestore,
+  hasFeatureLevel,
   isHostPath,
+  isJob,
   isNodeLocal,
+  isScheduled,
+  LEVEL_0_5,
   type Mount,
   nameOf,
   proxySettings,
   type Service,
   STACK_LABEL,
   type StoredStack,
+  serviceModeKind,
   shortImageId,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { impossible } from '../../data/operations/index.ts';
+import { completionsOf, isCompletedOneShot } from '../../replicas/state/index.ts';
 import { isLive } from '../../replicas/tasks/index.ts';
+import { type Warning, warning } from '../../runtime/write-context.ts';
 import { latestRecord } from '../../stacks/deployment/index.ts';
 import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
 import { currentImages, imagesToReplicate } from '../image-catalog/index.ts';
@@ -24,6 +31,7 @@ import { type PlannedRecovery, planRecoveries } from './data-plan.ts';
 export interface ClusterRestorePlan {
   readonly spec: ClusterRestore['Spec'];
   readonly recoveries: readonly PlannedRecovery[];
+  readonly warnings: readonly Warning[];
 }
 
 /**
@@ -58,8 +66,11 @@ export function planClusterRestore(
   request: Pick<ClusterRestore['Spec'], 'Location' | 'SavedAt' | 'IsRehearsal'>,
   snapshots: readonly BackupSnapshot[],
 ): ClusterRestorePlan {
-  const { recoveries, warnings } = planRecoveries(view, [...view.list('volumeRecord')], snapshots, (record) =>
-    isOnlyGlobalCopy(view, record),
+  const { recoveries, warnings: dataWarnings } = planRecoveries(
+    view,
+    [...view.list('volumeRecord')],
+    snapshots,
+    (record) => isOnlyGlobalCopy(view, record),
   );
   const current = currentImages(view);
   const archives = new Map(snapshots.map((snapshot) => [snapshot.Image, snapshot]));
@@ -74,15 +85,19 @@ export function planClusterRestore(
     return Object.keys(Labels).length === 0 ? [] : { Hostname: nameOf('node', node), Labels };
   });
   const unsavedImages = [...current].filter(([id]) => !archives.has(id));
-  const Warnings = [
-    ...warnings,
-    ...unsavedImages.map(([, name]) => `the image ${name} has no backup, so build or upload it again`),
+  const warnings = [
+    ...dataWarnings,
+    ...completedGlobalJobs(view).map((job) => globalJobWarning(view, job)),
+    ...unsavedImages.map(([, name]) =>
+      warning('backup-missing', name, `the image ${name} has no backup, so build or upload it again`),
+    ),
     ...unusedSnapshotWarnings(view, recoveries, snapshots),
     ...stateWarnings(view, request.IsRehearsal),
   ];
   const times = recoveries.flatMap(({ Volumes }) => Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []));
   const SavedAt = times.reduce((newest, time) => (time > newest ? time : newest), request.SavedAt);
-  return { spec: { ...request, SavedAt, FormerNodes, Images, Warnings }, recoveries };
+  const Warnings = warnings.map(({ message }) => message);
+  return { spec: { ...request, SavedAt, FormerNodes, Images, Warnings }, recoveries, warnings };
 }
 
 /**
@@ -102,31 +117,89 @@ function unusedSnapshotWarnings(
   view: View,
   recoveries: readonly PlannedRecovery[],
   snapshots: readonly BackupSnapshot[],
-): string[] {
+): Warning[] {
   const restored = recoveries.flatMap(({ Volumes }) => Volumes.filter(({ Snapshot }) => Snapshot));
   const claims = restored.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID)?.Claims ?? []);
   const saved = new Set(snapshots.flatMap(({ ServiceID }) => ServiceID ?? []));
   return [...saved.difference(new Set(claims.map(({ ServiceID }) => ServiceID)))]
     .flatMap((id) => view.get('service', id)?.Spec.Name ?? [])
-    .map((name) => `the backups of ${name} are not restored automatically; see: ruche volume snapshot ls ${name}`);
+    .map((name) =>
+      warning(
+        'data-not-restored',
+        name,
+        `the backups of ${name} are not restored automatically; see: ruche volume snapshot ls ${name}`,
+      ),
+    );
 }
 
-function* stateWarnings(view: View, isRehearsal: boolean): Generator<string> {
+function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
   for (const service of view.list('service')) {
-    const { Name, TaskTemplate } = service.Spec;
+    const { Name = '', TaskTemplate } = service.Spec;
     if (isRehearsal && writesSharedStorage(service))
-      yield `the rehearsal leaves out ${Name}, because it would write to the network or plugin volumes of the original`;
+      yield warning(
+        'service-omitted',
+        Name,
+        `the rehearsal leaves out ${Name}, because it would write to the network or plugin volumes of the original`,
+      );
     const pin = TaskTemplate?.Placement?.Constraints?.find((text) => /^\s*node\.(id|hostname|ip)\s*==/i.test(text));
     if (pin !== undefined)
-      yield `${Name} has the constraint ${pin}; if no new machine matches it, remove it with: docker service update --constraint-rm`;
+      yield warning(
+        'placement',
+        Name,
+        `${Name} has the constraint ${pin}; if no new machine matches it, remove it with: docker service update --constraint-rm`,
+      );
   }
   for (const { Spec } of [...view.list('stack')].filter(isBeingDeployed))
-    yield `the stack ${Spec.Name} was being deployed, so its services may have different revisions; deploy it again, or roll it back`;
+    yield warning(
+      'deployment-ended',
+      Spec.Name,
+      `the stack ${Spec.Name} was being deployed, so its services may have different revisions; deploy it again, or roll it back`,
+    );
   const floatingAddress = proxySettings(view.cluster()?.Spec)?.FloatingAddress;
   if (floatingAddress !== undefined && !isRehearsal)
-    yield `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`;
+    yield warning(
+      'setting',
+      'cluster',
+      `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`,
+    );
   if (view.cluster()?.Internal.UnlockKey !== undefined)
-    yield 'autolock is enabled; before a manager restarts, save the output of: docker swarm unlock-key';
+    yield warning(
+      'setting',
+      'cluster',
+      'autolock is enabled; before a manager restarts, save the output of: docker swarm unlock-key',
+    );
+}
+
+/** Returns the global jobs and one-shot services that have done their work. The tasks that show this go with their nodes. */
+export function completedGlobalJobs(view: View): Service[] {
+  return [...view.list('service')]
+    .filter(({ Spec }) => serviceModeKind(Spec).startsWith('global') && !isScheduled(Spec))
+    .filter((service) =>
+      isJob(service.Spec) ? completionsOf(view, service).length > 0 : isCompletedOneShot(view, service),
+    );
+}
+
+/** Marks a global job so that it does not run on the new nodes. Returns `undefined` if the feature level has no such mark. */
+export function withoutNewRuns(view: View, job: Service): Service | undefined {
+  if (job.JobStatus !== undefined) return { ...job, JobStatus: { ...job.JobStatus, IsSkipped: true } };
+  if (!hasFeatureLevel(view, LEVEL_0_5)) return undefined;
+  return { ...job, Internal: { ...job.Internal, CompletedBeforeRestore: true } };
+}
+
+function globalJobWarning(view: View, job: Service): Warning {
+  const name = nameOf('service', job);
+  if (withoutNewRuns(view, job) === undefined)
+    return warning(
+      'job-repeated',
+      name,
+      `the global service ${name} had completed, and runs again on each new machine`,
+    );
+  const advice = `if they need it, run: docker service update --force ${name}`;
+  return warning(
+    'job-not-repeated',
+    name,
+    `the global job ${name} had completed, and does not run on new machines; ${advice}`,
+  );
 }
 
 export function isBeingDeployed(stack: StoredStack): boolean {

@@ -10,6 +10,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
+import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
 import {
   findVolumeLocations,
   isLeftBehind,
@@ -21,7 +22,7 @@ export type PlannedRecovery = Pick<Recovery, 'Stack' | 'Volumes'>;
 
 export interface DataPlan {
   readonly recoveries: readonly PlannedRecovery[];
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
 }
 
 /**
@@ -37,7 +38,7 @@ export function planRecoveries(
   isIrreplaceable: (record: VolumeRecord) => boolean = () => false,
 ): DataPlan {
   const groups = new Map<string, { readonly Stack?: string; readonly Volumes: LostVolume[] }>();
-  const warnings: string[] = [];
+  const warnings: Warning[] = [];
   for (const record of records) {
     const { ID: RecordID, Name, NodeID: FormerNodeID, Hostname, Claims } = record;
     const replicating = replicatingService(view, record);
@@ -47,7 +48,13 @@ export function planRecoveries(
       ? reasonToRebuild(view, replicating, record, records, Snapshot)
       : reasonToSkip(record, Snapshot);
     if (reason !== undefined && !isIrreplaceable(record)) {
-      warnings.push(`${describeVolumes([Name])} of ${Hostname} is not restored, because ${reason}`);
+      warnings.push(
+        warning(
+          'data-not-restored',
+          Name,
+          `${describeVolumes([Name])} of ${Hostname} is not restored, because ${reason}`,
+        ),
+      );
       continue;
     }
     const [user] = servicesOfRecord(view, record);
@@ -56,7 +63,7 @@ export function planRecoveries(
     const group = groups.get(key) ?? { ...(Stack !== undefined && { Stack }), Volumes: [] as LostVolume[] };
     group.Volumes.push({ RecordID, Name, FormerNodeID, ...(Snapshot && { Snapshot }) });
     groups.set(key, group);
-    warnings.push(...sizeWarnings(Name, history));
+    warnings.push(...warningsAbout(Name, { 'backup-doubtful': sizeWarnings(Name, history) }));
   }
   const recoveries = [...groups.values()];
   return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => laterJobWarnings(view, recovery))] };
@@ -121,7 +128,7 @@ function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[
 }
 
 /** Data from before a release lacks the effects of its migrations. */
-function laterJobWarnings(view: View, { Volumes }: PlannedRecovery): string[] {
+function laterJobWarnings(view: View, { Volumes }: PlannedRecovery): Warning[] {
   const times = Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []);
   const records = Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? []);
   // The reset of a volume without a backup names the jobs itself.

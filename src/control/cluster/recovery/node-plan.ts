@@ -3,7 +3,7 @@ import type { Instant } from '../../../base/index.ts';
 import { type BackupSnapshot, type Node, nameOf, type Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { replicasOf } from '../../replicas/state/index.ts';
-import type { WriteContext } from '../../runtime/write-context.ts';
+import { type WriteContext, warning } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
@@ -21,8 +21,12 @@ export function planNodeRecovery(view: View, node: Node, snapshots: readonly Bac
   const { recoveries, warnings } = planRecoveries(view, records, snapshots, (record) => isOnlyGlobalCopy(view, record));
   const stops = recoveries
     .filter((recovery) => holdsStack(view, recovery))
-    .map(
-      ({ Stack }) => `the stack ${Stack} stops until its data is back, so that its global service cannot start empty`,
+    .map(({ Stack = '' }) =>
+      warning(
+        'outage',
+        Stack,
+        `the stack ${Stack} stops until its data is back, so that its global service cannot start empty`,
+      ),
     );
   return { recoveries, warnings: [...warnings, ...stops] };
 }

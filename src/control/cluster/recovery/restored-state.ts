@@ -20,7 +20,13 @@ import { isScheduledJob, momentOf, withResult } from '../../services/cron/index.
 import { stopDeployment } from '../../stacks/deployment/index.ts';
 import { findVolumeLocations, OPERATION_TABLES } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
-import { type ClusterRestorePlan, isBeingDeployed, writesSharedStorage } from './cluster-plan.ts';
+import {
+  type ClusterRestorePlan,
+  completedGlobalJobs,
+  isBeingDeployed,
+  withoutNewRuns,
+  writesSharedStorage,
+} from './cluster-plan.ts';
 import { recoveryCreation, recoveryRetry } from './writes.ts';
 
 /** These objects describe operations and copies on the lost machines. */
@@ -74,6 +80,8 @@ export function* restoredStateChanges(
  */
 function* interruptions(view: View, context: WriteContext): Generator<Transaction> {
   const { now } = context;
+  const globalJobs = completedGlobalJobs(view).flatMap((job) => withoutNewRuns(view, job) ?? []);
+  for (const job of globalJobs) yield putIfUnchanged('service', job);
   const completions = new Set(
     [...view.list('service')].flatMap((service) => completionsOf(view, service)).map(({ ID }) => ID),
   );

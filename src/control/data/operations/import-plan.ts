@@ -1,5 +1,6 @@
 import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { warning } from '../../runtime/write-context.ts';
 import { findClaim, hasVolumeHost, replicasWithVolumes } from '../../volumes/records/index.ts';
 import { impossible } from './errors.ts';
 import { chooseRecord, planReplacement, type RestorePlan } from './restore-plan.ts';
@@ -41,8 +42,8 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
   const volumes = [{ name, ...(record && { RecordID: record.ID }) }];
   const plan = planReplacement(replicas, { source: { Kind: 'upload' }, node, origin, stack, volumes });
   if (record !== undefined || stack !== undefined) return plan;
-  const warning = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
-  return { ...plan, warnings: [...plan.warnings, warning] };
+  const message = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
+  return { ...plan, warnings: [...plan.warnings, warning('volume', name, message)] };
 }
 
 function chooseNode(view: View, { name, node }: ImportTarget, record: VolumeRecord | undefined): Node {

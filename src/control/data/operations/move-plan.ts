@@ -20,6 +20,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { findRejection } from '../../placement/scheduler/index.ts';
 import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
+import { type Warning, warning } from '../../runtime/write-context.ts';
 import {
   dataMountsOn,
   nameOfReplica,
@@ -126,21 +127,40 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
 
   // A volume that the group only reads goes along, unless the target has its own copy in use.
   const mounts = new Map(group.written);
-  const warnings: string[] = [];
+  const warnings: Warning[] = [];
   const allMounts = group.replicas.flatMap((replica) => localMountsOn(replica, source));
   for (const mount of allMounts) {
     const name = sourceOf(mount);
     if (mounts.has(name) || hasOptions(mount)) continue;
     if (usersOf(onTarget, target, (other) => other === name).length === 0) mounts.set(name, mount);
-    else warnings.push(`the read-only volume ${name} is not copied, because ${nameOf('node', target)} uses its own`);
+    else
+      warnings.push(
+        warning(
+          'data-left-behind',
+          name,
+          `the read-only volume ${name} is not copied, because ${nameOf('node', target)} uses its own`,
+        ),
+      );
   }
   for (const { service: reader } of globalUsers)
-    warnings.push(`the global service ${reader.Spec.Name} keeps reading the old copy on ${nameOf('node', source)}`);
+    warnings.push(
+      warning(
+        'data-left-behind',
+        nameOf('service', reader),
+        `the global service ${reader.Spec.Name} keeps reading the old copy on ${nameOf('node', source)}`,
+      ),
+    );
   for (const replica of group.replicas) {
     const own = replica.service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
     const paths = own.filter(({ Type = 'bind', ReadOnly }) => Type === 'bind' && !ReadOnly).map(sourceOf);
     if (paths.length > 0)
-      warnings.push(`${nameOfReplica(replica)} also writes to ${formatList(paths)}, and bind mounts are not copied`);
+      warnings.push(
+        warning(
+          'data-left-behind',
+          nameOf('service', replica.service),
+          `${nameOfReplica(replica)} also writes to ${formatList(paths)}, and bind mounts are not copied`,
+        ),
+      );
   }
 
   const involved = [...group.replicas, ...globalUsers, ...occupants];
@@ -169,7 +189,8 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     placementRejection(view, group, target) ??
     budgetRejection(view, held) ??
     (previous === undefined ? sourceRejection(source) : undefined);
-  return { spec, node: target, replicas: group.replicas, services, warnings: [...new Set(warnings)], rejection };
+  const distinct = new Map(warnings.map((each) => [each.message, each]));
+  return { spec, node: target, replicas: group.replicas, services, warnings: [...distinct.values()], rejection };
 }
 
 /**

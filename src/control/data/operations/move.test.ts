@@ -418,6 +418,8 @@ describe('the plan of a move', () => {
 
   test('warns about a bind mount', () => {
     const { plan } = start(stateful('db', [volume('data'), { Type: 'bind', Source: '/srv', Target: '/srv' }]));
-    expect(plan().warnings).toEqual(['db.1 also writes to /srv, and bind mounts are not copied']);
+    expect(plan().warnings.map(({ message }) => message)).toEqual([
+      'db.1 also writes to /srv, and bind mounts are not copied',
+    ]);
   });
 });

@@ -19,6 +19,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
+import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
 import {
   dataMountsOn,
   findClaim,
@@ -110,7 +111,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const hostnames = formatList(Array.from(nodesOfUsers, (other) => nameOf('node', other)).sort());
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
-  return { ...plan, warnings: [...plan.warnings, miss] };
+  return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
 }
 
 function planDump(
@@ -134,7 +135,10 @@ function planDump(
     ...plan,
     spec: { ...plan.spec, HeldSlots },
     services: [...new Set([replica.service, ...plan.services, ...ofStack])],
-    warnings: [...plan.warnings, ...dumpWarnings(replica)],
+    warnings: [
+      ...plan.warnings,
+      ...warningsAbout(nameOf('service', replica.service), { 'data-at-risk': dumpWarnings(replica) }),
+    ],
   };
 }
 
@@ -281,13 +285,14 @@ function referenceOf(Name: string, stack: string | undefined, mounts: readonly M
   return { Name, Labels: ofStack === undefined ? byName : (ofStack.VolumeOptions?.Labels ?? {}) };
 }
 
-function warningsFor(replica: Replica, node: Node, names: readonly string[], { Kind }: VolumeSource): string[] {
+function warningsFor(replica: Replica, node: Node, names: readonly string[], { Kind }: VolumeSource): Warning[] {
   const name = nameOfReplica(replica);
   const others = sourcesOf(dataMountsOn(replica, node)).filter((source) => !names.includes(source));
-  const warnings: string[] = [];
+  const subject = nameOf('service', replica.service);
+  const warnings: Warning[] = [];
   if (others.length > 0) {
     const effect = replica.nodeId === node.ID ? 'keeps the current data in' : 'moves without the data in';
-    warnings.push(`${name} ${effect} ${describeVolumes(others)}`);
+    warnings.push(warning('data-not-restored', subject, `${name} ${effect} ${describeVolumes(others)}`));
   }
   const afterward =
     Kind === 'snapshot'
@@ -295,8 +300,16 @@ function warningsFor(replica: Replica, node: Node, names: readonly string[], { K
       : 'a deployment sends such a file again only after you change it';
   for (const { Path, Volume, Image } of projectDirectories(replica.service.Spec.TaskTemplate))
     if (Kind !== 'dump' && Image !== undefined && names.includes(Volume))
-      warnings.push(`this also replaces the project's files in ${Path} of ${name}; ${afterward}`);
+      warnings.push(
+        warning('file-conflict', subject, `this also replaces the project's files in ${Path} of ${name}; ${afterward}`),
+      );
   if (volumeAffinityOf(replica.service.Spec) === 'none')
-    warnings.push(`${name} has the label ruche.volume.affinity=none, so it may restart on another node`);
+    warnings.push(
+      warning(
+        'placement',
+        subject,
+        `${name} has the label ruche.volume.affinity=none, so it may restart on another node`,
+      ),
+    );
   return warnings;
 }

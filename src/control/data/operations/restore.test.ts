@@ -63,7 +63,9 @@ test('a restore does not silently go to the copy of a replica that was scaled aw
   world.run(30);
   const plan = (node?: Node) => planRestore(world.view, { snapshots, node, name: undefined });
   expect(plan).toThrow('--node');
-  expect(plan(second).warnings).toEqual([expect.stringContaining('would not get the data')]);
+  expect(plan(second).warnings.map(({ message }) => message)).toEqual([
+    expect.stringContaining('would not get the data'),
+  ]);
   expect(plan(nodeOf('db')).restarted).toEqual(['shop_db.1']);
 });
 

@@ -1,5 +1,6 @@
 import type { Node, Service, VolumeOperation } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
+import type { Warning } from '../../runtime/write-context.ts';
 
 export type Status = VolumeOperation['Status'];
 
@@ -9,7 +10,7 @@ export interface OperationPlan {
   readonly node: Node;
   /** The services that the operation affects, or that prevent it. The one that loads a dump is first. */
   readonly services: readonly Service[];
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
   /** Why it cannot be done. Like the warnings, this can name any of `services`, so authorize the user before showing it. */
   readonly rejection?: string | undefined;
 }

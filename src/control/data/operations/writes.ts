@@ -72,9 +72,9 @@ export function phaseFailure(view: View, operation: VolumeOperation, cause: unkn
     case 'retry':
       return statusUpdate(view, operation, { Error: reason }, now);
     case 'report': {
-      const wayBack =
+      const undoAdvice =
         Source.Kind === 'node' ? `; to return, run: ruche volume move ${Source.Replica} ${Source.Hostname}` : '';
-      const message = `the data is now on ${Target.Hostname}, but ${reason}${keptDataNote(operation)}${wayBack}`;
+      const message = `the data is now on ${Target.Hostname}, but ${reason}${keptDataNote(operation)}${undoAdvice}`;
       return statusUpdate(view, operation, { Phase: 'failed', Error: message }, now);
     }
     default:

@@ -1,23 +1,16 @@
 import {
   dataMounts,
-  desiredReplicas,
   drainPolicy,
   hasFixedHostPort,
   isExclusive,
   labelValue,
+  maxUnavailable,
   restartPolicy,
   type Service,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import {
-  isKnownReady,
-  isLive,
-  isOutdated,
-  isPaused,
-  isReplicated,
-  isRolling,
-  needsPrimary,
-} from '../../replicas/tasks/index.ts';
+import { isUp, replicasOf } from '../../replicas/state/index.ts';
+import { isLive, isOutdated, isPaused, isReplicated, isRolling, needsPrimary } from '../../replicas/tasks/index.ts';
 import { RuleGraph } from '../affinity/index.ts';
 
 /** Why the tasks of a service must stay where they are. */
@@ -47,6 +40,8 @@ function obstacleInSpec(rules: RuleGraph, service: Service): string | undefined 
   if (restartPolicy(Spec.TaskTemplate ?? {}).condition === 'none') return 'its restart condition is none';
   if (isExclusive(Spec.Labels)) return 'it has the label ruche.unreachable.action=stop';
   if (needsPrimary(service)) return 'it has a primary';
+  // A rebalancing starts the new task first, which a budget forbids.
+  if (maxUnavailable(Spec) !== undefined) return 'it has the label ruche.max-unavailable';
   if (dataMounts(Spec).length > 0) return 'it has a local volume';
   const writable = (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ ReadOnly }) => ReadOnly !== true);
   // The default type of a mount is `bind`.
@@ -67,6 +62,8 @@ function obstacleInState(view: View, service: Service): string | undefined {
   if (isPaused(service)) return 'its update is paused';
   const live = [...view.tasksOfService(service.ID)].filter(isLive);
   if (isRolling(service) || live.some((task) => isOutdated(view, service, task))) return 'it is being updated';
-  const isSteady = live.length === desiredReplicas(service.Spec) && live.every((task) => isKnownReady(view, task));
+  const { storeTime: now } = view;
+  const { replicas, desired } = replicasOf(view, service, { since: now, now, version: 'any' });
+  const isSteady = live.length === desired && replicas.every(isUp);
   return isSteady ? undefined : 'some of its tasks are starting, stopping, missing or not ready';
 }

@@ -143,6 +143,7 @@ test.each<[string | undefined, Partial<ServiceSpec>]>([
   [undefined, { ...mounting(nfs), UpdateConfig: { Order: 'start-first' } }],
   [undefined, mounting({ ...volume, ReadOnly: true })],
   ['fixed port', { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] } }],
+  ['max-unavailable', { Labels: { 'ruche.max-unavailable': '1' } }],
   ['never', { Labels: { 'ruche.rebalance': 'never' } }],
   ['stop-first', { Labels: { 'ruche.drain.order': 'stop-first' } }],
   ['restart condition', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }],

@@ -5,6 +5,13 @@
 export { hasCheck, RETRY_PERIOD_MS, ranWithoutDependency } from './dependencies.ts';
 export { describeReplica, describeTask, describeWait, type Explanation } from './describe.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';
-export { completionsOf, isCompletedOneShot, jobsToRepeat, jobWarnings, mayKeepCompletion } from './jobs.ts';
+export {
+  completionsOf,
+  isCompletedOneShot,
+  jobsToRepeat,
+  jobWarnings,
+  mayKeepCompletion,
+  staysCompleted,
+} from './jobs.ts';
 export { replicasOf, slotsOf } from './service.ts';
 export { isSettled, isUp, MAX_FAILED_STARTS, type Observation, type ReplicaState, replicaState } from './state.ts';

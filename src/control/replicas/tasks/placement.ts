@@ -38,6 +38,7 @@ export function placementChanged(before: Node | undefined, after: Node | undefin
 
 /** Returns whether a node is up, is not drained and has what a global service requires. It may be paused. */
 export function isEligibleForGlobal(service: Service, node: Node): boolean {
+  if (service.Internal.CompletedBeforeRestore) return false;
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
   const { TaskTemplate } = service.Spec;
   if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec), node).length > 0) return false;

@@ -95,7 +95,8 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
   const last = lastTask(view, service, tasks);
   if (last === undefined) return undefined;
   const isOutdated = last.Internal.SpecVersion !== service.Internal.SpecVersion;
-  if (service.UpdateStatus?.State === 'rollback_started' && isOutdated) return undefined;
+  const isRefilled = service.UpdateStatus?.State === 'rollback_started' && !service.Internal.KeepsCompletion;
+  if (isRefilled && isOutdated) return undefined;
   if (isFinalTask(view, service, last)) return last;
   // A completion that a rollback has kept occupies its slot until the next update replaces it. A free slot would lose its history.
   const mayHaveBeenKept = isOutdated && hasComposeStartup(service.Spec) && slotRefOf(last).kind === 'slot';

@@ -24,7 +24,8 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
-import { findPrimary, isDirty, isKnownReady, isLive, isPaused, needsPrimary } from '../../replicas/tasks/index.ts';
+import { replicaState, slotsOf } from '../../replicas/state/index.ts';
+import { findPrimary, isLive, isPaused, needsPrimary } from '../../replicas/tasks/index.ts';
 import type { Decision } from '../../runtime/worklist.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { withExplanation } from './status.ts';
@@ -95,8 +96,19 @@ export function awaitsStableReplica(view: View, service: Service): boolean {
   const stable = tasks.filter(({ Slot }) => !canary.Slots.includes(Slot));
   // The wait would never end for a replica that its restart policy has given up.
   if (stable.length > 0 && !stable.some(isLive)) return false;
-  const serving = tasks.filter((task) => isLive(task) && isKnownReady(view, task));
+  const serving = slotsOf(view, service).slots.flatMap((slot) => servingTask(view, service, slot, 'any') ?? []);
   return serving.length > 0 && serving.every(({ Slot }) => canary.Slots.includes(Slot));
+}
+
+function servingTask(
+  view: View,
+  service: Service,
+  slot: readonly Task[],
+  version: 'any' | 'current',
+): Task | undefined {
+  const { storeTime: now } = view;
+  const replica = replicaState(view, service, slot, { since: now, now, version });
+  return replica.state === 'ready' || replica.state === 'stable' ? replica.task : undefined;
 }
 
 /** Decides what an update does once its canary has been rolled out: it starts to wait, or it promotes the canary. */
@@ -131,15 +143,13 @@ export function promotionTime(view: View, service: Service): Instant | undefined
   const waitMs = labelValue(service.Spec, 'ruche.update.promote');
   const { Canary: canary } = service.Internal;
   if (waitMs === 'manual' || canary?.IsWaiting !== true) return undefined;
-  const isProvenReady = (task: Task) => isKnownReady(view, task) && probeProblem(task.Status) === undefined;
-  const serves = (task: Task) => isLive(task) && isProvenReady(task) && !isDirty(view, service, task);
   let latestStart: Instant | undefined;
   for (const slot of canary.Slots) {
     const tasks = [...view.tasksOfSlot(service.ID, slot)].filter(({ DesiredState }) => DesiredState !== 'remove');
     // The slot was scaled away.
     if (tasks.length === 0) continue;
-    const serving = tasks.find(serves);
-    if (serving === undefined) return undefined;
+    const serving = servingTask(view, service, tasks, 'current');
+    if (serving === undefined || probeProblem(serving.Status) !== undefined) return undefined;
     latestStart = Math.max(latestStart ?? 0, readySince(serving) ?? 0);
   }
   return latestStart === undefined ? undefined : latestStart + waitMs;

@@ -2,9 +2,11 @@ import {
   configReferences,
   endedOnItsOwn,
   formatDuration,
+  hasComposeStartup,
   isPredefinedNetwork,
   isTerminal,
   msToNanos,
+  pinOf,
   probeProblem,
   routeSecretNames,
   type Service,
@@ -22,7 +24,7 @@ import {
   hostPreconditions,
   proxyPortPreconditions,
 } from '../../network/ingress/index.ts';
-import { describeTask, type Explanation, isFailedStart } from '../../replicas/state/index.ts';
+import { describeTask, type Explanation, isFailedStart, staysCompleted } from '../../replicas/state/index.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { isStackRollback, rolloutDeadlineMs } from './deployment.ts';
@@ -150,13 +152,25 @@ export function handleFailures(
   }
   const conflict = findProxyPortConflict(view, previous) ?? findHostConflict(view, previous, service.ID);
   if (conflict !== undefined) return pause(`update paused ${cause}; cannot roll back, because ${conflict.message}`);
-  const rollback = rollBack(service, previous, explain(`update rolled back ${cause}`), context);
+  const rollback = rollBack(
+    withKeptCompletion(view, service, previous),
+    previous,
+    explain(`update rolled back ${cause}`),
+    context,
+  );
   const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
   const noConflict = [
     ...proxyPortPreconditions(view, previous, service.Spec),
     ...hostPreconditions(view, previous, service.ID),
   ];
   return { ...rollback, preconditions: [...rollback.preconditions, ...exist, ...noConflict] };
+}
+
+/** Keeps an automatic rollback from running a one-shot service of a Compose project again. Other services follow Docker. */
+function withKeptCompletion(view: View, service: Service, previous: ServiceSpec): Service {
+  const version = { Spec: previous, Pin: pinOf(service.Internal.PreviousImage) };
+  if (!hasComposeStartup(previous) || !staysCompleted(view, service, version)) return service;
+  return { ...service, Internal: { ...service.Internal, KeepsCompletion: true } };
 }
 
 /** Returns the secrets, configs and networks of a spec. Only the current spec protects them from removal. */

@@ -192,10 +192,11 @@ function withSpecs(
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,
     KeepsCompletion,
+    CompletedBeforeRestore,
     ...internal
   } = service.Internal;
   const keepsCompletion =
-    KeepsCompletion &&
+    (KeepsCompletion || CompletedBeforeRestore) &&
     haveSameContainers(service.Spec, current.spec) &&
     isSameImage(service.Internal.Image, current.image);
   return {
@@ -208,7 +209,8 @@ function withSpecs(
       ...(previous?.credentials && { PreviousCredentials: previous.credentials }),
       ...(current.image && { Image: current.image }),
       ...(previous?.image && { PreviousImage: previous.image }),
-      ...(keepsCompletion && { KeepsCompletion }),
+      ...(keepsCompletion && KeepsCompletion && { KeepsCompletion }),
+      ...(keepsCompletion && CompletedBeforeRestore && { CompletedBeforeRestore }),
       ...flags,
     },
   };

@@ -14,6 +14,7 @@ import type { View } from '../../../store/index.ts';
 import { workingTasks } from '../../network/ingress/index.ts';
 import { AvailabilityBudget } from '../../replicas/budget/index.ts';
 import { describeMissingPrimary, isDirty, isPaused, isRolling } from '../../replicas/tasks/index.ts';
+import { type Warning, warning } from '../../runtime/write-context.ts';
 import { matches, type ServiceChange } from './compare.ts';
 import { nameOfSpec } from './find.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
@@ -47,11 +48,15 @@ export function takeBaseline(
   return baseline;
 }
 
-export function baselineWarnings(baseline: ReadonlyMap<string, Faults>): string[] {
+export function baselineWarnings(baseline: ReadonlyMap<string, Faults>): Warning[] {
   return [...baseline].flatMap(([name, { message }]) =>
     message === undefined
       ? []
-      : `${name}: it is unchanged and already not ready, which will not fail the deployment: ${message}`,
+      : warning(
+          'already-failing',
+          name,
+          `${name}: it is unchanged and already not ready, which will not fail the deployment: ${message}`,
+        ),
   );
 }
 

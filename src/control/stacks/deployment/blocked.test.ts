@@ -18,7 +18,12 @@ function blocked(webImage = 'web:1') {
 
 test('a release replaces a deployment that only waits for a budget, and the update finishes later', () => {
   const { world, node, members } = blocked();
-  expect(world.start([database(2), web('web:2')]).warnings.join()).toContain('this ends revision 2');
+  expect(
+    world
+      .start([database(2), web('web:2')])
+      .warnings.map(({ message }) => message)
+      .join(),
+  ).toContain('this ends revision 2');
   world.changeLeader();
   world.run(20);
   expect(world.record).toMatchObject({
@@ -54,7 +59,9 @@ test('repeating a blocked deployment does not make it succeed', () => {
 
 test('a deployment that has more to write is not replaced, and its plan explains how to avoid the wait', () => {
   const { world, warnings } = blocked('web:2');
-  expect(warnings.join()).toMatch(/will wait, because shop_db.3 .* "ruche deploy --detach db"/);
+  expect(warnings.map(({ message }) => message).join()).toMatch(
+    /will wait, because shop_db.3 .* "ruche deploy --detach db"/,
+  );
   expect(() => world.start([database(2), web('web:2')])).toThrow('still in progress');
 });
 

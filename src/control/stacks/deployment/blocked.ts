@@ -9,7 +9,7 @@ import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { AvailabilityBudget } from '../../replicas/budget/index.ts';
 import { isRolling } from '../../replicas/tasks/index.ts';
-import { timeOfDay } from '../../runtime/write-context.ts';
+import { timeOfDay, type Warning, warning } from '../../runtime/write-context.ts';
 import { updateObstacle } from '../../services/update/index.ts';
 import type { ServiceChange } from './compare.ts';
 import { stopDeployment } from './failure.ts';
@@ -51,7 +51,7 @@ export function endBlockedDeployment(
 }
 
 /** Warns of each update that cannot finish before a node returns. */
-export function blockedUpdateWarnings(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+export function blockedUpdateWarnings(view: View, stack: string, changes: readonly ServiceChange[]): Warning[] {
   const hasOtherChanges = changes.filter(({ action }) => action !== 'none').length > 1;
   return changes.flatMap(({ name, live, startsTasks }) => {
     // If an update is already in progress, the change may merely revert it, which need not wait for the node.
@@ -60,6 +60,10 @@ export function blockedUpdateWarnings(view: View, stack: string, changes: readon
     if (absent === undefined) return [];
     const command = `ruche deploy --detach ${name.replace(`${stack}_`, '')}`;
     const advice = `; to release the other services without that wait, first run "${command}"`;
-    return `${name}: the deployment will wait, because ${absent.description}${hasOtherChanges ? advice : ''}`;
+    return warning(
+      'budget-exhausted',
+      name,
+      `${name}: the deployment will wait, because ${absent.description}${hasOtherChanges ? advice : ''}`,
+    );
   });
 }

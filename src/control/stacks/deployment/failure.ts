@@ -8,12 +8,12 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
+import { staysCompleted } from '../../replicas/state/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { compareStack, matches } from './compare.ts';
 import { contentOf, latestRecord, withLatestRecord } from './find.ts';
 import { initialProgress, withDeployment } from './progress.ts';
 import { mayHaveConvertedData } from './volumes.ts';
-import { staysCompleted } from './write-service.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
 const MAX_NOTES = 10;

@@ -25,7 +25,7 @@ function deployed(first = db('db')) {
 
 test('a rename stops the old service first, and announces the outage', () => {
   const { world, finish } = deployed();
-  expect(world.start([db('postgres')]).warnings).toEqual([
+  expect(world.start([db('postgres')]).warnings.map(({ message }) => message)).toEqual([
     expect.stringContaining('shop_postgres takes over volume shop_data from shop_db, which stops first'),
   ]);
   expect([finish().State, world.images]).toEqual(['succeeded', { postgres: 'db:1' }]);

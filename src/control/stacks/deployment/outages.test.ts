@@ -38,7 +38,8 @@ function warningsOf(before: RequestedService[], after: RequestedService[]): stri
   world.deploy(before, { Networks });
   return world
     .start(after, { Networks })
-    .warnings.filter((text) => !text.includes('ruche ingress enable'))
+    .warnings.map(({ message }) => message)
+    .filter((text) => !text.includes('ruche ingress enable'))
     .join('\n');
 }
 
@@ -86,7 +87,9 @@ describe('renaming a service with a published port', () => {
   test('keeps its route in service, also in a rollback, and warns about the port', () => {
     const world = running();
     const { warnings } = world.start([routed('site', 'app:2', [A], port())]);
-    expect(warnings).toContain('shop_web: connections to the published port 8080 can fail until shop_site is ready');
+    expect(warnings.map(({ message }) => message)).toContain(
+      'shop_web: connections to the published port 8080 can fail until shop_site is ready',
+    );
     expect(world.finish(() => world.changeLeader()).State).toBe('succeeded');
     expect(world.named('site').Endpoint?.Ports).toMatchObject([{ PublishedPort: 8080 }]);
     expect(world.rollBack().State).toBe('succeeded');

@@ -21,6 +21,7 @@ import type { View } from '../../../store/index.ts';
 import { type RouteOwners, routeHolder, routeOwners, workingTasks } from '../../network/ingress/index.ts';
 import { hasCheck } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
+import { type Warning, warningsAbout } from '../../runtime/write-context.ts';
 import type { ServiceChange } from './compare.ts';
 import { replicasAfter, taskEffects } from './effects.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
@@ -33,8 +34,8 @@ interface ServingChange extends ServiceChange {
   readonly readyTasks: number;
 }
 
-/** Returns a sentence for each expected outage. Reads all tasks of the stack. */
-export function outageWarnings(view: View, changes: readonly ServiceChange[]): string[] {
+/** Returns a warning for each expected outage. Reads all tasks of the stack. */
+export function outageWarnings(view: View, stack: string, changes: readonly ServiceChange[]): Warning[] {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
   // Whoever removes a stack expects it to stop.
   if (specs.length === 0) return [];
@@ -45,19 +46,25 @@ export function outageWarnings(view: View, changes: readonly ServiceChange[]): s
   const handingOver = new Set(removedFirst(changes).map(({ name }) => name));
   const releases = servingChanges(view, portReleases(changes));
   return [
-    ...handoverWarnings(changes),
-    ...routeGapWarnings(view, changes),
-    ...tlsWarnings(serving, specs),
-    ...[...changed, ...releases].flatMap((change) => stopWarnings(view, change, changes)),
-    ...changed.flatMap((change) => [
-      ...rollbackWarnings(view, change),
-      ...missingCheckWarnings(view, change),
-      ...droppedRouteWarnings(change, owners),
-      ...routeTargetWarnings(view, change),
-      ...(handingOver.has(change.name) ? [] : portWarnings(change, specs)),
-      ...networkWarnings(view, change, serving),
-      ...aliasWarnings(change, serving),
-    ]),
+    ...warningsAbout(stack, {
+      outage: [...handoverWarnings(changes), ...routeGapWarnings(view, changes), ...tlsWarnings(serving, specs)],
+    }),
+    ...[...changed, ...releases].flatMap((change) =>
+      warningsAbout(change.name, { outage: stopWarnings(view, change, changes) }),
+    ),
+    ...changed.flatMap((change) =>
+      warningsAbout(change.name, {
+        'no-rollback': rollbackWarnings(view, change),
+        'no-check': missingCheckWarnings(view, change),
+        outage: [
+          ...droppedRouteWarnings(change, owners),
+          ...routeTargetWarnings(view, change),
+          ...(handingOver.has(change.name) ? [] : portWarnings(change, specs)),
+          ...networkWarnings(view, change, serving),
+          ...aliasWarnings(change, serving),
+        ],
+      }),
+    ),
   ];
 }
 

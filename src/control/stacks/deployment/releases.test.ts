@@ -61,7 +61,12 @@ describe('an unchanged service', () => {
     const world = released([worker, web(1, { after })]);
     crashMail(world);
     world.run(10);
-    expect(world.start([worker, web(2, { after })]).warnings.join()).toContain('shop_mail: it is unchanged');
+    expect(
+      world
+        .start([worker, web(2, { after })])
+        .warnings.map(({ message }) => message)
+        .join(),
+    ).toContain('shop_mail: it is unchanged');
     expect(world.finish()).toMatchObject(WARNED);
     expect(world.deploy([worker, service('web', 'crash:1')]).State).toBe('rolled-back');
     expect(world.rollBack()).toMatchObject({ State: 'succeeded', CopyOf: 1 });

@@ -19,7 +19,7 @@ import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { mayKeepCompletion } from '../../replicas/state/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
-import { formatWarning, type WriteContext } from '../../runtime/write-context.ts';
+import { type Warning, type WriteContext, withNamedSubject } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { contentDigest, isReplaced, type Payload, referenceTo, replacePayload } from '../../services/rotated/index.ts';
 import { mayKeepPreviousSpec } from '../../services/update/index.ts';
@@ -51,7 +51,7 @@ export interface RotationStep {
   readonly services: readonly Service[];
   /** False if more services remain than fit in one transaction. The caller must then decide another step. */
   readonly isComplete: boolean;
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
   readonly transaction: Transaction;
 }
 
@@ -96,7 +96,7 @@ export function decideRotation(
     batch.add(creation.transaction);
     withSuccessor.add(creation.transaction);
   }
-  const warnings: string[] = [];
+  const warnings: Warning[] = [];
   let isComplete = true;
   // Every update is decided before the first one commits, so that an error leaves all services as they are.
   for (const service of outdated) {
@@ -109,7 +109,7 @@ export function decideRotation(
       continue;
     }
     batch.add(write.transaction);
-    warnings.push(...write.warnings.map(formatWarning));
+    warnings.push(...write.warnings.map(withNamedSubject));
   }
   if (creation !== undefined) removeUnusedVersions(view, kind, replaced, batch);
 

@@ -157,7 +157,9 @@ describe('a host name or a path', () => {
       routed('web', 'app:2', [A]),
       routed('api', 'slow:1', [API], { after: { web: 'healthy' } }),
     ]);
-    expect(warnings.join()).toContain('shop_web: its new version gets the requests for a.test/api');
+    expect(warnings.map(({ message }) => message).join()).toContain(
+      'shop_web: its new version gets the requests for a.test/api',
+    );
   });
 
   test('goes to a new proxy that depends on its service', () => {
@@ -173,7 +175,9 @@ describe('a host name or a path', () => {
       routed('web', 'app:2', []),
       routed('proxy', 'slow:1', [A], { after: { web: 'healthy' } }),
     ]);
-    expect(warnings.join()).toContain('requests for a.test/ can fail until shop_proxy is ready');
+    expect(warnings.map(({ message }) => message).join()).toContain(
+      'requests for a.test/ can fail until shop_proxy is ready',
+    );
     expect([world.finish().State, world.get(A)]).toEqual(['succeeded', 'proxy slow:1']);
   });
 

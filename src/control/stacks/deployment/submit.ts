@@ -2,11 +2,14 @@ import { RucheError } from '../../../base/index.ts';
 import {
   desiredReplicas,
   equalCanonical,
+  hasHttpRoutes,
   isJob,
   isScheduled,
   KEPT_REVISIONS,
+  labelValue,
   type RevisionContent,
   type RevisionRecord,
+  restartPolicy,
   type StackRevision,
   type StoredStack,
   serviceModeKind,
@@ -16,14 +19,16 @@ import {
 import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
+import { staysCompleted } from '../../replicas/state/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import {
-  formatWarning,
   initialMeta,
   timeOfDay,
   type Warning,
   type WriteContext,
+  warning,
   warningsAbout,
+  withNamedSubject,
 } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { keepImplicitVolumes } from '../../volumes/records/index.ts';
@@ -46,7 +51,7 @@ import { readRolloutState } from './rollout-state.ts';
 import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData } from './volumes.ts';
-import { staysCompleted, writeService } from './write-service.ts';
+import { writeService } from './write-service.ts';
 
 /**
  * How often the dry run tries a write whose port or route another service has yet to give up. It bounds the cost of a
@@ -70,7 +75,7 @@ export interface SubmitOptions extends WriteContext {
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
   /** The services that each service will wait for. */
@@ -120,10 +125,11 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   const { canaries } = dryRun;
   // A rollback runs no job, not even one that loses its schedule.
   const relevant = dryRun.warnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
-  const warnings = [...outageWarnings(view, changes), ...relevant.map(formatWarning)];
-  if (origin === 'rollback') warnings.push(...dataWarnings(view, changes));
+  const warnings = [...outageWarnings(view, name, changes), ...relevant.map(withNamedSubject)];
+  if (origin === 'rollback') warnings.push(...dataWarnings(view, changes), ...changes.flatMap(repeatedRunWarnings));
   const baseline = takeBaseline(proposed, changes, fallback?.content, now);
-  warnings.push(...earlier.warnings, ...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
+  warnings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
+  warnings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
   const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, options);
   const records = [...earlier.history, ...added.map(({ record }) => record)];
@@ -400,7 +406,7 @@ function dryRunWrites({ view, origin }: ProposedRevision, changes: readonly Serv
         write(change);
       } catch (error) {
         if (!(error instanceof RucheError) || !CLAIM_CONFLICTS.includes(error.code)) throw error;
-        if (round === MAX_DRY_RUN_ROUNDS) throw withRemovalAdvice(error, changes);
+        if (round === MAX_DRY_RUN_ROUNDS) throw error;
         blocked.push(change);
       }
     }
@@ -411,20 +417,28 @@ function dryRunWrites({ view, origin }: ProposedRevision, changes: readonly Serv
   return { warnings, canaries };
 }
 
-/**
- * Adds advice to the error about a conflict, if the other service is one that the deployment removes only at its end.
- */
-function withRemovalAdvice(error: RucheError, changes: readonly ServiceChange[]): RucheError {
-  const owner = changes.find(({ name, action }) => action === 'remove' && name === error.params.service);
-  if (owner === undefined) return error;
-  const advice = `a deployment removes ${owner.name} only at its end, so remove it first with "docker service rm ${owner.name}"`;
-  return controlError('stack-conflict', { reason: `${error.message}; ${advice}` });
-}
-
-function dataWarnings(view: View, changes: readonly ServiceChange[]): string[] {
+function dataWarnings(view: View, changes: readonly ServiceChange[]): Warning[] {
   return changes
     .filter(({ live, desired }) => live !== undefined && mayHaveConvertedData(view, live, desired))
-    .map(({ name }) => `${name}: another image has written to its volumes, and this one may not be able to read them`);
+    .map(({ name }) =>
+      warning(
+        'data-at-risk',
+        name,
+        `${name}: another image has written to its volumes, and this one may not be able to read them`,
+      ),
+    );
+}
+
+/** The tasks of a removed service are gone, so nothing tells a rollback whether it was a one-shot service. */
+function repeatedRunWarnings({ name, action, desired }: ServiceChange): Warning[] {
+  if (desired === undefined || (action !== 'create' && action !== 'replace')) return [];
+  const { Spec } = desired;
+  const mayComplete =
+    labelValue(Spec, 'ruche.may-complete') || restartPolicy(Spec.TaskTemplate ?? {}).condition !== 'any';
+  if (!mayComplete || isJob(Spec) || hasHttpRoutes(Spec.Labels)) return [];
+  return [
+    warning('job-repeated', name, `${name}: it is created again; if it sets up or migrates data, it repeats that`),
+  ];
 }
 
 function isSkippedByRollback(view: View, { live, desired }: ServiceChange): boolean {

@@ -1,23 +1,16 @@
 import { assert } from '../../../base/index.ts';
 import {
-  hasCompleted,
-  hasFeatureLevel,
   haveSameContainers,
-  isJob,
   isUploadPin,
-  LEVEL_0_5,
-  pinDigest,
   pinOf,
   type RevisionService,
-  restartPolicy,
   type Service,
   type ServiceId,
-  type Task,
 } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
 import type { RouteOwners } from '../../network/ingress/index.ts';
-import { isCompletion, slotsOf } from '../../replicas/state/index.ts';
-import { isFinished, newestOf } from '../../replicas/tasks/index.ts';
+import { staysCompleted } from '../../replicas/state/index.ts';
+import { isFinished } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../services/update/index.ts';
 import { serviceCreation, serviceUpdate } from '../../services/writes/index.ts';
@@ -95,27 +88,6 @@ function asRollback(view: View, service: Service, before: Service | undefined, d
   const restored = withRolledBackImage(withPreviousImage(service, before), before);
   if (!staysCompleted(view, before, desired)) return withoutRun(restored, before);
   return { ...restored, Internal: { ...restored.Internal, KeepsCompletion: true } };
-}
-
-/**
- * Reports whether a rollback treats a service as a job, and so does not run it. Only the last tasks of the older
- * version tell that. The present version may be a one-shot service that has failed, or a server whose bad release has
- * exited with code 0.
- */
-export function staysCompleted(view: View, live: Service, { Spec, Pin }: RevisionService): boolean {
-  if (isJob(live.Spec) || !hasFeatureLevel(view, LEVEL_0_5)) return false;
-  const hasOlderVersion = (task: Task) => {
-    const template = view.template(live.ID, task.Internal.SpecVersion);
-    const pin = pinOf(template?.Image);
-    if (Pin !== undefined && pin !== undefined && pinDigest(pin) !== pinDigest(Pin)) return false;
-    const { ContainerSpec = {} } = template?.Spec ?? {};
-    return haveSameContainers({ ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec } }, Spec);
-  };
-  const lastRuns = slotsOf(view, live).slots.flatMap((tasks) => newestOf(tasks.filter(hasOlderVersion)) ?? []);
-  const restartsAlways = restartPolicy(Spec.TaskTemplate ?? {}).condition === 'any';
-  const isDone = (task: Task) =>
-    restartsAlways ? hasCompleted(Spec, task) : isCompletion(view, { ...live, Spec }, task);
-  return lastRuns.length > 0 && lastRuns.every(isDone);
 }
 
 /**

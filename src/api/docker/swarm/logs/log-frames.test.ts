@@ -7,7 +7,7 @@ import type { LogRequest } from './log-options.ts';
 
 test('does not let a node attribute its lines to another task or node', async () => {
   const task = cluster({ service: {}, nodes: 1, tasks: [{ node: 'node1' }] }).get('task', 'task1') as Task;
-  const attributes = 'com.docker.swarm.task.id=other,tag=web,com.docker.swarm.n%6fde.id=other';
+  const attributes = 'com.docker.swarm.task.id=other,tag=web,ruche.log.failure=true,com.docker.swarm.n%6fde.id=other';
   async function* batches() {
     yield [
       { task, record: { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from('hello\n'), attributes } },

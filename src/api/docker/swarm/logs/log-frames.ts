@@ -1,4 +1,5 @@
 import type { Instant } from '../../../../base/index.ts';
+import { LOG_FAILURE_ATTRIBUTE } from '../../../../contract/index.ts';
 import type { ContainerLogRecord } from '../../../../engine/index.ts';
 import { NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL, type Task, timestamp } from '../../../../model/index.ts';
 import { apiError } from '../../../errors.ts';
@@ -19,7 +20,7 @@ export async function* logFrames(
       return { stream: 'systemError', prefix: '', bytes };
     }
     const record = 'failure' in item ? failureRecord(item.failure, now()) : item.record;
-    return { stream: record.stream, prefix: prefixOf(item.task, record), bytes: record.bytes };
+    return { stream: record.stream, prefix: prefixOf(item.task, record, 'failure' in item), bytes: record.bytes };
   };
   for await (const items of batches) yield encodeLines(items.map(toLine), isRaw);
 }
@@ -33,9 +34,9 @@ function failureRecord(failure: string, now: Instant): ContainerLogRecord {
 }
 
 /** Returns a function that formats the timestamp and the details that precede a line, if the client requested them. */
-function prefixFormatter(request: LogRequest): (task: Task, record: ContainerLogRecord) => string {
+function prefixFormatter(request: LogRequest): (task: Task, record: ContainerLogRecord, isFailure: boolean) => string {
   const taskDetails = new WeakMap<Task, string>();
-  return (task, { at, attributes }) => {
+  return (task, { at, attributes }, isFailure) => {
     const time = request.timestamps ? `${fixedNanoseconds(at)} ` : '';
     if (!request.details) return time;
     let details = taskDetails.get(task);
@@ -43,15 +44,16 @@ function prefixFormatter(request: LogRequest): (task: Task, record: ContainerLog
       details = formatDetails(task);
       taskDetails.set(task, details);
     }
+    if (isFailure) return `${time}${details},${LOG_FAILURE_ATTRIBUTE}=true `;
     if (attributes === undefined) return `${time}${details} `;
     return `${time}${[details, ...attributes.split(',').filter(isNodeAttribute)].join(',')} `;
   };
 }
 
-/** Whether a node may set this `name=value` pair. It must not attribute its lines to another node, service or task. */
+/** Whether a node may set this `name=value` pair. It must not attribute its lines to a manager or to another node, service or task. */
 function isNodeAttribute(pair: string): boolean {
   const [name = ''] = new URLSearchParams(pair).keys();
-  return name !== NODE_ID_LABEL && name !== SERVICE_ID_LABEL && name !== TASK_ID_LABEL;
+  return ![NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL, LOG_FAILURE_ATTRIBUTE].includes(name);
 }
 
 /** Formats the attributes from which the CLI builds its `service.slot.id@node` line prefix. */

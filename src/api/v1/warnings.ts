@@ -1,0 +1,11 @@
+import type { WarningDetail } from '../../contract/index.ts';
+import type { Warning } from '../../control/index.ts';
+
+export function warningDetails(warnings: readonly Warning[]): WarningDetail[] {
+  return warnings.map(({ code, subject, message }) => ({ Code: code, Subject: subject, Message: message }));
+}
+
+/** Returns the fields of a response that list its warnings, for people and for programs. */
+export function warningFields(warnings: readonly Warning[]): { Warnings: string[]; WarningDetails: WarningDetail[] } {
+  return { Warnings: warnings.map(({ message }) => message), WarningDetails: warningDetails(warnings) };
+}

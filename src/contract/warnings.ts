@@ -1,0 +1,17 @@
+import * as Type from 'typebox';
+import { list, named, text } from './fields.ts';
+
+const warningDetail = named('WarningDetail', {
+  Code: text('The kind of warning, such as `outage`. Programs should read this, because messages can change.'),
+  Subject: text('The name of the service, network, volume, image or stack, or else `cluster`.'),
+  Message: text(),
+});
+export type WarningDetail = Type.Static<typeof warningDetail>;
+
+/** The properties of a response that has warnings. */
+export const warningProperties = {
+  Warnings: list(text()),
+  WarningDetails: Type.Optional(
+    list(warningDetail, 'All warnings of the response, with codes. Version 0.4 omits this.'),
+  ),
+};
