@@ -104,7 +104,10 @@ test.each([
 test('encodes a task failure as a stderr line and a final failure as an error frame', async () => {
   const failure = 'node node is not available';
   expect(await encodeFrames({ task: task('t1'), failure })).toEqual([
-    [2, `1970-01-01T00:00:00.000000000Z ${details} rpc error: code = Unknown desc = ${incomplete}\n`],
+    [
+      2,
+      `1970-01-01T00:00:00.000000000Z ${details},ruche.log.failure=true rpc error: code = Unknown desc = ${incomplete}\n`,
+    ],
   ]);
   expect(await encodeFrames({ missing: [failure] })).toEqual([
     [3, `Error grabbing logs: rpc error: code = Unknown desc = ${incomplete}\n`],
