@@ -644,7 +644,10 @@ describe('a service with ruche.volume.rebuild', () => {
     const plan = () => planRecoveries(world.view, [...world.view.find('volumeRecord', 'node', third)], world.snapshots);
     world.setState(second, 'down');
     world.removeNode(first);
-    expect(plan()).toEqual({ recoveries: [], warnings: [expect.stringContaining('rebuilt from the newer data')] });
+    expect(plan()).toMatchObject({
+      recoveries: [],
+      warnings: [{ message: expect.stringContaining('rebuilt from the newer data') }],
+    });
     world.removeNode(second);
     expect(plan().recoveries).toMatchObject([{ Volumes: [{ Snapshot: world.snapshots.at(-1) }] }]);
   });

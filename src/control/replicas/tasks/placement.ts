@@ -36,9 +36,12 @@ export function placementChanged(before: Node | undefined, after: Node | undefin
   );
 }
 
+/** A service that is only planned has no internal state. */
+type GlobalService = Pick<Service, 'Spec'> & Partial<Pick<Service, 'Internal'>>;
+
 /** Returns whether a node is up, is not drained and has what a global service requires. It may be paused. */
-export function isEligibleForGlobal(service: Service, node: Node): boolean {
-  if (service.Internal.CompletedBeforeRestore) return false;
+export function isEligibleForGlobal(service: GlobalService, node: Node): boolean {
+  if (service.Internal?.CompletedBeforeRestore) return false;
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
   const { TaskTemplate } = service.Spec;
   if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec), node).length > 0) return false;
@@ -46,6 +49,6 @@ export function isEligibleForGlobal(service: Service, node: Node): boolean {
 }
 
 /** Returns whether a global service may start a new task on this node. */
-export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
+export function mayRunGlobal(service: GlobalService, node: Node | undefined): boolean {
   return node !== undefined && node.Spec.Availability !== 'pause' && isEligibleForGlobal(service, node);
 }

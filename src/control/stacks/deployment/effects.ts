@@ -66,8 +66,7 @@ export function taskEffects(view: View, { action, startsTasks, live, desired }: 
 export function replicasAfter(view: View, live: Service | undefined, desired: RevisionService): number {
   const Spec = withAutoscaledReplicas(desired.Spec, desiredReplicas((live ?? desired).Spec));
   if (!serviceModeKind(Spec).startsWith('global')) return desiredReplicas(Spec);
-  const service = { Spec } as Service; // Only the spec decides on which nodes a global service runs.
-  return [...view.list('node')].filter((node) => mayRunGlobal(service, node)).length;
+  return [...view.list('node')].filter((node) => mayRunGlobal({ Spec }, node)).length;
 }
 
 function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): number {
