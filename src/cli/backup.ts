@@ -6,11 +6,12 @@ import { type Command, Option } from 'commander';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, downloadTo, formatAddress } from '../client/index.ts';
 import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
+import { UNENCRYPTED_BACKUP_WARNING } from '../model/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { quietOption } from './options.ts';
-import { formatUtcTime, writeOutput } from './output.ts';
+import { formatUtcTime, printNote, writeOutput } from './output.ts';
 import { version } from './version.ts';
 import { type BackupFlags, backUp, backUpEverything, listBackups, withBackupOptions } from './volume/backup.ts';
 import { usageError } from './volume/errors.ts';
@@ -118,6 +119,7 @@ export async function restoreOffline(file: string, options: OfflineRestoreFlags)
   const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
   const passphrase = await readPassphrase(options);
   const content = await restoreOnHost({ file, passphrase, configuration, version, addresses, isForced });
+  if (!content.encryptsTraffic) printNote(`Warning: ${UNENCRYPTED_BACKUP_WARNING}`);
   writeOutput(`Restored: ${formatSummary(content)}. Start the daemon now.\n`);
 }
 

@@ -401,7 +401,7 @@ describe('a one-shot service that has completed', () => {
     expect(world.startRestore(older)).toEqual(advice);
     world.work(60);
     expect(world.startRestore(newer)).toEqual([]);
-    expect(world.startClusterRestore(older)).toEqual(advice);
+    expect(world.startClusterRestore(older)).toEqual([...advice, expect.stringContaining('did not encrypt')]);
   });
 
   test('is not run by a restart or a rollback, but by a forced update', () => {

@@ -83,6 +83,7 @@ export {
   pathMtuOf,
   probedMtuProblem,
   tunnelPorts,
+  UNENCRYPTED_BACKUP_WARNING,
   WIREGUARD_MISSING,
   withProbedMtu,
 } from './cluster/encryption.ts';
@@ -183,7 +184,11 @@ export {
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
-export { type BasicAuthUser, type PasswordFile, parsePasswordFile } from './ingress/password-file.ts';
+export {
+  type BasicAuthUser,
+  type PasswordFile,
+  parsePasswordFile,
+} from './ingress/password-file.ts';
 export { type ProbeOrigin, probeOrigins } from './ingress/probe-origins.ts';
 export { MAX_CHAIN_CERTIFICATES, MAX_HASHES_PER_STACK, MAX_PROXY_LOAD_MS, ProxyLoad } from './ingress/proxy-load.ts';
 export {

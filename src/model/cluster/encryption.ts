@@ -84,3 +84,7 @@ export const JOIN_PROBE_NAMES = { manager: 'manager', newNode: 'new node' } as c
 
 export const WIREGUARD_MISSING =
   'it has no WireGuard; install wireguard-tools and, if the kernel has no WireGuard, wireguard-go, and then run: systemctl restart ruche';
+
+/** A restore cannot know whether encryption was turned on after its backup. */
+export const UNENCRYPTED_BACKUP_WARNING =
+  'the cluster did not encrypt the traffic between its nodes at the time of the backup, so the restored one does not either; to encrypt it, run when the nodes are ready: ruche cluster update --encryption';

@@ -26,6 +26,7 @@ import {
   certificateExpiryMs,
   clockOffsetMs,
   featureLevelError,
+  isClusterEncrypted,
   type Node,
   type NodeId,
   newId,
@@ -60,6 +61,7 @@ export function backupPort(swarm: Pick<SwarmNode, 'manager'>, wall: Pick<Clock, 
 export interface BackupSummary extends BackupMetadata {
   readonly nodes: number;
   readonly services: number;
+  readonly encryptsTraffic: boolean;
 }
 
 /** Reads and validates an entire backup. A backup that passes can be restored. */
@@ -71,7 +73,8 @@ async function decodeBackup(bytes: AsyncIterable<Uint8Array>, passphrase: string
   const { clusterId, createdAt, chunks } = await openBackup(bytes, passphrase);
   const store = new Store();
   await store.restore(chunks);
-  return { clusterId, createdAt, nodes: store.count('node'), services: store.count('service'), store };
+  const encryptsTraffic = isClusterEncrypted(store.cluster()?.Spec);
+  return { clusterId, createdAt, encryptsTraffic, nodes: store.count('node'), services: store.count('service'), store };
 }
 
 export interface RestoreOptions {

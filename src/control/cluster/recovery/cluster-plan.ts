@@ -3,6 +3,7 @@ import {
   type BackupSnapshot,
   type ClusterRestore,
   hasFeatureLevel,
+  isClusterEncrypted,
   isHostPath,
   isJob,
   isNodeLocal,
@@ -16,6 +17,7 @@ import {
   type StoredStack,
   serviceModeKind,
   shortImageId,
+  UNENCRYPTED_BACKUP_WARNING,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -162,6 +164,7 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
       'cluster',
       `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`,
     );
+  if (!isClusterEncrypted(view.cluster()?.Spec)) yield warning('setting', 'cluster', UNENCRYPTED_BACKUP_WARNING);
   if (view.cluster()?.Internal.UnlockKey !== undefined)
     yield warning(
       'setting',

@@ -9,6 +9,7 @@ import {
   type NodeId,
   proxySettings,
   type ServiceSpec,
+  UNENCRYPTED_BACKUP_WARNING,
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
@@ -113,7 +114,7 @@ class RecoveryWorld extends StackWorld {
     }
   }
 
-  /** Replaces all nodes, and returns the plan's warnings. */
+  /** Replaces all nodes, and returns the plan's warnings, except for the one about encryption. */
   restoreOn(machines: number, IsRehearsal = false): readonly string[] {
     const plan = planClusterRestore(this.view, { Location: '/backups', SavedAt: '', IsRehearsal }, this.snapshots);
     for (const change of restoredStateChanges(this.view, plan, Credentials, this.context)) this.commit(change);
@@ -121,7 +122,7 @@ class RecoveryWorld extends StackWorld {
     for (const { ID } of this.addNodes(machines)) this.setAvailability(ID, 'pause');
     this.run(5);
     this.startRestore();
-    return plan.spec.Warnings;
+    return plan.spec.Warnings.filter((warning) => warning !== UNENCRYPTED_BACKUP_WARNING);
   }
 
   startRestore(): void {
@@ -496,6 +497,21 @@ test('backs up the state at once, daily, and when a deployment has ended', () =>
   expect(Math.ceil(dueIn() / 3_600_000)).toBe(24);
   world.finish();
   expect(dueIn()).toBeLessThanOrEqual(0);
+});
+
+test('backs up the state when encryption is turned on, and warns about a backup from before that', () => {
+  const world = new RecoveryWorld([web]);
+  const warningsOfPlan = () =>
+    planClusterRestore(world.view, { Location: '/backups', SavedAt: '', IsRehearsal: false }, []).spec.Warnings;
+  const result = { startedAt: world.clock.now(), snapshots: [], errors: [] };
+  world.commit(backups.record(world.view, CLUSTER_BACKUP, { kind: 'succeeded', result }, world.context));
+  expect(warningsOfPlan()).toEqual([expect.stringContaining('ruche cluster update --encryption')]);
+  world.clock.advance(120_000);
+  const cluster = world.view.cluster() ?? expect.unreachable();
+  const object = { ...cluster, Spec: { ...cluster.Spec, Labels: { 'ruche.network.encryption': 'true' } } };
+  world.commit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object, newVersion: true }] });
+  expect(backupStateOf(world.view, CLUSTER_BACKUP)?.dueAt).toBeLessThanOrEqual(world.clock.now());
+  expect(warningsOfPlan()).toEqual([]);
 });
 
 test('makes the user choose between the clusters of a repository', () => {
