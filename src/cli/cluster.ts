@@ -12,6 +12,7 @@ import {
   removeNode,
   SshSession,
   upgradeCluster,
+  upgradeRisks,
 } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type OfflineRestoreFlags, offlineRestoreOptions } from './backup.ts';
@@ -120,9 +121,14 @@ export function registerCluster(
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
     .option(...packagesOption)
     .option(...keyOption)
-    .action(async (names: string[], flags: InstallFlags) => {
+    .option('-y, --yes', 'Do not prompt if the new version may leave out routes')
+    .action(async (names: string[], flags: InstallFlags & { yes?: true }) => {
       const packages = await Packages.open(flags.packages, flags.packagesKey);
-      await withSession(async (session) => upgradeCluster(session, await resolveDaemon(flags), names, packages));
+      const daemon = await resolveDaemon(flags);
+      const risks = await upgradeRisks(daemon);
+      for (const risk of risks) printPlain(`Warning: ${risk}`);
+      if (risks.length > 0 && !flags.yes) await confirm('Upgrade anyway?');
+      await withSession((session) => upgradeCluster(session, daemon, names, packages));
     });
   withConnection(cluster.command('reboot [nodes...]'))
     .description('Drain, reboot and reactivate all nodes, or the named ones, one at a time')

@@ -186,6 +186,7 @@ export {
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
 export {
   type BasicAuthUser,
+  MAX_USERS_PER_FILE,
   type PasswordFile,
   parsePasswordFile,
 } from './ingress/password-file.ts';

@@ -1,6 +1,6 @@
 /** The users of `ruche.http.basic-auth`. See docs/decisions/96-route-options.md. */
 
-const MAX_USERS = 100;
+export const MAX_USERS_PER_FILE = 100;
 const MAX_PASSWORD_BYTES = 128;
 
 /** The longest file, in characters of base64. It allows for comments. */
@@ -56,7 +56,7 @@ export function parsePasswordFile(data: string): {
         `the hash in ${place} is unsupported or too slow: use the password itself, or "htpasswd -nB USER"`,
       );
     if (users.some((user) => user.name === name)) return invalid(`${place} repeats a user`);
-    if (users.length === MAX_USERS) return invalid(`it has more than ${MAX_USERS} users`);
+    if (users.length === MAX_USERS_PER_FILE) return invalid(`it has more than ${MAX_USERS_PER_FILE} users`);
     users.push({ name, password, isHashed });
   }
   return users.length === 0 ? invalid('it has no users') : { users };
