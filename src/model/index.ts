@@ -521,6 +521,7 @@ export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDiff
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
 export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
+export { hostnamePatternOf, MAX_HOSTNAME_LENGTH, matchesHostname } from './service/hostname-pattern.ts';
 export {
   buildKey,
   buildTagOf,

@@ -105,7 +105,7 @@ export interface TaskInNetwork extends BaseRecord {
   readonly IsForwarding?: true;
   /** The short ID of the task's container, which is its default hostname. Only set while the task has DNS records. */
   readonly Container?: string;
-  /** The custom hostname of a service's task, with templates expanded. Only set while the task has DNS records. */
+  /** The custom hostname of a service's task, with templates expanded. */
   readonly Hostname?: string;
   /** For a standalone container, its name, its aliases in this network and its hostname. */
   readonly Names?: readonly string[];
@@ -138,6 +138,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly Names: readonly string[];
   /** The stack that the service belongs to, if any. */
   readonly Stack?: string;
+  /** The result of `hostnamePatternOf`. */
+  readonly Hostname?: string;
   readonly VirtualIPs: readonly string[];
   readonly Balance: BalancingAlgorithm;
   /** The ports that every node publishes. Only used in the ingress network. */

@@ -44,7 +44,7 @@ interface Search {
  * Searches the client's networks for a name, as it is and as `NAME.NETWORK`. Any stack on a shared network can choose any alias,
  * so the first of these rules that applies decides:
  *
- * 1. The client's own stack has the name.
+ * 1. The client's own stack has the name. It keeps a hostname while no ready task answers for it.
  * 2. The name has the form `NAME.NETWORK`. Only that network is searched, even while nothing in it has the name.
  * 3. The cluster has assigned the name to a service or a task. Only its stack is searched.
  * 4. The first network that has the name wins.
@@ -61,7 +61,10 @@ function findOwners({ zones, stack }: DnsClient, name: string): NameOwners | und
   const own = stack === undefined ? undefined : (firstOwners(plain, stack) ?? firstOwners(qualified, stack));
   if (own !== undefined) return own;
   const searches = qualified.length > 0 ? qualified : plain;
-  return firstOwners(searches, assignedStack(searches));
+  const foreign = firstOwners(searches, assignedStack(searches));
+  if (foreign === undefined || stack === undefined) return foreign;
+  const isReserved = [...plain, ...qualified].some((search) => search.zone.isHostnameOf(stack, search.name));
+  return isReserved ? undefined : foreign;
 }
 
 function firstOwners(searches: readonly Search[], stack: string | undefined): NameOwners | undefined {

@@ -273,6 +273,19 @@ test("an alias of another stack changes no answer about the client's own stack o
   for (const [name, type] of questions) expect(after(web, name, type), name).toEqual(before(web, name, type));
 });
 
+test('a stack keeps its hostnames while their tasks are missing or not ready', () => {
+  const owned = ['www-3', 'www-12.front', 'on-node2', 'store.example.org'];
+  const lookUp = withIntruder(
+    [...owned, 'www-x', 'www-'],
+    { ...service(front, 'web', ['10.0.1.2/24']), Stack: 'a', Hostname: 'WWW-#' },
+    { ...service(back, 'data', ['10.0.2.9/24']), Stack: 'a', Hostname: 'store.example.org' },
+    withFields(task(back, 'data2', '10.0.2.32', false), { Hostname: 'on-node2' }),
+  );
+  for (const name of owned) expect(lookUp(web, name), name).toEqual(lookUp(web, 'unknown'));
+  for (const name of ['www-x', 'www-']) expect(lookUp(web, name), name).toEqual(['10.0.1.66']);
+  expect(lookUp(shop, 'www-3')).toEqual(['10.0.1.66']);
+});
+
 test('an alias does not capture the assigned name of a service or a task for the clients of a third stack', () => {
   const assigned = ['web', 'tasks.web', 'cweb10000000', `web.1.${idOf('web1')}`];
   const names = assigned.flatMap((name) => [name, `${name}.front`]);

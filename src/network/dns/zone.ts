@@ -1,5 +1,6 @@
 import { compareText } from '../../base/index.ts';
 import {
+  matchesHostname,
   type NetworkRecord,
   NO_SERVICE,
   overlaps,
@@ -14,7 +15,7 @@ import {
 } from '../../model/index.ts';
 import { NO_VXLAN } from '../plan/desired-state.ts';
 import { stripPrefixLength } from '../plan/names.ts';
-import { type ResourceRecord, types, wireName } from './message.ts';
+import { labelsOf, type ResourceRecord, types, wireName } from './message.ts';
 
 const none: ReadonlySet<never> = new Set();
 
@@ -75,6 +76,11 @@ export class Zone {
   readonly #byHostname = new MultiMap<ZoneTask>();
   /** Standalone containers by name, alias and hostname. */
   readonly #byContainerName = new MultiMap<ZoneTask>();
+  /** The services that have a hostname pattern, by their stack. */
+  readonly #patternsByStack = new MultiMap<ServiceInNetwork>();
+  /** The tasks that have a custom hostname, whether or not they have DNS records. */
+  readonly #namedTasks = new Map<TaskId, TaskInNetwork>();
+  readonly #namedTasksByHostname = new MultiMap<TaskInNetwork>();
   readonly #byAddress = new Map<string, ZoneService | ZoneTask>();
   #network: NetworkRecord | undefined;
   #subnets: readonly Prefix[] = [];
@@ -82,7 +88,7 @@ export class Zone {
   #sortKey = '';
 
   get isEmpty(): boolean {
-    return this.#network === undefined && this.#services.size === 0;
+    return this.#network === undefined && this.#services.size === 0 && this.#namedTasks.size === 0;
   }
 
   /** False for the ingress network, which contains every service that publishes a port but provides no DNS names. */
@@ -122,6 +128,8 @@ export class Zone {
     const service = this.#getOrCreateService(id);
     for (const name of service.record?.Names ?? []) this.#byName.delete(wireName(name), service);
     for (const { data } of service.vips) this.#byAddress.delete(keyOf(data));
+    if (service.record !== undefined) this.#patternsByStack.delete(service.record.Stack ?? NO_STACK, service.record);
+    if (record?.Hostname !== undefined) this.#patternsByStack.add(record.Stack ?? NO_STACK, record);
     if (record === undefined) delete service.record;
     else service.record = record;
     service.vips = addressRecords(record?.VirtualIPs ?? []);
@@ -132,6 +140,7 @@ export class Zone {
 
   /** Only tasks that accept connections are resolvable, unless their service publishes them early or has a primary. */
   setTask(id: TaskId, record: TaskInNetwork | undefined): void {
+    this.#setNamedTask(id, record);
     const before = this.#tasks.get(id);
     if (before !== undefined) {
       const { service, addresses } = before;
@@ -150,6 +159,23 @@ export class Zone {
     for (const { data } of task.addresses) this.#byAddress.set(keyOf(data), task);
     for (const name of hostnamesOf(record)) this.#byHostname.add(name, task);
     for (const name of record.Names ?? []) this.#byContainerName.add(wireName(name), task);
+  }
+
+  #setNamedTask(id: TaskId, record: TaskInNetwork | undefined): void {
+    const before = this.#namedTasks.get(id);
+    if (before?.Hostname !== undefined) this.#namedTasksByHostname.delete(wireName(before.Hostname), before);
+    this.#namedTasks.delete(id);
+    if (record?.Hostname === undefined) return;
+    this.#namedTasks.set(id, record);
+    this.#namedTasksByHostname.add(wireName(record.Hostname), record);
+  }
+
+  /** Reports whether a name is the hostname of a stack's task, even if that task is not ready or does not exist yet. */
+  isHostnameOf(stack: string, name: string): boolean {
+    for (const { ServiceID } of this.#namedTasksByHostname.get(name))
+      if (this.stackOf(ServiceID) === stack) return true;
+    const hostname = labelsOf(name).join('.');
+    return [...this.#patternsByStack.get(stack)].some(({ Hostname = '' }) => matchesHostname(Hostname, hostname));
   }
 
   /**

@@ -366,7 +366,7 @@ export const endpointRecord = typed<EndpointRecord>(
         Balance: oneOf(...balancingAlgorithms),
         Ports: list(publishedPort),
       },
-      { Stack: text, YieldsPorts: oneOf(true), Routes: list(httpRoute) },
+      { Stack: text, Hostname: text, YieldsPorts: oneOf(true), Routes: list(httpRoute) },
     ),
   ),
 );

@@ -16,6 +16,7 @@ import {
   hasComposeStartup,
   hasNetAdmin,
   hasPrimaryProbe,
+  hostnamePatternOf,
   INGRESS,
   isClusterWide,
   isEncrypted,
@@ -24,6 +25,7 @@ import {
   isReady,
   isSingleAddress,
   isTerminal,
+  MAX_HOSTNAME_LENGTH,
   MIN_DATA_PATH_MTU,
   MTU_OPTION,
   meshModeOf,
@@ -58,8 +60,6 @@ import type { View } from '../../../store/index.ts';
 
 /** The length of the short container ID, which is also the container's default hostname. */
 const CONTAINER_ID_LENGTH = 12;
-/** The kernel's limit on the length of a hostname. */
-const MAX_HOSTNAME_LENGTH = 64;
 /** The label in which `docker stack deploy` stores the name of the stack. */
 const STACK_LABEL = 'com.docker.stack.namespace';
 
@@ -211,7 +211,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const isEarly = isPublishedEarly(view, task);
   const hasNames = IsServing || isEarly || Role !== undefined;
   const Container = hasNames && ContainerID ? ContainerID.slice(0, CONTAINER_ID_LENGTH) : undefined;
-  const Hostname = hasNames ? hostnameOf(view, task, NodeID) : undefined;
+  const Hostname = hostnameOf(view, task, NodeID);
   const NameServers = nameServersOf(view, task);
   const privileges = privilegesOf(view, task);
   const Http = httpOf(view, task);
@@ -328,11 +328,13 @@ export function serviceRecords(service: Service, ingress: NetworkId | undefined)
   if (Routes.length > 0 && ingress !== undefined && !addresses.has(ingress)) addresses.set(ingress, []);
   const Balance = balancingAlgorithmOf(Spec);
   const Stack = Spec.Labels?.[STACK_LABEL];
+  const Hostname = hostnamePatternOf(ID, Spec);
   return [...addresses].map(([Network, VirtualIPs]) => {
     const Names = [Spec.Name ?? '', ...(aliases.get(Network) ?? [])];
     const Ports = Network === ingress ? (Endpoint?.Ports ?? []).flatMap((port) => publishedPort(Spec, port)) : [];
     const optionalFields = {
       ...(Stack && { Stack }),
+      ...(Hostname !== undefined && { Hostname }),
       ...(Ports.length > 0 && yieldsPorts(Spec.Labels) && { YieldsPorts: true as const }),
       ...(Network === ingress && Routes.length > 0 && { Routes }),
     };

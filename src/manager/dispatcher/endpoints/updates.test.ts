@@ -201,7 +201,7 @@ test('sends ingress network records only while a port is published', async () =>
 const node2 = 'node2' as NodeId;
 const status = (State: Task['Status']['State']) => ({ Timestamp: '2026-01-01T00:00:00Z', State, Message: '' });
 
-test('publishes a starting task and its expanded hostname only while its service has the label', async () => {
+test('publishes a starting task only while its service has the label, and always sends its hostname', async () => {
   const { change, join, store } = world({ ContainerSpec: { Image: 'db', Hostname: 'member-{{.Task.Slot}}' } });
   change('task1', { Status: status('starting') });
   const agent = await join('node1');
@@ -221,7 +221,8 @@ test('publishes a starting task and its expanded hostname only while its service
   expect(lastTaskRecord()).toMatchObject({ IsServing: false, IsPublishedEarly: true, Hostname: 'member-1' });
   await setLabel('false');
   expect(lastTaskRecord()).not.toHaveProperty('IsPublishedEarly');
-  expect(lastTaskRecord()).not.toHaveProperty('Hostname');
+  expect(lastTaskRecord()).not.toHaveProperty('IsPublishedEarly');
+  expect(lastTaskRecord()).toMatchObject({ Hostname: 'member-1' });
 });
 
 test('closes the session of a leaving node only after all nodes have stopped using its tasks', async () => {
