@@ -122,7 +122,7 @@ export class NodeNetworks {
     await this.#state.restore();
     await this.waitForIngressRelease(requestedPorts, signal);
     await this.checkProgramPorts(taskId, requestedPorts);
-    const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
+    const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts, this.#options.programPorts);
     if (networks.length === 0 || isNftMissing) {
       const path = await this.#createNamespace(taskId);
       // A task without networks or ports can start even if another daemon manages the host's networks.

@@ -73,7 +73,7 @@ export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAlloca
   readonly watch: Pick<KernelWatch, 'expect' | 'resume' | 'close' | 'namespaces'>;
   readonly netd: Pick<NetdSupervisor, 'mayBeRunning' | 'configure' | 'bindPorts' | 'stop' | 'close'>;
   /** Undefined on a simulated host. */
-  readonly programPorts?: Pick<ProgramPorts, 'start' | 'stop' | 'remember' | 'among'>;
+  readonly programPorts?: Pick<ProgramPorts, 'start' | 'stop' | 'remember' | 'among' | 'has'>;
   /** The host's firewall, which other software also manages. */
   readonly firewall: Pick<Firewall, 'isPresent' | 'open' | 'close' | 'remove'>;
   /** Undefined if the host has no WireGuard. The scheduler then places no task here that needs encryption. */

@@ -78,3 +78,8 @@ test("reserves the port of an earlier daemon's container only when its task requ
   tasks.markRunning(web);
   expect(reserved.size).toBe(0);
 });
+
+test('does not choose the port of a program that is restarting', async () => {
+  const allocated = await setUp().tasks.allocatePorts(web, [port()], new Set(['tcp/40001']));
+  expect(allocated).toMatchObject([{ PublishedPort: 40_002 }]);
+});

@@ -7,6 +7,9 @@ import type { PortReservations } from './ports/reservations.ts';
 
 const MAX_ATTEMPTS = 10;
 
+/** Ports such as `tcp/40000` that an automatic choice skips, because their programs may be restarting. */
+type ProgramPortSet = Pick<ReadonlySet<string>, 'has'>;
+
 /** The allocations of an earlier daemon. */
 export interface RecoveredAllocations extends LocalAllocations {
   /**
@@ -72,7 +75,11 @@ export class TaskAllocator implements LocalAllocations {
    * Reserves all the ports or none. A port without a number gets the one that the task's container was created with, or
    * else a free one. Rejects with `host-port-in-use`.
    */
-  async allocatePorts(id: TaskId, requested: readonly HostPortConfig[]): Promise<readonly HostPortConfig[]> {
+  async allocatePorts(
+    id: TaskId,
+    requested: readonly HostPortConfig[],
+    programPorts?: ProgramPortSet,
+  ): Promise<readonly HostPortConfig[]> {
     const existing = this.hostPorts.get(id);
     if (existing !== undefined || requested.length === 0) return existing ?? [];
     const ports = (this.#recoveredPorts.get(id) ?? requested).map((port) => ({ Protocol: 'tcp' as const, ...port }));
@@ -84,7 +91,9 @@ export class TaskAllocator implements LocalAllocations {
       const taken = fixed.find((port) => conflicts.has(reservationKey(port)));
       if (taken !== undefined) throw portInUse(taken);
       for (const port of ports)
-        allocated.push(port.PublishedPort ? port : await this.#allocateFreePort(id, port, [...fixed, ...allocated]));
+        allocated.push(
+          port.PublishedPort ? port : await this.#allocateFreePort(id, port, [...fixed, ...allocated], programPorts),
+        );
     } catch (error) {
       this.#reservations.release([...fixed, ...allocated].map(reservationKey).filter((key) => !conflicts.has(key)));
       throw error;
@@ -127,7 +136,12 @@ export class TaskAllocator implements LocalAllocations {
     this.#usedAddresses.add(address);
   }
 
-  async #allocateFreePort(id: TaskId, port: HostPortConfig, own: readonly HostPortConfig[]): Promise<HostPortConfig> {
+  async #allocateFreePort(
+    id: TaskId,
+    port: HostPortConfig,
+    own: readonly HostPortConfig[],
+    programPorts: ProgramPortSet | undefined,
+  ): Promise<HostPortConfig> {
     const { Protocol = 'tcp', Range } = port;
     // Retry, because another process may bind the chosen port first.
     const attempts = Range === undefined ? MAX_ATTEMPTS : Range[1] - Range[0] + 1;
@@ -136,6 +150,7 @@ export class TaskAllocator implements LocalAllocations {
         ...port,
         PublishedPort: Range === undefined ? await this.#findFreePort(Protocol) : Range[0] + attempt,
       };
+      if (Range === undefined && programPorts?.has(portKey(allocated))) continue;
       const key = reservationKey(allocated);
       if (own.some((other) => reservationKey(other) === key)) continue;
       if ((await this.#reservations.reserve(id, [key])).size === 0) return allocated;

@@ -2,6 +2,7 @@
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { errorCode, readIfExists } from '../../os/index.ts';
+import { SCTP_ENDPOINTS_PATH, sctpPortsInUse } from './port-binder.ts';
 
 /** The states in `/proc/net` of a TCP socket that listens, and of a UDP socket without a peer. */
 const TCP_LISTEN = '0A';
@@ -19,12 +20,16 @@ const ENGINE_PROGRAMS: readonly string[] = ['docker-proxy', 'dockerd'];
  */
 export function programPortScanner(
   run: (command: readonly string[]) => Promise<string>,
+  sctpEndpointsPath = SCTP_ENDPOINTS_PATH,
 ): () => Promise<readonly string[]> {
   let known = { sockets: '', ports: [] as readonly string[] };
   return async () => {
-    const sockets = (await Promise.all(['tcp', 'tcp6', 'udp', 'udp6'].map(listeningSockets))).join();
-    if (sockets !== known.sockets)
-      known = { sockets, ports: await programPortsIn(await run(['ss', '-Hlntup']), isNetd) };
+    const inodes = await Promise.all(['tcp', 'tcp6', 'udp', 'udp6'].map(listeningSockets));
+    const sctpPorts = await sctpPortsInUse(sctpEndpointsPath);
+    const sockets = [...inodes, sctpPorts].join();
+    // Asking for SCTP sockets would load the kernel's module on a host that has none.
+    const command = ['ss', '-Hlntup', ...(sctpPorts.length > 0 ? ['--sctp'] : [])];
+    if (sockets !== known.sockets) known = { sockets, ports: await programPortsIn(await run(command), isNetd) };
     return known.ports;
   };
 }

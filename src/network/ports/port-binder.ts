@@ -9,6 +9,9 @@ import { isIpv4, subnetContains } from '../plan/names.ts';
 import { type Backend, orderedBackends, type RelayConfig } from './backends.ts';
 import { DatagramRelay, relayStream } from './relay.ts';
 
+/** The kernel's list of SCTP endpoints. It does not exist unless the SCTP module is loaded. */
+export const SCTP_ENDPOINTS_PATH = '/proc/net/sctp/eps';
+
 /** The address at which the kernel forwards a published port to a task. */
 const KERNEL_FORWARD_HOST = '127.0.0.1';
 /** The limit on concurrent connections per port. Each connection uses two sockets. */
@@ -43,8 +46,7 @@ export class PortBinder implements NetdService {
   #nodes: ReadonlySet<string> = new Set();
   #rotation = 0;
 
-  /** @param sctpEndpointsPath The kernel's list of SCTP endpoints. It does not exist unless the SCTP module is loaded. */
-  constructor(clock: Clock, sctpEndpointsPath = '/proc/net/sctp/eps') {
+  constructor(clock: Clock, sctpEndpointsPath = SCTP_ENDPOINTS_PATH) {
     this.#sctpEndpointsPath = sctpEndpointsPath;
     this.#clock = clock;
   }
@@ -201,7 +203,7 @@ function isLoopback(address: string): boolean {
   return address === '::1' || address.startsWith('127.');
 }
 
-async function sctpPortsInUse(endpointsPath: string): Promise<readonly number[]> {
+export async function sctpPortsInUse(endpointsPath: string): Promise<readonly number[]> {
   const lines = ((await readIfExists(endpointsPath)) ?? '').trim().split('\n');
   const [header = [], ...rows] = lines.map((line) => line.trim().split(/\s+/));
   return rows.map((row) => Number(row[header.indexOf('LPORT')]));

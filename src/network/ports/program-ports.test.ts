@@ -1,5 +1,8 @@
 import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { programPortScanner, programPortsIn } from './listeners.ts';
@@ -64,4 +67,17 @@ test('looks up the owners again when a program starts to listen', async () => {
   const { port } = server.address() as AddressInfo;
   output = `tcp LISTEN 0 9 127.0.0.1:${port} 0.0.0.0:* users:(("node",pid=${process.pid},fd=3))`;
   expect(await scan()).toEqual([`tcp/${port}`]);
+});
+
+test('finds the SCTP ports of programs', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-sctp-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const endpoints = join(directory, 'eps');
+  await writeFile(endpoints, ' ENDPT SOCK STY SST HBKT LPORT UID INODE LADDRS\n0 0 2 10 29 3868 0 227 0.0.0.0\n');
+  const scanWith = (program: string) => {
+    const line = `sctp LISTEN 0 9 0.0.0.0:3868 0.0.0.0:* users:(("${program}",pid=${process.pid},fd=3))`;
+    return programPortScanner(async (command) => (command.includes('--sctp') ? line : ''), endpoints)();
+  };
+  expect(await scanWith('diameter')).toEqual(['sctp/3868']);
+  expect(await scanWith('docker-proxy')).toEqual([]);
 });

@@ -50,6 +50,11 @@ export class ProgramPorts {
     return ports.filter((port) => this.#lastSeen.has(port));
   }
 
+  /** Like `among` for one port, according to the last scan. */
+  has(port: string): boolean {
+    return this.#lastSeen.has(port);
+  }
+
   #schedule(delayMs: number): void {
     this.#cancelScan = this.#options.clock.after(delayMs, () => {
       this.#schedule(SCAN_INTERVAL_MS);
