@@ -16,6 +16,11 @@ export const engineError = defineErrors({
     message: ({ target, reason }: { target: string; reason: string }) =>
       `cannot mount at ${target}: ${reason}; choose another target, or correct the image or the volume`,
   },
+  'subpath-unusable': {
+    kind: 'invalid',
+    message: () =>
+      'the subpath of a mount does not exist in its volume, or a symbolic link leads out of the volume; create it there first',
+  },
   'mount-target-redirected': {
     kind: 'invalid',
     message: ({ path }: { path: string }) =>

@@ -42,6 +42,7 @@ test("only the code that receives another program's errors searches their messag
   expect(production.filter((file) => search.test(file.text)).map((file) => file.path)).toEqual([
     'src/api/docker/proxy/networks.ts', // Docker Engine
     'src/engine/docker/connection-errors.ts', // Docker Engine
+    'src/engine/docker/subpaths.ts', // Docker Engine
     'src/engine/embedded/runtime/start-probe.ts', // runc
     'src/network/kernel/kernel.ts', // iproute2
     'src/volumes/backups/restic.ts', // restic

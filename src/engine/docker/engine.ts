@@ -37,6 +37,7 @@ import { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from 
 import { framedRecords, logQuery, terminalRecords } from './log-stream.ts';
 import { MountGuard } from './mount-guard.ts';
 import { containerEvent, jsonLines, pullProgress, unixSeconds, watchedActions } from './streams.ts';
+import { withoutHostPaths } from './subpaths.ts';
 
 /**
  * The number of concurrent container starts per CPU core.
@@ -271,6 +272,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     const create = await withCreatedSources(requested, negotiated, this.#resolveBindSource);
     rejectUnsupportedFields(create, containerCreateFields, negotiated);
     await this.#checkSelinuxLabels(create, signal);
+    await this.#mountGuard.checkSubpaths(create.HostConfig?.Mounts ?? [], signal);
     const [first, ...others] = endpoints;
     const resolved = await withBindSources(create, this.#resolveBindSource);
     const body = first === undefined ? resolved : withNetwork(resolved, first);
@@ -289,7 +291,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
       return Id;
     } catch (error) {
       const isNameConflict = conflictOf(error) === 'name-in-use';
-      throw isNameConflict ? engineError('container-name-taken', { name, cause: error }) : error;
+      throw isNameConflict ? engineError('container-name-taken', { name, cause: error }) : withoutHostPaths(error);
     }
   }
 
@@ -318,7 +320,9 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     const state = await this.#mountGuard.check(id, signal);
     // The check may have waited for an earlier start. A short command could exit now, and it must not run twice.
     if (state?.Status === 'running') return;
-    await this.#post(id, 'start', {}, this.#deadlines.startMs, signal);
+    await this.#post(id, 'start', {}, this.#deadlines.startMs, signal).catch((error: unknown) => {
+      throw withoutHostPaths(error);
+    });
   }
 
   /** The Engine API takes whole seconds. The grace period is rounded up, so that it is never shortened. */

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { posix } from 'node:path';
+import { RucheError } from '../../base/index.ts';
 import { readTar } from '../../images/tar/index.ts';
 import { dockerRuncReport, isHardenedRunc } from '../../model/index.ts';
 import { readHostLink } from '../../os/index.ts';
@@ -10,12 +11,18 @@ import type { ContainerInspect, ContainerState } from '../interface/container.ts
 import { layerLinks } from '../mount-targets/layer-links.ts';
 import { memoize, type PlannedMount, type ReadLink, resolveMountTargets } from '../mount-targets/resolve.ts';
 import { type EngineConnection, encodePathSegment } from './connection.ts';
+import { requireInsideVolume } from './subpaths.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const EXPORT_TIMEOUT_MS = 600_000;
 const MAX_CACHED_IMAGES = 16;
 /** Limits the names and the content of an image's symlinks. It allows about 100,000 ordinary ones. */
 const MAX_LINK_CHARACTERS = 16 * 1024 * 1024;
+
+interface RequestedMount {
+  readonly Source?: string;
+  readonly VolumeOptions?: { readonly Subpath?: string } | null;
+}
 
 /** The parts of `GET /containers/{id}/json` that decide where mounts land. */
 interface Inspected extends Pick<ContainerInspect, 'Id' | 'Image' | 'State'> {
@@ -32,7 +39,7 @@ interface Inspected extends Pick<ContainerInspect, 'Id' | 'Image' | 'State'> {
     AutoRemove?: boolean;
     IpcMode?: string;
     Tmpfs?: object | null;
-    Mounts?: ReadonlyArray<{ Target: string; VolumeOptions?: { Subpath?: string } | null }> | null;
+    Mounts?: ReadonlyArray<RequestedMount & { Target: string }> | null;
   };
   readonly GraphDriver?: { Name: string; Data?: { UpperDir?: string; LowerDir?: string } | null } | null;
 }
@@ -40,6 +47,7 @@ interface Inspected extends Pick<ContainerInspect, 'Id' | 'Image' | 'State'> {
 /** The parts of `GET /volumes/{name}` that say where its files are. */
 interface InspectedVolume {
   readonly Driver?: string;
+  readonly Mountpoint?: string;
   readonly Options?: { o?: string; device?: string } | null;
 }
 
@@ -72,6 +80,7 @@ export class MountGuard {
     const plan = { isPrivileged, readRootLink, readHostLink: this.#sourceLinks(container, signal) };
     try {
       rejectParentReferences(mounts);
+      await this.checkSubpaths(container.HostConfig?.Mounts ?? [], signal);
       // Docker mounts its init program first, when no other mount hides a link of the image yet.
       if (Init) await resolveMountTargets({ ...plan, mounts: [], hasInit: true });
       await resolveMountTargets({
@@ -84,6 +93,32 @@ export class MountGuard {
       const removal = { method: 'DELETE', path, query: { v: '1' }, timeoutMs: this.#timeoutMs, signal } as const;
       if (AutoRemove) await this.#connection.call(removal);
       throw cause;
+    }
+  }
+
+  /**
+   * Call this before a container is created, because the engine may already open the subpaths to copy the image's files.
+   *
+   * @throws {RucheError} `subpath-unusable`
+   */
+  async checkSubpaths(mounts: readonly RequestedMount[], signal: AbortSignal): Promise<void> {
+    // A daemon without root cannot look into the engine's volumes.
+    if (process.getuid?.() !== 0) return;
+    for (const { Source, VolumeOptions } of mounts) {
+      if (!Source || !VolumeOptions?.Subpath) continue;
+      const directory = await this.#directoryOf(Source, signal);
+      if (directory) await requireInsideVolume(directory, VolumeOptions.Subpath);
+    }
+  }
+
+  /** Returns `undefined` if the volume does not exist yet. */
+  async #directoryOf(name: string, signal: AbortSignal): Promise<string | undefined> {
+    try {
+      const volume = await this.#get<InspectedVolume>(`/volumes/${encodePathSegment(name)}`, signal);
+      return boundDirectory(volume) ?? volume.Mountpoint;
+    } catch (error) {
+      if (error instanceof RucheError && error.code === 'engine-returned-not-found') return undefined;
+      throw error;
     }
   }
 

@@ -227,10 +227,7 @@ describe.each(engineKinds)('task options on the %s engine', (engine) => {
       [bind(fixtures.directory, 'rshared'), 'is not a shared mount'],
       [bind(fixtures.directory, 'rslave'), 'is not a shared or slave mount'],
       [bind('/no/such/path', 'rprivate'), 'bind source path does not exist'],
-      [
-        { Mounts: [{ Type: 'volume', Source: 'vol', Target: '/x', VolumeOptions: { Subpath: 'a' } }] },
-        /subpath|vol\/_data\/a: no such file/i,
-      ],
+      [{ Mounts: [{ Type: 'volume', Source: 'vol', Target: '/x', VolumeOptions: { Subpath: 'a' } }] }, /subpath/i],
       [{ Privileges: { SELinuxContext: { User: 'u', Role: 'r', Type: 't', Level: 's0' } } }, 'SELinux labels cannot'],
       [{ Ulimits: [{ Name: 'nofile', Soft: 1, Hard: 2 ** 40 }] }, /ulimit nofile|rlimit/],
       [{ User: 'unknown' }, 'unable to find user unknown'],
