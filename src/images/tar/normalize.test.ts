@@ -106,3 +106,17 @@ test('keeps holes, links, long names and times that a ustar header cannot hold',
   execFileSync('tar', ['-x', '-p', '-f', '-', '--warning=no-timestamp', '-C', copy], { input: normalized });
   expect(execFileSync('tar', ['--compare', '-f', '-', '-C', copy], { input: original, encoding: 'utf8' })).toBe('');
 });
+
+test('accepts a sparse file whose list of regions has more than 1 MiB', async () => {
+  const regions = Array.from({ length: 60_000 }, (_, index) => ({ offset: 1e14 + index * 1024, sizeBytes: 512 }));
+  const start = encodeSparseStart({ ...BARE_HEADER, name: 'table', sizeBytes: 2e14 }, regions);
+  expect(start.length).toBeGreaterThan(1024 ** 2);
+  const original = archiveOf([start, Buffer.alloc(regions.length * 512, 'row')]);
+  expect((await buffer(normalizeTar(inChunks(original, 65_536)))).equals(original)).toBe(true);
+});
+
+test('names a sparse file that has too many regions', async () => {
+  const format = pax('x', { 'GNU.sparse.major': '1', 'GNU.sparse.minor': '0', 'GNU.sparse.realsize': '1' });
+  const entry = rawEntry('0', { name: 'table' }, Buffer.from('9000000\n'.padEnd(512, '\0')));
+  await expect(validate(archiveOf([format, entry]))).rejects.toThrow(/"table" has more than .* --sparse=never/);
+});

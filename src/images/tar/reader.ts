@@ -162,7 +162,8 @@ async function nextMember(bytes: ByteReader, requiresEnd: boolean): Promise<Next
     const header = combine(raw, bodyBytes, extended);
     const isSparse = [...extended.records.keys()].some((key) => key.startsWith('GNU.sparse.'));
     if (!isSparse) return { header, bodyBytes };
-    const sparse = header.kind === 'file' ? await readSparseFile(bytes, extended.records, bodyBytes) : undefined;
+    const sparse =
+      header.kind === 'file' ? await readSparseFile(bytes, header.name, extended.records, bodyBytes) : undefined;
     if (sparse === undefined) throw unsupportedSparseFile(header.name);
     return { header: { ...header, sizeBytes: sparse.sizeBytes }, bodyBytes: bodyBytes - sparse.mapBytes, sparse };
   }

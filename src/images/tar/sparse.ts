@@ -5,8 +5,8 @@ import { invalidArchive } from '../errors.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { BLOCK_BYTES } from './header.ts';
 
-/** Limits the list of regions, as Go's archive/tar does. */
-const MAX_MAP_BYTES = 1024 * 1024;
+/** The list of regions is kept in memory. A database that punches a hole into each page of 16 KiB reaches this at 16 GB in one file. */
+const MAX_REGIONS = 1_000_000;
 const ZEROS = Buffer.alloc(256 * 1024);
 
 /** A part of a sparse file that the archive stores. Everything between the regions is zero. */
@@ -33,6 +33,7 @@ export interface SparseFile {
  */
 export async function readSparseFile(
   bytes: ByteReader,
+  name: string,
   records: ReadonlyMap<string, string>,
   bodyBytes: number,
 ): Promise<SparseFile | undefined> {
@@ -40,16 +41,16 @@ export async function readSparseFile(
   const recordedMap = records.get('GNU.sparse.map');
   if (!hasMapInBody && recordedMap === undefined) return undefined;
   const { numbers, mapBytes } = hasMapInBody
-    ? await readMap(bytes, bodyBytes)
-    : { numbers: recordedMap?.split(',') ?? [], mapBytes: 0 };
+    ? await readMap(bytes, name, bodyBytes)
+    : { numbers: recordedMap?.split(',').map(parseNumber) ?? [], mapBytes: 0 };
   const sizeBytes = parseNumber(records.get('GNU.sparse.realsize') ?? records.get('GNU.sparse.size'));
   const regions: Region[] = [];
   let end = 0;
   for (let at = 0; at < numbers.length; at += 2) {
-    const region = { offset: parseNumber(numbers[at]), sizeBytes: parseNumber(numbers[at + 1]) };
-    if (region.offset < end) throw invalidMap();
-    end = region.offset + region.sizeBytes;
-    regions.push(region);
+    const [offset, length] = [numbers[at], numbers[at + 1]];
+    if (offset === undefined || length === undefined || offset < end) throw invalidMap();
+    end = offset + length;
+    regions.push({ offset, sizeBytes: length });
   }
   const storedBytes = regions.reduce((sum, region) => sum + region.sizeBytes, mapBytes);
   if (end > sizeBytes || storedBytes !== bodyBytes) throw invalidMap();
@@ -70,16 +71,24 @@ export async function* fillHoles(
 }
 
 /** Reads whole blocks with one number on each line: the number of regions, and then the offset and size of each. */
-async function readMap(bytes: ByteReader, bodyBytes: number): Promise<{ numbers: string[]; mapBytes: number }> {
-  const lines: string[] = [];
+async function readMap(
+  bytes: ByteReader,
+  name: string,
+  bodyBytes: number,
+): Promise<{ numbers: number[]; mapBytes: number }> {
+  const numbers: number[] = [];
+  let regionCount: number | undefined;
   const buffer = new LineBuffer();
-  for (let mapBytes = BLOCK_BYTES; mapBytes <= Math.min(bodyBytes, MAX_MAP_BYTES); mapBytes += BLOCK_BYTES) {
+  for (let mapBytes = BLOCK_BYTES; mapBytes <= bodyBytes; mapBytes += BLOCK_BYTES) {
     const block = await bytes.read(BLOCK_BYTES);
     if (block.length < BLOCK_BYTES) throw invalidArchive('unexpected EOF');
-    lines.push(...buffer.push(block.toString('latin1')));
+    for (const line of buffer.push(block.toString('latin1'))) {
+      if (regionCount === undefined) regionCount = parseNumber(line);
+      else numbers.push(parseNumber(line));
+      if (regionCount > MAX_REGIONS) throw tooManyRegions(name);
+      if (numbers.length === 2 * regionCount) return { numbers, mapBytes };
+    }
     if (buffer.partial.length > BLOCK_BYTES) break;
-    const lineCount = 1 + 2 * parseNumber(lines[0]);
-    if (lines.length >= lineCount) return { numbers: lines.slice(1, lineCount), mapBytes };
   }
   throw invalidMap();
 }
@@ -90,3 +99,8 @@ function parseNumber(text: string | undefined): number {
 }
 
 const invalidMap = () => invalidArchive('a sparse file has an invalid list of regions');
+
+const tooManyRegions = (name: string) =>
+  invalidArchive(
+    `the sparse file ${JSON.stringify(name)} has more than ${MAX_REGIONS} holes; replace it with a copy from "cp --sparse=never"`,
+  );
