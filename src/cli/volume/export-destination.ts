@@ -8,6 +8,7 @@ import { normalizeTar, type TarHeader } from '../../images/tar/index.ts';
 import { describeExit, streamProgram } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
 import { printNote } from '../output.ts';
+import { hasAcl, modeWithoutAcl } from './acl.ts';
 import { usageError, volumeCliError } from './errors.ts';
 
 const SETUID_AND_SETGID = 0o6000;
@@ -39,9 +40,11 @@ export async function saveExport(path: string, archive: AsyncIterable<Buffer>, s
   const checkLinks = linkGuard();
   const findRepository = repositoryFinder();
   let repository: string | undefined;
+  let hasAcls = false;
   const checked = normalizeTar(archive, (header) => {
     checkLinks(header);
     repository ??= findRepository(header.name);
+    hasAcls ||= hasAcl(header);
     return format === 'directory' ? withoutPrivileges(header) : header;
   });
   try {
@@ -53,6 +56,8 @@ export async function saveExport(path: string, archive: AsyncIterable<Buffer>, s
   } finally {
     await rm(temporary, { recursive: true, force: true, maxRetries: 3 });
   }
+  if (hasAcls && format === 'directory')
+    printNote('Warning: a directory does not keep the ACLs of the files. To keep them, export to a .tar file.');
   if (repository !== undefined)
     printNote(
       `Warning: the export contains the Git repository ${repository}. Its settings can make Git run any program, also from a shell prompt or an editor. Remove it unless you trust the volume's containers.`,
@@ -122,5 +127,9 @@ function withoutPrivileges(header: TarHeader): TarHeader {
     throw usageError(
       `${JSON.stringify(name)} is a device or a setuid or setgid file; export the volume to a .tar file instead`,
     );
-  return { ...header, xattrs: new Map([...xattrs].filter(([attribute]) => attribute.startsWith('user.'))) };
+  return {
+    ...header,
+    mode: modeWithoutAcl(header),
+    xattrs: new Map([...xattrs].filter(([attribute]) => attribute.startsWith('user.'))),
+  };
 }

@@ -95,3 +95,19 @@ test.each([
 test('names the missing directory of a destination', async () => {
   await expect(save('missing/out.tar', [])).rejects.toThrow('missing does not exist');
 });
+
+const [NAMED_USER, OWNING_GROUP, NAMED_GROUP] = [2, 4, 8];
+const aclEntry = (tag: number, permissions: number) => String.fromCharCode(tag, 0, permissions, 0, 1, 0, 0, 0);
+
+test.each([
+  ['lets only another user write', aclEntry(NAMED_USER, 6) + aclEntry(OWNING_GROUP, 4), 0o644],
+  ['excludes a user', aclEntry(NAMED_USER, 0) + aclEntry(OWNING_GROUP, 6), 0o600],
+  ['excludes a group', aclEntry(OWNING_GROUP, 6) + aclEntry(NAMED_GROUP, 0), 0o660],
+])('an export to a directory gives nobody more access than an ACL that %s', async (_what, entries, mode) => {
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => stderr.mockRestore());
+  const xattrs = new Map([['system.posix_acl_access', `\x02\0\0\0${entries}`]]);
+  await save('out', [{ name: 'table', mode: 0o664, xattrs }]);
+  expect((await stat(join(root, 'out/table'))).mode & 0o777).toBe(mode);
+  expect(String(stderr.mock.calls[0]?.[0])).toContain('ACL');
+});
