@@ -333,5 +333,7 @@ export interface ApiPorts {
   readonly middleware?: readonly Middleware[];
   /** Returns this node's own attachments to swarm networks, as assigned by the managers. */
   readonly nodeAttachments?: (() => readonly NodeNetworkAttachment[]) | undefined;
+  /** Resolves when this node's kernel reflects `nodeAttachments`. */
+  readonly networksApplied?: () => Promise<void>;
   readonly timeRequest?: TimeRequest;
 }

@@ -3,7 +3,7 @@ import { dashboardRoutes } from './dashboard/files.ts';
 import { terminalRoute } from './dashboard/terminal.ts';
 import { withDataProtection } from './docker/engine/volumes.ts';
 import { portForwardRoute } from './docker/remote/routes.ts';
-import { portProbeRoute } from './docker/swarm/cluster/encryption.ts';
+import { encryptionRoutes } from './docker/swarm/cluster/encryption.ts';
 import { swarmRoutes } from './docker/swarm/cluster/routes.ts';
 import type { EventJournal } from './docker/swarm/events/journal.ts';
 import { eventRoutes } from './docker/swarm/events/routes.ts';
@@ -43,7 +43,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...networkRoutes(ports),
     ...pluginRoutes,
     portForwardRoute(ports),
-    portProbeRoute(ports),
+    ...encryptionRoutes(ports),
     volumeTransferRoute(ports),
     historyTransferRoute(ports),
     ...dashboardRoutes,

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { formatList } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
 import { type Cluster, ENCRYPTION_LABEL, isClusterEncrypted, pathMtuOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
@@ -10,6 +11,9 @@ import { print, printJson } from './output.ts';
 const UPDATE_TIMEOUT_MS = 60_000;
 
 type Swarm = Pick<Cluster, 'ID' | 'Version' | 'Spec'>;
+
+/** The response is empty unless the encryption was verified. */
+type UpdateResult = { readonly UnconfirmedNodes?: readonly string[] } | undefined;
 
 interface UpdateFlags extends ConnectionOptions {
   readonly encryption?: boolean;
@@ -58,12 +62,14 @@ async function update(flags: UpdateFlags): Promise<void> {
   const LogEntriesForSlowFollowers = slowFollowerEntries ?? Spec.Raft?.LogEntriesForSlowFollowers;
   const body = { ...Spec, Labels: Object.fromEntries(labels), Raft: { ...Spec.Raft, LogEntriesForSlowFollowers } };
   const changesEncryption = isClusterEncrypted(Spec) !== isClusterEncrypted({ Labels: body.Labels });
-  const isVerified = changesEncryption || encryption === true;
+  const isVerified = changesEncryption || encryption !== undefined;
   if (isVerified) print('Checking the ports between the nodes.');
   if (changesEncryption)
     print('If they are open, the traffic between nodes pauses for a few seconds. No task restarts.');
   const query = `version=${Version.Index}${isVerified ? '&verifyEncryption=true' : ''}`;
-  await fetchApi(daemon, `/swarm/update?${query}`, { body, timeoutMs: UPDATE_TIMEOUT_MS });
+  const result = await fetchApi<UpdateResult>(daemon, `/swarm/update?${query}`, { body, timeoutMs: UPDATE_TIMEOUT_MS });
+  const unconfirmed = result?.UnconfirmedNodes ?? [];
+  if (unconfirmed.length > 0) throw cliError('encryption-unconfirmed', { nodes: formatList(unconfirmed) });
   print('Updated the cluster.');
   if (isVerified) print(describeEncryption(await fetchApi<Swarm>(daemon, '/swarm')));
 }

@@ -59,6 +59,11 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ reason }: { reason: string }) => `the cluster was not updated: ${reason}`,
   },
+  'encryption-unconfirmed': {
+    kind: 'unavailable',
+    message: ({ nodes }: { nodes: string }) =>
+      `the setting is saved, but these nodes have not confirmed it: ${nodes}. A node with the former setting is cut off from the others, and switches when it reconnects. See "ruche status", and then repeat this command`,
+  },
   'logs-interrupted': {
     kind: 'unavailable',
     message: ({ lastTime }: { lastTime: string | undefined }) =>

@@ -156,6 +156,7 @@ async function start(
     sendNotification: notifier.send,
     portProber: node.network.status.portProber,
     nodeAttachments: node.network.status.nodeEndpoints,
+    networksApplied: async () => await node.network.dataPlane?.applied(),
     timeRequest: collector.timeRequest,
   });
   shutdown.add('api', () => api.close());

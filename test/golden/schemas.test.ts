@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { API, type Checker, type Project, SymbolFlags, type Type, type TypeReference } from 'typescript/unstable/sync';
 import { beforeAll } from 'vitest';
 import type { StateChange } from '../../src/agent/state/state.ts';
-import type { portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
+import type { encryptionWaitMethod, portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
 import type { execRecordMethod } from '../../src/api/lookup/execs.ts';
 import type { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
 import { assert } from '../../src/base/index.ts';
@@ -36,6 +36,7 @@ type Call<Method> =
 export interface NodeCallTypes {
   logList: Call<typeof logListMethod>;
   logScan: Call<typeof logScanMethod>;
+  encryptionWait: Call<typeof encryptionWaitMethod>;
   portProbe: Call<typeof portProbeMethod>;
   history: Call<typeof excerptMethod>;
   /** The type of `subject` includes service specs, which an exec never has. */

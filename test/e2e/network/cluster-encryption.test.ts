@@ -156,4 +156,16 @@ describe('the encryption of a cluster', requiresDockerd, () => {
     await expectTaskMtu(1450);
     expect(await isReadable()).toBe(true);
   });
+
+  test('reports no success while a node that is cut off has the former setting', async () => {
+    await ruche('cluster update --encryption');
+    await on(
+      'node3',
+      `nft 'table ip cut { chain input { type filter hook input priority 0; tcp sport 2377 drop; }; }'`,
+    );
+    await expect(ruche('cluster update --no-encryption')).rejects.toThrow('have not confirmed it: node3.');
+    await on('node3', 'nft delete table ip cut');
+    await expect.poll(() => ruche('cluster update --no-encryption')).toContain('encrypted only on networks');
+    expect(await isReadable()).toBe(true);
+  });
 });

@@ -1,6 +1,6 @@
 /** Checks a change of the cluster's encryption before it is stored. See docs/decisions/22-encrypted-networks.md. */
 import Type from 'typebox';
-import { formatList, messageOf, withTimeout } from '../../../../base/index.ts';
+import { formatList, messageOf, sleep, withTimeout } from '../../../../base/index.ts';
 import {
   type Cluster,
   DEFAULT_DATA_PATH_PORT,
@@ -8,6 +8,7 @@ import {
   ENCRYPTION_LABEL,
   isClusterEncrypted,
   isClusterWide,
+  isEncrypted,
   LEVEL_0_5,
   type Node,
   newId,
@@ -30,6 +31,7 @@ import type { ApiPorts } from '../../../ports.ts';
 const MAX_GROUP_SIZE = 32;
 const PROBE_TIMEOUT_MS = 14_000;
 const APPLY_TIMEOUT_MS = 5_000;
+const APPLY_POLL_MS = 100;
 const MAX_LISTED_PROBLEMS = 10;
 
 const uint16 = Type.Integer({ minimum: 0, maximum: 65_535 });
@@ -45,12 +47,32 @@ export const portProbeMethod: NodeMethod<PortProbe, readonly PortProbeResult[]> 
   },
 };
 
-export function portProbeRoute(ports: ApiPorts): Route {
-  return nodeRoute(portProbeMethod, (probe) =>
-    probeLocally(ports, probe).catch((cause: unknown) => {
-      throw apiError('port-probe-failed', { reason: messageOf(cause), cause });
-    }),
-  );
+/** Whether each overlay network is encrypted, by its ID. */
+type OverlayEncryption = Readonly<Record<string, boolean>>;
+
+/** A node responds once its kernel has this state. */
+export const encryptionWaitMethod: NodeMethod<OverlayEncryption, { readonly isApplied: boolean }> = {
+  endpoint: 'POST /ruche/v1/encryption-wait',
+  decode: matching(Type.Object({ isApplied: Type.Boolean() })),
+};
+
+export function encryptionRoutes(ports: ApiPorts): readonly Route[] {
+  return [
+    nodeRoute(portProbeMethod, (probe) =>
+      probeLocally(ports, probe).catch((cause: unknown) => {
+        throw apiError('port-probe-failed', { reason: messageOf(cause), cause });
+      }),
+    ),
+    nodeRoute(encryptionWaitMethod, (expected, signal) => waitLocally(ports, expected, signal)),
+  ];
+}
+
+async function waitLocally(ports: ApiPorts, expected: OverlayEncryption, signal: AbortSignal) {
+  const hasOldRecord = () =>
+    ports.nodeAttachments?.().some(({ network }) => expected[network.Network] === !network.Encrypted);
+  while (hasOldRecord()) await sleep(ports.clock, APPLY_POLL_MS, signal);
+  await ports.networksApplied?.();
+  return { isApplied: true };
 }
 
 function requireProber({ portProber }: ApiPorts) {
@@ -116,11 +138,31 @@ export async function verifyEncryption(
   return withProbedMtu(spec, Math.min(...new Set(paths.map(({ mtu }) => mtu))));
 }
 
-/** Resolves when the nodes have switched their networks, or after a few seconds. */
-export async function waitForOverlays({ swarm }: ApiPorts): Promise<void> {
-  const manager = requireManager(swarm);
+/**
+ * Waits until the nodes have switched their networks to `spec`. Each node is asked, because `waitForNetwork` gives up on silent ones.
+ *
+ * @returns The names of the nodes that have not confirmed the switch within `timeoutMs`.
+ */
+export async function waitForOverlays(
+  ports: ApiPorts,
+  spec: SwarmSpec,
+  limit: { readonly timeoutMs: number; readonly signal: AbortSignal },
+): Promise<readonly string[]> {
+  const manager = requireManager(ports.swarm);
   const overlays = [...manager.view().list('network')].filter(({ Spec }) => isClusterWide(Spec));
-  await Promise.all(overlays.map(({ ID }) => manager.waitForNetwork(ID, APPLY_TIMEOUT_MS)));
+  const expected = Object.fromEntries(overlays.map(({ ID, Spec }) => [ID, isEncrypted(Spec, spec)]));
+  const call = { method: encryptionWaitMethod, request: expected, runLocally: waitLocally, ...limit };
+  const confirms = async (node: Node) => node.Status.State !== 'down' && (await callOn(ports, node, call)).isApplied;
+  const nodes = [...manager.view().list('node')];
+  const [confirmations] = await Promise.all([
+    Promise.all(nodes.map((node) => confirms(node).catch(() => false))),
+    // This also covers the MTU and the keys of the peers.
+    ...overlays.map(({ ID }) => manager.waitForNetwork(ID, Math.min(APPLY_TIMEOUT_MS, limit.timeoutMs))),
+  ]);
+  return nodes
+    .filter((_, index) => !confirmations[index])
+    .map(nameOf)
+    .sort();
 }
 
 /** Splits the nodes into groups. Each shares a node with the next one, so that the tested paths connect the whole cluster. */
@@ -149,7 +191,9 @@ async function probeGroup(
     const others = nodes.filter((node) => node !== to);
     const peers = others.map((node) => ({ name: node.ID, address: dataPathAddressOf(node) ?? '' }));
     try {
-      const results = await probeOn(ports, to, { ...settings, id, self: to.ID, peers }, signal);
+      const request: PortProbe = { ...settings, id, self: to.ID, peers };
+      const call = { method: portProbeMethod, request, runLocally: probeLocally, timeoutMs: PROBE_TIMEOUT_MS, signal };
+      const results = await callOn(ports, to, call);
       return others.flatMap((from, index) => (results[index] === undefined ? [] : { ...results[index], from, to }));
     } catch (error) {
       failures.set(to, `${nameOf(to)}: ${messageOf(error)}`);
@@ -160,15 +204,29 @@ async function probeGroup(
   return { paths: paths.filter(({ from }) => !failures.has(from)), failures: [...failures.values()] };
 }
 
-function probeOn(ports: ApiPorts, node: Node, probe: PortProbe, signal: AbortSignal) {
+interface NodeCall<Request, Result> {
+  readonly method: NodeMethod<Request, Result>;
+  readonly request: Request;
+  /** Serves the request if the node is this manager. */
+  readonly runLocally: (ports: ApiPorts, request: Request, signal: AbortSignal) => Promise<Result>;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+function callOn<Request extends object, Result>(
+  ports: ApiPorts,
+  node: Node,
+  call: NodeCall<Request, Result>,
+): Promise<Result> {
+  const { method, request, runLocally, timeoutMs, signal } = call;
   const { clock, swarm, tunnels } = ports;
-  const limit = { what: () => new Error('it does not respond'), timeoutMs: PROBE_TIMEOUT_MS, signal };
+  const limit = { what: () => new Error('it does not respond'), timeoutMs, signal };
   return withTimeout(clock, limit, async (inner) => {
     const membership = swarm.membership();
-    if ('nodeId' in membership && membership.nodeId === node.ID) return await probeLocally(ports, probe);
+    if ('nodeId' in membership && membership.nodeId === node.ID) return await runLocally(ports, request, inner);
     if (tunnels === undefined) throw new Error('this manager cannot connect to it');
     const openTunnel = (opening: AbortSignal) => tunnels.openTunnel(node, opening);
-    return await callNode({ clock, openTunnel }, portProbeMethod, probe, inner);
+    return await callNode({ clock, openTunnel }, method, request, inner);
   });
 }
 

@@ -11,6 +11,7 @@ import {
 import { apiError } from '../../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../../http/body.ts';
 import type { Exchange } from '../../../http/exchange.ts';
+import { ACTION_TIMEOUT_MS } from '../../../http/pipeline.ts';
 import { parseVersionParam, plainStrictFlag } from '../../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../../http/response.ts';
 import { type Route, route, unboundedRoute } from '../../../http/route.ts';
@@ -19,6 +20,9 @@ import type { ApiPorts } from '../../../ports.ts';
 import { keepingEncryption, verifyEncryption, waitForOverlays } from './encryption.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
+
+/** The wait for the nodes ends before the request's deadline, so that the response can name them. */
+const SWITCH_TIMEOUT_MS = ACTION_TIMEOUT_MS - 1_000;
 
 /** Routes for `docker swarm`, plus the backup endpoint. */
 export function swarmRoutes(ports: ApiPorts): readonly Route[] {
@@ -43,6 +47,7 @@ async function inspectSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiRes
 }
 
 async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const deadline = ports.clock.now() + SWITCH_TIMEOUT_MS;
   const body: SwarmSpec = await readDocument(exchange, swarmSpecSchema, MAX_SPEC_BYTES);
   const version = parseVersionParam(exchange.query, 'swarm');
   const rotation = {
@@ -58,8 +63,9 @@ async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResp
   const mustVerify = changesEncryption || plainStrictFlag(exchange.query, 'verifyEncryption');
   const Spec = mustVerify ? await verifyEncryption(ports, before, requested, exchange.signal) : requested;
   await applySwarmUpdate(ports.swarm, { before, Spec, caConfig: body.CAConfig, rotation }, exchange.signal);
-  if (mustVerify) await waitForOverlays(ports);
-  return empty();
+  if (!mustVerify) return empty();
+  const limit = { timeoutMs: Math.max(1, deadline - ports.clock.now()), signal: exchange.signal };
+  return json({ UnconfirmedNodes: await waitForOverlays(ports, Spec, limit) });
 }
 
 /** Returns the unlock key, which is empty when autolock is disabled. */
