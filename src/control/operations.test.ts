@@ -372,7 +372,10 @@ describe('a one-shot service that has completed', () => {
     const before = world.taskIds('setup');
     const newRuns = () => world.taskIds('setup').filter((id) => !before.includes(id));
     const warnings = world.startClusterRestore(world.snapshot('db', 'files'));
-    expect(warnings).toEqual([expect.stringContaining('docker service update --force shop_setup')]);
+    expect(warnings).toEqual([
+      expect.stringContaining('docker service update --force shop_setup'),
+      expect.stringContaining('did not encrypt'),
+    ]);
     world.work(60);
     expect(unreadyServices(world.view, world.now)).toEqual([]);
     expect(newRuns()).toEqual([]);
