@@ -148,3 +148,24 @@ test("an operator's new port yields to the programs of the nodes, and the operat
   const granted = await api.user('greta', { Role: 'operator', Stack: 'shop', Allow: ['port:15000'] });
   expect(await yieldsAfterUpdate(granted)).toBeUndefined();
 });
+
+test('a rotation cannot bring a stack above the limit on hashes', async () => {
+  operator = await routeOperator();
+  const file = Array.from({ length: 100 }, (_, user) => `user${user}:$2y$05$${'a'.repeat(53)}`).join('\n');
+  const Labels = { 'com.docker.stack.namespace': 'shop' };
+  for (const name of 'abcdef') {
+    await api.root('POST', '/secrets/create', {
+      Name: `shop_${name}`,
+      Labels,
+      Data: btoa(name === 'f' ? 'a:b' : file),
+    });
+    await create(
+      routed(`shop_${name}`, { host: `${name}.shop.test`, port: '80', 'basic-auth': `secret:shop_${name}` }),
+    );
+  }
+  const rotate = (name: string, content: string) =>
+    api.send(operator, 'POST', `/ruche/v1/secrets/${name}/rotate`, { Data: btoa(content) });
+  expect((await rotate('shop_a', `${file}\n`)).status).toBe(200);
+  expect((await rotate('shop_f', 'a:c')).status).toBe(200);
+  expect((await rotate('shop_f', file)).raw).toContain('600 hashed passwords');
+});

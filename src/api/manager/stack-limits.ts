@@ -5,7 +5,7 @@
  * administrator, can therefore still be deployed and scaled down.
  */
 import { formatMs } from '../../base/index.ts';
-import { addressUsage, findRouteSecret, networksOfService, stackOf } from '../../control/index.ts';
+import { addressUsage, findRouteSecret, networksOfService, type RotationScope, stackOf } from '../../control/index.ts';
 import {
   autoscalePolicy,
   type BasicAuthUser,
@@ -125,10 +125,7 @@ function checkSettings(view: View, earlier: ServiceSpec | undefined, spec: Servi
 function checkProxyLoad(view: View, before: readonly ServiceSpec[], after: readonly ServiceSpec[]): void {
   const earlier = proxyLoadOf(view, before);
   const { ms, hashes } = proxyLoadOf(view, after);
-  if (hashes > MAX_HASHES_PER_STACK && hashes > earlier.hashes)
-    throw denied(
-      `the routes of the stack would have ${hashes} hashed passwords, but the limit is ${MAX_HASHES_PER_STACK}; use plain passwords, or let routes share a secret`,
-    );
+  checkHashes(earlier.hashes, hashes);
   // The order of the specs affects the rounding errors of a sum.
   if (Math.round(ms) > Math.max(MAX_STACK_LOAD_MS, Math.ceil(earlier.ms)))
     throw denied(
@@ -136,8 +133,34 @@ function checkProxyLoad(view: View, before: readonly ServiceSpec[], after: reado
     );
 }
 
-function proxyLoadOf(view: View, specs: readonly ServiceSpec[]): ProxyLoad['total'] {
-  const load = new ProxyLoad((name) => usersOf(findRouteSecret(view, name)));
+/** Rejects new content for a password file if the proxies would then leave out routes. That limit also applies to administrators. */
+export function checkRotatedPasswords(view: View, { created, replaced, services }: RotationScope, data: string): void {
+  if (created === undefined) return;
+  const { users } = parsePasswordFile(data);
+  if (!users.some(({ isHashed }) => isHashed)) return;
+  const replacedNames = new Set(replaced.map(({ Spec }) => Spec.Name));
+  const stacks = new Set(services.map(stackOf));
+  const affected = [...view.list('service')].filter((service) => stacks.has(stackOf(service)));
+  for (const ofStack of Map.groupBy(affected, stackOf).values()) {
+    const specs = ofStack.map(({ Spec }) => Spec);
+    const usersAfter = (name: string) => (replacedNames.has(name) ? users : usersOf(findRouteSecret(view, name)));
+    checkHashes(proxyLoadOf(view, specs).hashes, proxyLoadOf(view, specs, usersAfter).hashes);
+  }
+}
+
+function checkHashes(before: number, after: number): void {
+  if (after > MAX_HASHES_PER_STACK && after > before)
+    throw denied(
+      `the routes of the stack would have ${after} hashed passwords, but the limit is ${MAX_HASHES_PER_STACK}; use plain passwords, or let routes share a secret`,
+    );
+}
+
+function proxyLoadOf(
+  view: View,
+  specs: readonly ServiceSpec[],
+  usersIn = (name: string) => usersOf(findRouteSecret(view, name)),
+): ProxyLoad['total'] {
+  const load = new ProxyLoad(usersIn);
   for (const spec of specs) for (const route of httpRoutes(spec.Labels)) load.add(route, concurrentTasks(view, spec));
   return load.total;
 }

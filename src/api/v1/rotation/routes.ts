@@ -7,6 +7,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { findPayloadVersion } from '../../lookup/objects.ts';
 import { commit } from '../../manager/manager-access.ts';
+import { checkRotatedPasswords } from '../../manager/stack-limits.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
@@ -37,7 +38,10 @@ async function rotate(
         now,
         random,
         author,
-        authorize: (scope) => authorizeRotation(view, permissions, kind, member, scope),
+        authorize(scope) {
+          authorizeRotation(view, permissions, kind, member, scope);
+          if (kind === 'secret') checkRotatedPasswords(view, scope, Data);
+        },
       });
       return step.transaction;
     });

@@ -68,7 +68,8 @@ export function routeWarnings(view: View, spec: ServiceSpec): readonly string[] 
     return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
   // A trusted proxy may terminate TLS.
   if (settings.TrustedProxies.length > 0) return [];
-  return httpRoutes(spec.Labels)
+  const warnings = httpRoutes(spec.Labels)
     .filter(({ BasicAuth, Tls }) => BasicAuth !== undefined && Tls === 'off')
     .map(({ Hosts }) => `the passwords for ${Hosts[0]} travel unencrypted, because ruche.http.tls is off`);
+  return [...new Set(warnings)];
 }

@@ -33,6 +33,7 @@ import { about } from './request.ts';
 export interface RotationScope {
   /** The version that the rotation creates. It is absent if an earlier attempt has done that. */
   readonly created: Payload | undefined;
+  readonly replaced: readonly Payload[];
   readonly services: readonly Service[];
   /** The earlier specs that use the secret or config: those in kept revisions, and the previous specs of services. */
   readonly keptSpecs: readonly ServiceSpec[];
@@ -84,7 +85,7 @@ export function decideRotation(
   const current = updatableUsersOf(view, kind, [successor]);
   const kept = keptUses(view, kind, replaced, rewrite);
   const keptSpecs = [...kept.flatMap(({ specs }) => specs), ...previousUses(view, outdated, rewrite)];
-  options.authorize({ created: creation?.object, services: [...outdated, ...current], keptSpecs });
+  options.authorize({ created: creation?.object, replaced, services: [...outdated, ...current], keptSpecs });
   const stacks = new Set([...kept.map(({ stack }) => stack), ...outdated.flatMap((each) => stackOf(view, each) ?? [])]);
   for (const stack of stacks)
     if (stack.Deployment.Phase !== 'ended')
