@@ -7,6 +7,7 @@ import type {
   FileComparisonRequest,
   FileVersions,
   NodeId,
+  ProjectEntry,
   ProjectFileSet,
   VolumeCheck,
   VolumeReference,
@@ -46,6 +47,11 @@ export interface VolumesPort {
     request: Omit<AnonymousData, 'nodeId'> & { readonly isDryRun: boolean },
     signal: AbortSignal,
   ): Promise<boolean>;
+  /** Returns the entries in the image of a project directory, and the digests of its layers. */
+  readManifest(
+    files: ProjectFileSet,
+    signal: AbortSignal,
+  ): Promise<{ readonly entries: readonly ProjectEntry[]; readonly layers: readonly string[] }>;
   compareFiles(
     nodeId: NodeId,
     request: FileComparisonRequest,

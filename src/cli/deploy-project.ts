@@ -4,6 +4,7 @@ import { formatBytes, formatList, plural } from '../base/index.ts';
 import {
   formatDiagnostic,
   loadProject,
+  locateProject,
   type Note,
   type Stack,
   type StackPayload,
@@ -11,8 +12,11 @@ import {
   selectServices,
   translateProject,
 } from '../compose/index.ts';
-import type { Plan } from '../contract/index.ts';
+import type { DeployedCheckout, Plan } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
+import { Checkout, NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
+import { compareVariables, keptVariableFiles } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
@@ -27,7 +31,24 @@ export interface ProjectFlags {
   readonly name?: string;
   readonly envFile?: readonly string[];
   readonly profile?: readonly string[];
+  readonly removeUntracked?: readonly string[];
   readonly json?: true;
+}
+
+/** What the translation of a project needs to know about the cluster. */
+export interface ClusterReader {
+  /** Returns the names of the cluster's volumes. It is called only for a valid project that mounts directories. */
+  listVolumes(): Promise<ReadonlySet<string>>;
+  /** Returns `undefined` if the manager is too old to tell. */
+  readDeployed(stack: string): Promise<DeployedCheckout | undefined>;
+}
+
+const emptyCluster: ClusterReader = { listVolumes: async () => new Set(), readDeployed: async () => NOTHING_DEPLOYED };
+
+interface LoadedStack extends PackedStack {
+  readonly existingVolumes: ReadonlySet<string>;
+  readonly outsideFiles: readonly OutsideFile[];
+  readonly checkout: Checkout;
 }
 
 /** Prints what a project would become on a cluster. */
@@ -37,16 +58,13 @@ export function printTranslation(stack: Stack, flags: ProjectFlags): void {
 
 /**
  * Loads and translates the project in the working directory. With `keys`, it has only those services and what they need.
- *
- * @param listVolumes Returns the names of the cluster's volumes. It is called only for a valid project that mounts directories.
+ * The running release supplies the untracked files that this checkout does not have.
  */
 export async function readStack(
   flags: ProjectFlags,
   keys: readonly string[] = [],
-  listVolumes?: () => Promise<ReadonlySet<string>>,
-): Promise<
-  PackedStack & { readonly existingVolumes: ReadonlySet<string>; readonly outsideFiles: readonly OutsideFile[] }
-> {
+  cluster = emptyCluster,
+): Promise<LoadedStack> {
   const workingDirectory = projectPath(process.cwd());
   const source = flags.file?.includes('-')
     ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
@@ -56,19 +74,24 @@ export async function readStack(
     filesRead.add(path);
     return source.read(path);
   };
-  const files = { ...source, read };
-  const project = loadProject({
-    files,
+  const request = {
+    files: { ...source, read },
     variables: new Map(Object.entries(process.env).map(([name, value = '']) => [name, value])),
     workingDirectory,
     composeFiles: flags.file?.map(projectPath),
     envFiles: flags.envFile?.map(projectPath),
     profiles: flags.profile,
     name: flags.name,
-  });
+  };
+  const location = locateProject(request);
+  const checkout = await Checkout.open(location, await cluster.readDeployed(location.name), flags.removeUntracked);
+  // Deployed variables must not redirect the deployment to another stack.
+  const project = loadProject({ ...request, name: location.name, keptVariableFiles: keptVariableFiles(checkout) });
+  compareVariables(checkout, project.variableUsage, request.variables);
+  const files = checkoutFiles(checkout, request.files);
   const fresh = translateProject(project, files);
   const hasDirectories = fresh.services.some(({ directories }) => directories !== undefined);
-  const existingVolumes = hasDirectories && listVolumes !== undefined ? await listVolumes() : new Set<string>();
+  const existingVolumes = hasDirectories ? await cluster.listVolumes() : new Set<string>();
   const stack = existingVolumes.size === 0 ? fresh : translateProject(project, files, existingVolumes);
   const known = stack.services.map(({ key }) => key);
   const unknown = keys.find((key) => !known.includes(key));
@@ -79,7 +102,8 @@ export async function readStack(
   for (const path of [...(flags.file ?? []), ...(flags.envFile ?? [])])
     filesRead.delete(posix.resolve(workingDirectory, projectPath(path)));
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
-  return { ...(await attachDirectories(selected, project.directory)), existingVolumes, outsideFiles };
+  const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
+  return { ...packed, existingVolumes, outsideFiles, checkout };
 }
 
 /**

@@ -35,7 +35,7 @@ test('the offline mode prints the services, the other objects and the notes', as
 test('the JSON has the specs, but not the content of a secret', async () => {
   const { services, secrets } = JSON.parse(await deploy('--offline', '--json'));
   expect(services[0].spec.Name).toBe('shop_web');
-  expect(Object.keys(secrets[0]).sort()).toEqual(['kind', 'name', 'origin', 'spec']);
+  expect(Object.keys(secrets[0]).sort()).toEqual(['file', 'kind', 'name', 'origin', 'spec']);
 });
 
 test('rejects a timeout that is not a duration', async () => {

@@ -1,5 +1,7 @@
 import { type Command, Option } from 'commander';
-import type { Plan } from '../contract/index.ts';
+import { RucheError } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { type DeployedCheckout, type Plan, v1 } from '../contract/index.ts';
 import { type ConflictResolution, conflictResolutions, type PullPolicy, pullPolicies } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
@@ -55,6 +57,11 @@ export function registerDeploy(program: Command): void {
         'What happens to a file in a mounted directory that the application has changed too',
       ).choices(conflictResolutions),
     )
+    .option(
+      '--remove-untracked <path>',
+      'Remove the deployed files at this path in the project that this checkout does not have (repeatable)',
+      collect,
+    )
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
   withConnection(withSubmitOptions(command)).action(deploy);
 }
@@ -73,8 +80,11 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const { chooseLocalData, copyLocalData, listVolumeNames, uploadDirectories } = await import(
     './directories/transfer.ts'
   );
-  const project = await readStack(flags, services, async () => listVolumeNames(await resolveDaemon(flags)));
-  const { stack, directories, existingVolumes, outsideFiles } = project;
+  const project = await readStack(flags, services, {
+    listVolumes: async () => listVolumeNames(await resolveDaemon(flags)),
+    readDeployed: async (name) => readDeployed(await resolveDaemon(flags), name),
+  });
+  const { stack, directories, existingVolumes, outsideFiles, checkout } = project;
   if (!flags.yes) await confirmOutsideFiles(outsideFiles);
   const daemon = await resolveDaemon(flags);
   const localData = await chooseLocalData(directories, existingVolumes, flags);
@@ -86,6 +96,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);
   const request = {
     ...stackRequestOf(built.stack, flags.pull),
+    ...checkout.requestFields(stack.isPartial === true),
     ...timeout,
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
@@ -93,13 +104,29 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const notesFor = (plan: Plan) => {
-    const notes = notesForPlan(stack, plan, flags);
+    const { notes = [], warnings = [] } = notesForPlan(stack, plan, flags);
+    const untracked = checkout.describe(plan);
     return {
-      ...notes,
-      warnings: [...(notes.warnings ?? []), ...localData.warnings, ...outsideFiles.map(({ message }) => message)],
+      notes: [...notes, ...untracked.notes],
+      risks: untracked.risks,
+      warnings: [
+        ...warnings,
+        ...untracked.warnings,
+        ...localData.warnings,
+        ...outsideFiles.map(({ message }) => message),
+      ],
     };
   };
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
   await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, beforeApply }, flags);
   if (!flags.dryRun && !process.exitCode) await built.nameImages?.();
+}
+
+async function readDeployed(daemon: DaemonAddress, name: string): Promise<DeployedCheckout | undefined> {
+  try {
+    return await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name }));
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'daemon-too-old') return undefined;
+    throw error;
+  }
 }

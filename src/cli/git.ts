@@ -62,17 +62,23 @@ export async function hasRepository(directory: string): Promise<boolean> {
  *
  * @param root The top directory of the working tree, which has the `.git` directory or file. Paths are relative to it.
  * @param args The options and arguments of the command. Put `--` or `--end-of-options` before any text from a project or a cluster.
+ * @param input The standard input of the command.
  * @returns A non-zero exit code is a result, because some commands answer with it.
  * @throws {ExecError} if Git is missing or times out, or if `root` has no valid repository.
  */
-export async function runGit(root: string, command: GitCommand, args: readonly string[]): Promise<ExecResult> {
+export async function runGit(
+  root: string,
+  command: GitCommand,
+  args: readonly string[],
+  input?: string,
+): Promise<ExecResult> {
   const temporary = await mkdtemp(join(tmpdir(), 'ruche-git-'));
   try {
     const gitDirectory = await linkRepository(root, temporary);
     const location = [`--git-dir=${gitDirectory}`, '--work-tree=.', '--no-optional-locks'];
     // A project's attributes could select the filters in the user's own settings.
     const withoutSettings = { GIT_CONFIG_NOSYSTEM: '1', GIT_CONFIG_GLOBAL: devNull };
-    return await git(root, [...location, command, ...COMMANDS[command], ...args], withoutSettings);
+    return await git(root, [...location, command, ...COMMANDS[command], ...args], withoutSettings, input);
   } finally {
     await rm(temporary, { recursive: true, force: true });
   }
@@ -142,12 +148,17 @@ function renderSettings(settings: ReadonlyMap<string, string>): string {
   return sections.join('');
 }
 
-function git(root: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<ExecResult> {
+function git(
+  root: string,
+  args: readonly string[],
+  variables: NodeJS.ProcessEnv = {},
+  input?: string,
+): Promise<ExecResult> {
   // In a hook, Git's variables name the repository of that hook.
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('GIT_'));
   const env = { ...Object.fromEntries(inherited), ...variables };
   const limits = { timeoutMs: TIMEOUT_MS, maxOutputBytes: Number.MAX_SAFE_INTEGER };
-  return exec('git', ['-C', root, '--no-pager', ...args], { env, ...limits });
+  return exec('git', ['-C', root, '--no-pager', ...args], { env, input, ...limits });
 }
 
 function outputOf(command: string, result: ExecResult): string {

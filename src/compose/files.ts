@@ -8,6 +8,8 @@ export interface FileInfo {
   readonly mode: number;
   /** It is absent for a file that is not on a disk. */
   readonly owner?: { readonly uid: number; readonly gid: number };
+  /** The owner is known to be a user of the container, even if the project's directory has the same one. */
+  readonly keepsOwner?: boolean;
 }
 
 /** The only files that a project can see. All paths are absolute and normalized. */

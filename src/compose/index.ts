@@ -7,7 +7,14 @@
 
 export { fail, formatDiagnostic, type Location, type Note, type Problem, problemsOf } from './diagnostics.ts';
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
-export { identifyProject, loadProject, type ProjectRequest } from './load/project.ts';
+export {
+  identifyProject,
+  loadProject,
+  locateProject,
+  type ProjectLocation,
+  type ProjectRequest,
+} from './load/project.ts';
+export type { VariableFiles, VariableUsage } from './load/variables.ts';
 export { serviceNameOf } from './translate/names.ts';
 export { maxPayloadBytes } from './translate/payloads.ts';
 export { directoryVolumeName, mountedFileName } from './translate/relative-mounts.ts';

@@ -107,6 +107,7 @@ export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
 export { type PlanQuery, type StackChange, stackChangeRequest } from './stack-change.ts';
 export {
+  type DeployedCheckout,
   type DeploymentStatus,
   type FieldChange,
   MAX_DEPLOYMENT_WAIT_MS,

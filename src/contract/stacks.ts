@@ -1,9 +1,11 @@
 /** The requests and responses under `/ruche/v1/stacks`. A browser application can import their types. */
 import * as Type from 'typebox';
 import {
+  checkoutRecordSchema,
   dependencyConditions,
   deploymentStates,
   progressStates,
+  projectEntrySchema,
   revisionOrigins,
   serviceActions,
   stackRequestSchema,
@@ -201,6 +203,27 @@ const planQuery = {
   'show-values': flag('With `true`, the plan has the values of environment variables and of driver options.'),
 };
 
+const deployedCheckoutSchema = named('DeployedCheckout', {
+  Revision: integer('The running revision, the latest one if none has succeeded, or 0 for a new stack.'),
+  Record: optional(checkoutRecordSchema),
+  Payloads: list(
+    Type.Object({ Kind: oneOf('secret', 'config'), Name: text(), UID: integer(), GID: integer(), Mode: integer() }),
+    "The stack's own secrets and configs, with the attributes of their first mount.",
+  ),
+  Directories: list(
+    Type.Object({
+      Path: text(),
+      Volume: text(),
+      Kind: oneOf('data', 'content'),
+      Image: optional(text()),
+      Entries: list(projectEntrySchema),
+      Layers: list(text(), 'The digests of the layers of the image.'),
+      Error: optional(text('Why the image cannot be read. The lists are then empty.')),
+    }),
+  ),
+});
+export type DeployedCheckout = Type.Static<typeof deployedCheckoutSchema>;
+
 export const stackOperations = {
   'GET /stacks': {
     id: 'listStacks',
@@ -226,6 +249,12 @@ export const stackOperations = {
     permission: ['stack', 'read'],
     query: { 'show-values': planQuery['show-values'] },
     response: revisionChangesSchema,
+  },
+  'GET /stacks/{name}/checkout': {
+    id: 'getDeployedCheckout',
+    summary: 'Get the variables and the list of files that were deployed. This is only for operators of the stack',
+    permission: ['stack', 'export'],
+    response: deployedCheckoutSchema,
   },
   'GET /stacks/{name}/deployment': {
     id: 'getDeployment',

@@ -459,6 +459,7 @@ export {
   MAX_PROJECT_ENTRIES,
   type ProjectEntry,
   type ProjectManifest,
+  projectEntrySchema,
 } from './project/manifest.ts';
 export { type CronSchedule, cronType, nextOccurrence, parseCron, previousOccurrence } from './schedule/cron.ts';
 export {
@@ -651,6 +652,13 @@ export { unsharedData } from './service/unshared-data.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export type { UpdateReason } from './service/update-reason.ts';
 export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';
+export {
+  type CheckoutRecord,
+  checkoutRecordSchema,
+  coversPath,
+  MAX_CHECKOUT_BYTES,
+  payloadKey,
+} from './stack/checkout.ts';
 export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
 export {
   dependencyConditions,

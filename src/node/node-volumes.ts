@@ -129,6 +129,7 @@ export async function openNodeVolumes(
         const next = versions.next && (await openFileSet(versions.next, openImage, signal));
         return await transport.compareFiles(nodeId, request, { current, next }, signal);
       },
+      readManifest: (files, signal) => openFileSet(files, openImage, signal),
       checkVolumes: (...request) => transport.check(...request),
       findPaths: (...request) => transport.findPaths(...request),
       adoptAnonymous: (...request) => transport.adoptAnonymous(...request),

@@ -54,7 +54,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   node: { list: anyUser, read: anyUser, update: nodes, delete: nodes, export: adminOnly },
   service: { list: read.services, read: read.service, logs: read.service, delete: write.operateService },
   task: { list: read.tasks, read: read.task, logs: read.task },
-  stack: { read: stack.read, update: stack.change, delete: stack.change },
+  stack: { read: stack.read, export: stack.change, update: stack.change, delete: stack.change },
   secret: payloadRules('secret'),
   config: payloadRules('config'),
   network: {

@@ -13,20 +13,27 @@ import {
 import type { SavedImage } from '../../images/index.ts';
 import {
   type ContainerSpec,
+  equalCanonical,
   isWithinPath,
   type Mount,
   PROJECT_DIRECTORIES_LABEL,
   type ProjectDirectory,
+  type ProjectEntry,
   payloadFiles,
   privateFilePrefix,
   STACK_LABEL,
   UNTRACKED_FILES_LABEL,
 } from '../../model/index.ts';
+import type { Checkout } from '../checkout/checkout.ts';
+import { DirectoryComparison } from '../checkout/directory.ts';
 import { GitFiles } from './git.ts';
 import { packDirectory } from './pack.ts';
 import { type MountPoints, type PrivateFile, type Scan, type ScanContext, scanDirectory } from './scan.ts';
 
 export interface PackedDirectory extends StackDirectory, Scan {
+  /** It is undefined for an empty directory. */
+  readonly imageId: string | undefined;
+  /** The image to upload, unless the deployed one has the same files. */
   readonly image: SavedImage | undefined;
   /** Distinguishes it from the stack's other directories, and stays the same when its files change. */
   readonly key: string;
@@ -39,7 +46,11 @@ export interface PackedStack {
 }
 
 /** @throws {RucheError} `compose-rejected` with the location of a mount whose files cannot travel. */
-export async function attachDirectories(stack: Stack, projectDirectory: string): Promise<PackedStack> {
+export async function attachDirectories(
+  stack: Stack,
+  projectDirectory: string,
+  checkout: Checkout,
+): Promise<PackedStack> {
   const context = { git: new GitFiles(projectDirectory), projectUid: statSync(projectDirectory).uid };
   const packed = new Map<string, PackedDirectory>();
   const services: StackService[] = [];
@@ -48,7 +59,7 @@ export async function attachDirectories(stack: Stack, projectDirectory: string):
     for (const directory of service.directories ?? []) {
       const mountPoints = mountPointsIn(directory, service);
       const key = JSON.stringify([directory.volume, ...mountPoints]);
-      const result = packed.get(key) ?? { key, ...(await pack(stack.name, directory, mountPoints, context)) };
+      const result = packed.get(key) ?? { key, ...(await pack(checkout, directory, mountPoints, context)) };
       packed.set(key, result);
       own.push(result);
     }
@@ -67,10 +78,22 @@ export function sendsUntrackedFiles({ kind, isVersioned, entries }: PackedDirect
   return kind === 'data' && !isVersioned && entries.some((entry) => entry.kind !== 'directory');
 }
 
-async function pack(stack: string, directory: StackDirectory, mountPoints: MountPoints, context: ScanContext) {
+async function pack(
+  checkout: Checkout,
+  directory: StackDirectory,
+  mountPoints: MountPoints,
+  context: Omit<ScanContext, 'comparison'>,
+) {
   try {
-    const scan = await scanDirectory(directory, mountPoints, context);
-    return { ...directory, ...scan, image: await packDirectory(stack, scan) };
+    const comparison = new DirectoryComparison(checkout, directory);
+    const scanned = { ...directory, ...(await scanDirectory(directory, mountPoints, { ...context, comparison })) };
+    const same = comparison.versions.find(
+      (version) => version.Error === undefined && haveSameFiles(version.Entries, scanned.entries),
+    );
+    if (same !== undefined) return { ...scanned, imageId: same.Image, image: undefined };
+    const image = await packDirectory(checkout.stack, scanned, comparison.layers);
+    comparison.checkUnreadable(image?.id);
+    return { ...scanned, imageId: image?.id, image };
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
     const advice =
@@ -79,6 +102,12 @@ async function pack(stack: string, directory: StackDirectory, mountPoints: Mount
         : '';
     return fail(directory.location, error.message + advice, 'relative-bind-mount');
   }
+}
+
+/** The layer of a file depends on which checkout has sent it, so it does not count. */
+function haveSameFiles(a: readonly ProjectEntry[], b: readonly ProjectEntry[]): boolean {
+  const withoutLayer = ({ layer: _layer, ...entry }: ProjectEntry) => entry;
+  return equalCanonical(a.map(withoutLayer), b.map(withoutLayer));
 }
 
 function targetOf({ volume }: StackDirectory, { Mounts = [] }: ContainerSpec): string {
@@ -124,11 +153,11 @@ function withDirectories(stack: string, service: StackService, directories: read
   const { spec } = service;
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
   const listed = directories.map(
-    ({ path, volume, kind, image }): ProjectDirectory => ({
+    ({ path, volume, kind, imageId }): ProjectDirectory => ({
       Path: path,
       Volume: volume,
       Kind: kind,
-      ...(image && { Image: image.id }),
+      ...(imageId !== undefined && { Image: imageId }),
     }),
   );
   const references = directories.flatMap((directory) =>

@@ -8,6 +8,16 @@ export const directoryError = defineErrors({
     message: ({ file }: { file: string }) =>
       `${file} changed while it was being read; stop the program that writes to it`,
   },
+  'directory-keeps-too-much': {
+    kind: 'invalid',
+    message: ({ path }: { path: string }) =>
+      `${path} has too many untracked files from earlier deployments; to remove those that this checkout does not have, add "--remove-untracked ${path}"`,
+  },
+  'directory-layer-missing': {
+    kind: 'conflict',
+    message: ({ path }: { path: string }) =>
+      `this manager has no copy of the deployed files in ${path}; try again, or deploy from a checkout that has all of them`,
+  },
   'directory-git-failed': {
     kind: 'invalid',
     message: ({ repository, reason }: { repository: string; reason: string }) =>

@@ -1,9 +1,9 @@
 /** Packs the files of a project directory as an image. Equal files give an equal ID, in every checkout. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { computeDigest, parseDigest, type SavedImage, type SavedLayer } from '../../images/index.ts';
+import { computeDigest, MAX_LAYERS, parseDigest, type SavedImage, type SavedLayer } from '../../images/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, padding } from '../../images/tar/index.ts';
-import { MAX_MANIFEST_BYTES, type ProjectManifest } from '../../model/index.ts';
+import { MAX_MANIFEST_BYTES, type ProjectEntry, type ProjectManifest } from '../../model/index.ts';
 import { directoryError } from './errors.ts';
 import type { Scan } from './scan.ts';
 
@@ -16,8 +16,16 @@ interface ContentFile {
   read(): AsyncIterable<Buffer> | Iterable<Buffer>;
 }
 
-/** Returns `undefined` if there is nothing to send. */
-export async function packDirectory(stack: string, { entries, sources }: Scan): Promise<SavedImage | undefined> {
+/**
+ * Returns `undefined` if there is nothing to send.
+ *
+ * @param deployedLayers The digests of the layers that kept entries refer to. The image shares those with the deployed one.
+ */
+export async function packDirectory(
+  stack: string,
+  { path, entries, sources }: Scan & { readonly path: string },
+  deployedLayers: readonly string[],
+): Promise<SavedImage | undefined> {
   if (entries.length === 0) return undefined;
   const sizes = new Map(
     entries.filter(({ kind }) => kind === 'file').map(({ content, sizeBytes }) => [content, sizeBytes]),
@@ -30,19 +38,34 @@ export async function packDirectory(stack: string, { entries, sources }: Scan): 
   const isLarge = contentFiles.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > MAX_SINGLE_LAYER_BYTES;
   const groups = [...Map.groupBy(contentFiles, ({ name }) => (isLarge ? name[0] : '')).values()];
   const indexes = new Map(groups.flatMap((group, at) => group.map(({ name }) => [name, { layer: at + 1 }] as const)));
+  const keptIndexes = [
+    ...new Set(entries.flatMap(({ content, layer }) => (indexes.has(content) ? [] : (layer ?? [])))),
+  ];
+  const keptLayers = keptIndexes.map((index) => keptLayer(path, deployedLayers[index] ?? ''));
+  const locate = ({ content, layer }: ProjectEntry) =>
+    indexes.get(content) ?? (layer === undefined ? {} : { layer: 1 + groups.length + keptIndexes.indexOf(layer) });
 
   const manifest: ProjectManifest = {
     stack,
-    entries: entries.map((entry) => ({ ...entry, ...indexes.get(entry.content) })),
+    entries: entries.map((entry) => ({ ...entry, ...locate(entry) })),
   };
   const text = Buffer.from(JSON.stringify(manifest));
   const first = await layerOf([{ name: 'manifest.json', sizeBytes: text.length, read: () => [text] }]);
   if (first.sizeBytes > MAX_MANIFEST_BYTES)
     throw directoryError('directory-unsuitable', { reason: 'the list of its files is too long' });
-  const layers = [first, ...(await Array.fromAsync(groups, layerOf))];
+  const layers = [first, ...(await Array.fromAsync(groups, layerOf)), ...keptLayers];
+  if (layers.length > MAX_LAYERS) throw directoryError('directory-keeps-too-much', { path });
   const rootfs = { type: 'layers', diff_ids: layers.map(({ diffId }) => diffId) };
   const config = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'unknown', rootfs }));
   return { id: computeDigest(config), names: [], platform: 'linux/unknown', config, layers };
+}
+
+/** An upload reads only the layers that the manager lacks. */
+function keptLayer(path: string, digest: string): SavedLayer {
+  const read = () => {
+    throw directoryError('directory-layer-missing', { path });
+  };
+  return { diffId: parseDigest(digest, 'the deployed layer'), sizeBytes: 0, isCompressed: false, read };
 }
 
 async function layerOf(contentFiles: readonly ContentFile[]): Promise<SavedLayer> {

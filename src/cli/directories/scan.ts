@@ -16,6 +16,7 @@ import { compareText, formatBytes, messageOf, RucheError } from '../../base/inde
 import { maxPayloadBytes, type StackDirectory } from '../../compose/index.ts';
 import { type FileOwner, MAX_PROJECT_BYTES, MAX_PROJECT_ENTRIES, type ProjectEntry } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
+import type { DirectoryComparison } from '../checkout/directory.ts';
 import { modeOf } from '../project-files.ts';
 import { directoryError } from './errors.ts';
 import type { GitFiles, GitStatus } from './git.ts';
@@ -30,11 +31,12 @@ export type MountPoints = ReadonlyMap<string, 'file' | 'directory'>;
 export interface PrivateFile extends FileOwner {
   readonly path: string;
   readonly mode: number;
+  /** It is empty if the deployed content stays. */
   readonly content: Uint8Array;
 }
 
 export interface Scan {
-  /** They are sorted by path, and have no layers yet. */
+  /** They are sorted by path, and only kept files have a layer, which is one of the deployed version. */
   readonly entries: readonly ProjectEntry[];
   /** A file on this machine for each digest. */
   readonly sources: ReadonlyMap<string, string>;
@@ -49,6 +51,7 @@ export interface Scan {
 
 export interface ScanContext {
   readonly git: GitFiles;
+  readonly comparison: DirectoryComparison;
   /** The owner of the project's directory. It differs between checkouts, so it does not travel. */
   readonly projectUid: number;
 }
@@ -105,17 +108,34 @@ class Scanner {
       if (error instanceof RucheError || errorCode(error) === undefined) throw error;
       throw unsuitable(messageOf(error));
     }
+    await this.#addKeptEntries();
     for (const [path, kind] of this.#mountPoints) this.#addMountPoint(path, kind);
     const examples = this.#skipped.slice(0, 3).join(', ');
     const detail = examples === this.#directory.path ? '' : `, such as ${examples}`;
     return {
       entries: [...this.#entries.values()].sort((a, b) => compareText(a.path, b.path)),
       sources: this.#sources,
-      privateFiles: this.#privateFiles,
+      privateFiles: this.#privateFiles.sort(inTreeOrder),
       isVersioned: this.#isVersioned,
       isInCheckout: this.#isInCheckout,
       localData: examples === '' ? undefined : `files that Git ignores${detail}`,
     };
+  }
+
+  async #addKeptEntries(): Promise<void> {
+    const { comparison } = this.#context;
+    for (const entry of await comparison.keptEntries(this.#entries, new Set(this.#mountPoints.keys()))) {
+      const { path, kind, mode } = entry;
+      this.#entries.set(path, entry);
+      if (kind !== 'directory') this.#isVersioned = false;
+      const owner = comparison.secretOwnerOf(path);
+      if (owner !== undefined)
+        this.#privateFiles.push({ path, ...owner, mode: mode & 0o777, content: new Uint8Array() });
+    }
+    if (this.#entries.size + this.#mountPoints.size > MAX_PROJECT_ENTRIES)
+      throw directoryError('directory-keeps-too-much', { path: this.#directory.path });
+    const privatePaths = this.#privateFiles.map(({ path }) => path);
+    comparison.record(this.#entries, privatePaths);
   }
 
   async #visitRoot(root: string): Promise<void> {
@@ -142,13 +162,17 @@ class Scanner {
     const stats = lstatSync(file);
     const { uid, gid } = stats;
     const hasOwner = uid !== 0 && uid !== this.#context.projectUid;
-    const entry = { path, mode: modeOf(stats), content: '', sizeBytes: 0, ...(hasOwner && { owner: { uid, gid } }) };
+    const tracked = this.#context.comparison.attributesOf(path, stats);
+    const { mode, owner } = tracked ?? { mode: modeOf(stats), owner: hasOwner ? { uid, gid } : undefined };
+    const entry = { path, mode, content: '', sizeBytes: 0, ...(owner && { owner }) };
     // In a bind mount, a link is resolved in the container. Following it here could send any file of the client.
     if (stats.isSymbolicLink())
       this.#entries.set(path, { ...entry, kind: 'symlink', mode: 0o777, content: readlinkSync(file) });
     if (stats.isFile()) {
       const isPrivate = isHidden || (entry.mode & 0o004) === 0;
-      if (stats.size > 0 && isPrivate) this.#addPrivateFile(file, path, stats);
+      const deployedOwner = tracked && this.#context.comparison.secretOwnerOf(path);
+      if (stats.size > 0 && isPrivate)
+        this.#addPrivateFile(file, stats, { path, uid, gid, ...deployedOwner, mode: mode & 0o777 });
       const content = stats.size > 0 && !isPrivate && (await this.#addContent(file, stats.size));
       this.#entries.set(path, { ...entry, kind: 'file', ...content });
     }
@@ -182,7 +206,8 @@ class Scanner {
     return { content, sizeBytes };
   }
 
-  #addPrivateFile(file: string, path: string, stats: Stats): void {
+  #addPrivateFile(file: string, stats: Stats, attributes: Omit<PrivateFile, 'content'>): void {
+    const { path } = attributes;
     const totalBytes = this.#privateFiles.reduce((sum, { content }) => sum + content.length, stats.size);
     if (
       stats.size > maxPayloadBytes.secret ||
@@ -192,13 +217,7 @@ class Scanner {
       throw unsuitable(
         `the files in ${this.#directory.path} that not everyone may read, such as ${path}, are too many or too large for secrets`,
       );
-    this.#privateFiles.push({
-      path,
-      uid: stats.uid,
-      gid: stats.gid,
-      mode: stats.mode & 0o777,
-      content: readFileSync(file),
-    });
+    this.#privateFiles.push({ ...attributes, content: readFileSync(file) });
   }
 
   /** A runtime cannot create a mount point in a read-only directory. */
@@ -211,6 +230,11 @@ class Scanner {
     }
     this.#entries.set(path, { path, kind, mode: 0o755, content: '', sizeBytes: 0 });
   }
+}
+
+/** The order of a walk through the tree. It is that of the secrets in a spec, so another one would restart tasks. */
+function inTreeOrder(a: PrivateFile, b: PrivateFile): number {
+  return compareText(a.path.replaceAll('/', '\0'), b.path.replaceAll('/', '\0'));
 }
 
 function hasFiles(path: string): boolean {

@@ -27,8 +27,8 @@ export interface SubmitFlags extends ConnectionOptions {
 }
 
 type Request = StackChange & {
-  /** Returns the notes about the Compose files that belong in this plan. */
-  readonly notesFor?: (plan: Plan) => LocalNotes;
+  /** Returns the notes about the Compose files that belong in this plan, and further risks that need confirmation. */
+  readonly notesFor?: (plan: Plan) => LocalNotes & { readonly risks?: readonly string[] };
   /** Runs once the plan is confirmed. */
   readonly beforeApply?: (plan: Plan) => Promise<void>;
 };
@@ -59,9 +59,11 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
-  const plan = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
+  const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
+  const { risks = [], ...notes } = request.notesFor?.(planned) ?? {};
+  const plan = withRisks(planned, risks);
   const isVerbose = flags.verbose === true || flags.showValues === true;
-  print(...formatPlan(plan, { ...request.notesFor?.(plan), cluster: describeCluster(daemon), isVerbose }));
+  print(...formatPlan(plan, { ...notes, cluster: describeCluster(daemon), isVerbose }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (flags.dryRun || !hasWork) return finish(plan);
@@ -81,6 +83,16 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const status = await watchDeployment(daemon, name, plan.Revision, flags);
   reportResult(name, status, flags);
   finish({ ...plan, Deployment: status });
+}
+
+/** Adds the changes to untracked files, which only the client can find. */
+function withRisks(plan: Plan, risks: readonly string[]): Plan {
+  const details = risks.map((Message) => ({ Code: 'file-untracked', Subject: plan.Stack, Message }));
+  return {
+    ...plan,
+    DataWarnings: [...plan.DataWarnings, ...risks],
+    ...(plan.WarningDetails && { WarningDetails: [...plan.WarningDetails, ...details] }),
+  };
 }
 
 /** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */

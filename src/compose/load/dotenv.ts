@@ -23,13 +23,20 @@ const escapes: Readonly<Record<string, string>> = {
 };
 
 /**
- * Adds the variables of a file in the `.env` format of Compose to `variables`. Errors do not repeat the file's text.
+ * Returns the variables of a file in the `.env` format of Compose. Errors do not repeat the file's text.
  *
+ * @param earlier The variables of earlier files, which references see last.
  * @param lookup Provides the variables that references see first, and the value of a name that stands alone.
  */
-export function parseDotenv(file: TextFile, variables: Map<string, string>, lookup: Lookup, scope: Scope): void {
+export function parseDotenv(
+  file: TextFile,
+  earlier: ReadonlyMap<string, string>,
+  lookup: Lookup,
+  scope: Scope,
+): Map<string, string> {
+  const variables = new Map<string, string>();
   const { text } = file;
-  const visible: Lookup = (name) => lookup(name) ?? variables.get(name);
+  const visible: Lookup = (name) => lookup(name) ?? variables.get(name) ?? earlier.get(name);
   let position = 0;
   let line = 1;
   const advanceTo = (end: number): string => {
@@ -72,10 +79,12 @@ export function parseDotenv(file: TextFile, variables: Map<string, string>, look
     });
     variables.set(name, mark === '"' ? interpolate(value, visible, at, scope) : value);
   }
+  return variables;
 }
 
-/** Adds the variables of a file with `format: raw`, in which quotes and dollar signs have no meaning. */
-export function parseRawEnv(file: TextFile, variables: Map<string, string>, lookup: Lookup, scope: Scope): void {
+/** Returns the variables of a file with `format: raw`, in which quotes and dollar signs have no meaning. */
+export function parseRawEnv(file: TextFile, lookup: Lookup, scope: Scope): Map<string, string> {
+  const variables = new Map<string, string>();
   for (const [index, line] of file.text.split(/\r?\n/).entries()) {
     const at = { file: file.name, line: index + 1, key: '' };
     scope.budget.spend('values', 1, at);
@@ -85,6 +94,7 @@ export function parseRawEnv(file: TextFile, variables: Map<string, string>, look
     if (!/^\S+$/.test(name)) fail(at, 'expected NAME=value, without spaces in the name');
     if (value !== undefined) variables.set(name, value);
   }
+  return variables;
 }
 
 function closingQuote(text: string, start: number, mark: string): number | undefined {

@@ -10,6 +10,7 @@ import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
 import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
+import type { VariableFiles, VariableUsage } from './variables.ts';
 
 const defaultFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 const overrideFileNames = [
@@ -34,6 +35,8 @@ export interface ProjectRequest {
   readonly profiles?: readonly string[] | undefined;
   /** The default is `COMPOSE_PROJECT_NAME`, the key `name`, or else the name of the project's directory. */
   readonly name?: string | undefined;
+  /** The values that take the place of missing `.env` and `env_file` files. */
+  readonly keptVariableFiles?: VariableFiles;
 }
 
 export interface Project {
@@ -44,6 +47,7 @@ export interface Project {
   readonly source: Tree;
   /** The host paths that any service writes to, including those whose profiles are not enabled. */
   readonly writtenPaths: readonly string[];
+  readonly variableUsage: VariableUsage;
   readonly notes: readonly Note[];
 }
 
@@ -66,7 +70,24 @@ export function loadProject(request: ProjectRequest): Project {
   const writtenPaths = mounts
     .filter(({ type, read_only }) => type === 'bind' && !read_only)
     .map((mount) => mount.source ?? '');
-  return { model, directory, source, writtenPaths, notes: reader.notes };
+  return { model, directory, source, writtenPaths, variableUsage: reader.variableUsage, notes: reader.notes };
+}
+
+export interface ProjectLocation {
+  readonly name: string;
+  readonly directory: string;
+  /** The absolute path of the first Compose file. */
+  readonly composeFile: string;
+}
+
+/**
+ * Finds a project and its name, without the variables that its services and included files require.
+ *
+ * @throws As `loadProject` does.
+ */
+export function locateProject(request: ProjectRequest): ProjectLocation {
+  const { name, directory, paths } = openProject(request);
+  return { name, directory, composeFile: paths[0] ?? directory };
 }
 
 interface ProjectIdentity {
@@ -104,10 +125,10 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
 }
 
 function openProject(request: ProjectRequest) {
-  const reader = new Reader(request.files, request.workingDirectory);
+  const reader = new Reader(request.files, request.workingDirectory, request.keptVariableFiles);
   const { paths, directory, variables } = findInputs(reader, request);
   const name = projectName(reader, request, paths, reader.scope(directory, variables));
-  const scope = reader.scope(directory, new Map([...variables, ['COMPOSE_PROJECT_NAME', name]]));
+  const scope = reader.scope(directory, reader.observe([...variables, ['COMPOSE_PROJECT_NAME', name]]));
   return { reader, paths, directory, variables, name, scope };
 }
 
@@ -122,7 +143,8 @@ function findInputs(reader: Reader, request: ProjectRequest) {
 
   const [firstFile] = composeFiles;
   const start = firstFile === undefined ? resolve('.') : parentOf(resolve(firstFile));
-  const early = reader.withEnvFiles(request.variables, [...namedEnvFiles.map(resolve), ...defaultEnvFiles(start)]);
+  const given = reader.withEnvFiles(reader.observe(request.variables), namedEnvFiles.map(resolve), undefined, 'option');
+  const early = reader.withEnvFiles(given, defaultEnvFiles(start));
   const fromVariable = splitList(early.get('COMPOSE_FILE'), early.get('COMPOSE_PATH_SEPARATOR') || ':');
   const namedFiles = composeFiles.length > 0 ? composeFiles : fromVariable;
   const paths = namedFiles.length > 0 ? namedFiles.map(resolve) : findDefaultFiles(reader, start);

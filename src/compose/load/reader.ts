@@ -3,6 +3,7 @@ import { fail, type Location, located, type Note } from '../diagnostics.ts';
 import { type ProjectFiles, relativePath, resolvePath } from '../files.ts';
 import { parseDotenv, type TextFile } from './dotenv.ts';
 import { isNull, type Scope, type Tree } from './tree.ts';
+import { ObservedVariables, type VariableFile, type VariableFiles, type VariableUsage } from './variables.ts';
 import { parseYaml } from './yaml.ts';
 
 const MAX_NOTES = 1_000;
@@ -14,14 +15,27 @@ export class Reader {
   private readonly workingDirectory: string;
   private readonly parsed = new Map<string, readonly Tree[]>();
   private readonly notesByText = new Map<string, Note>();
+  private readonly keptFiles: VariableFiles;
+  private readonly variableFiles = new Map<string, VariableFile>();
+  private readonly lookups = new Map<string, boolean>();
 
-  constructor(files: ProjectFiles, workingDirectory: string) {
+  constructor(files: ProjectFiles, workingDirectory: string, keptFiles: VariableFiles = new Map()) {
+    this.keptFiles = keptFiles;
     this.files = files;
     this.workingDirectory = workingDirectory;
   }
 
   get notes(): readonly Note[] {
     return [...this.notesByText.values()];
+  }
+
+  get variableUsage(): VariableUsage {
+    return { files: this.variableFiles, lookups: this.lookups };
+  }
+
+  /** Returns variables whose lookups count as uses by the project. */
+  observe(variables: Iterable<readonly [string, string]>): ReadonlyMap<string, string> {
+    return new ObservedVariables(variables, this.lookups);
   }
 
   /** Adds a note. A line that aliases or `extends` repeat gets it only once. */
@@ -83,18 +97,40 @@ export class Reader {
     variables: ReadonlyMap<string, string>,
     paths: readonly string[],
     at?: Location,
+    kind: VariableFile['kind'] = 'project',
   ): ReadonlyMap<string, string> {
     if (paths.length === 0) return variables;
     const added = new Map<string, string>();
     for (const path of paths) {
       this.budget.spend('values', variables.size, at ?? this.locationOf(path));
-      parseDotenv(this.text(path, at), added, (name) => variables.get(name), this.scope('/', variables));
+      const lookup = (name: string) => ObservedVariables.peek(variables, name);
+      const parse = (file: TextFile) => parseDotenv(file, added, lookup, this.scope('/', variables));
+      for (const [name, value] of this.readVariables(path, kind, parse, at)) added.set(name, value);
     }
-    return new Map([...added, ...variables]);
+    return this.observe([...added, ...variables]);
+  }
+
+  /** Returns the variables that one file sets. Kept values are not interpolated, so they cannot read the user's environment. */
+  readVariables(
+    writtenPath: string,
+    kind: VariableFile['kind'],
+    parse: (file: TextFile) => ReadonlyMap<string, string>,
+    at: Location = this.locationOf(writtenPath),
+  ): ReadonlyMap<string, string> {
+    const path = resolvePath('/', writtenPath);
+    const kept = kind === 'option' ? undefined : this.keptFiles.get(path);
+    for (const [name, value] of kept ?? []) this.budget.spend('bytes', name.length + value.length, at);
+    const values = kept ?? parse(this.text(path, at));
+    if (path !== '/dev/null') this.variableFiles.set(path, { kind, values });
+    return values;
+  }
+
+  hasVariableFile(path: string): boolean {
+    return this.keptFiles.has(resolvePath('/', path)) || this.isFile(path);
   }
 
   /** Returns the path of a directory's `.env` file in a list, which is empty if there is no such file. */
   defaultEnvFiles(directory: string): readonly string[] {
-    return [resolvePath(directory, '.env')].filter((path) => this.isFile(path));
+    return [resolvePath(directory, '.env')].filter((path) => this.hasVariableFile(path));
   }
 }

@@ -1,7 +1,7 @@
 import { routeSecretNames } from '../../model/index.ts';
 import { fail, type Location } from '../diagnostics.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
-import { parseDotenv, parseRawEnv } from './dotenv.ts';
+import { parseDotenv, parseRawEnv, type TextFile } from './dotenv.ts';
 import type { Reader } from './reader.ts';
 import { expandPath } from './scalars.ts';
 import type { ComposeDependency, ComposeFile, ComposeModel, ComposeService, ComposeVolume } from './schema.ts';
@@ -112,15 +112,19 @@ function resolveService(service: ComposeService, key: string, resolution: Resolu
   const at = (...path: KeyPath) => locate(source, ['services', key, ...path]);
 
   const fileVariables = new Map<string, string>();
-  const lookup = (name: string) => scope.variables.get(name) ?? own(service.environment, name) ?? undefined;
   for (const [index, { path, required = true, format }] of (env_file ?? []).entries()) {
-    if (!required && !reader.isFile(path)) continue;
-    const parse = format === 'raw' ? parseRawEnv : parseDotenv;
-    parse(reader.text(path, at('env_file', index)), fileVariables, lookup, scope);
+    if (!required && !reader.hasVariableFile(path)) continue;
+    const lookup = (name: string) => scope.variables.get(name) ?? own(service.environment, name) ?? undefined;
+    const parse = (file: TextFile) =>
+      format === 'raw' ? parseRawEnv(file, lookup, scope) : parseDotenv(file, fileVariables, lookup, scope);
+    for (const [name, value] of reader.readVariables(path, 'service', parse, at('env_file', index)))
+      fileVariables.set(name, value);
   }
   const fileLabels = new Map<string, string>();
-  for (const [index, path] of (label_file ?? []).entries())
-    parseDotenv(reader.text(path, at('label_file', index)), fileLabels, (name) => fileLabels.get(name), scope);
+  for (const [index, path] of (label_file ?? []).entries()) {
+    const labels = parseDotenv(reader.text(path, at('label_file', index)), fileLabels, () => undefined, scope);
+    for (const [name, value] of labels) fileLabels.set(name, value);
+  }
 
   if (scale !== undefined && deploy?.replicas !== undefined && scale !== deploy.replicas)
     fail(at('scale'), 'this differs from deploy.replicas; remove one of them');

@@ -140,7 +140,7 @@ function translatePayload(kind: PayloadKind, definition: ComposePayload, place: 
 function contentOf(kind: PayloadKind, { file, environment, content = '' }: ComposePayload, place: Place) {
   if (file !== undefined) {
     const bytes = readContent(resolvePath('/', file), maxPayloadBytes[kind], place.key('file'));
-    return bytes && ({ origin: 'file', content: bytes } as const);
+    return bytes && ({ origin: 'file', content: bytes, file: resolvePath('/', file) } as const);
   }
   const encode = (text: string) => {
     place.spend('bytes', text.length);

@@ -117,12 +117,12 @@ export class RelativeMounts {
     this.#payloads.add(kind, name, `path ${source}`, place, () => {
       const content = readContent(source, maxPayloadBytes[kind], place);
       const spec = { Name: name, Labels: translation.labels({}) };
-      return content && { kind: 'managed', name, spec, content, origin: 'mount' };
+      return content && { kind: 'managed', name, spec, content, origin: 'mount', file: source };
     });
     const { owner, mode } = info;
     if (kind === 'secret') {
       // PostgreSQL and MongoDB refuse a key that others can read.
-      if (owner !== undefined && this.#isContainerUser(owner))
+      if (owner !== undefined && (info.keepsOwner || this.#isContainerUser(owner)))
         return { kind, name, file: { Name: target, UID: `${owner.uid}`, GID: `${owner.gid}`, Mode: mode } };
       place.note(`Every user in the container can read ${target}. For another owner or mode, list it under "secrets".`);
     }

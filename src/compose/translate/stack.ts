@@ -105,8 +105,10 @@ export type StackPayload =
       /** The name that `docker stack deploy` would use. It does not depend on the content, so it names no version. */
       readonly name: string;
       readonly spec: Omit<SecretSpec, 'Data'>;
-      /** At least one byte. It is separate from the spec so that printing a spec cannot reveal it. */
+      /** It is empty only if the deployed content stays. It is separate from the spec so that printing a spec cannot reveal it. */
       readonly content: Uint8Array;
       /** A `mount` is a file of a relative bind mount. */
       readonly origin: 'file' | 'variable' | 'content' | 'mount';
+      /** The absolute path of the file with the content. */
+      readonly file?: string;
     };

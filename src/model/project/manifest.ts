@@ -8,7 +8,7 @@ export const MAX_PROJECT_BYTES = 1024 ** 3;
 export const MAX_MANIFEST_BYTES = 16 * 1024 ** 2;
 
 const id = Type.Integer({ minimum: 0, maximum: 2 ** 31 - 1 });
-const entrySchema = Type.Object({
+export const projectEntrySchema = Type.Object({
   /** Relative to the directory, which itself has the empty path. */
   path: Type.String({ maxLength: 4_000 }),
   kind: Type.Union([Type.Literal('directory'), Type.Literal('file'), Type.Literal('symlink')]),
@@ -23,10 +23,10 @@ const entrySchema = Type.Object({
 });
 const manifestSchema = Type.Object({
   stack: Type.String(),
-  entries: Type.Array(entrySchema, { maxItems: MAX_PROJECT_ENTRIES }),
+  entries: Type.Array(projectEntrySchema, { maxItems: MAX_PROJECT_ENTRIES }),
 });
 
-export type ProjectEntry = Readonly<Type.Static<typeof entrySchema>>;
+export type ProjectEntry = Readonly<Type.Static<typeof projectEntrySchema>>;
 export type FileOwner = NonNullable<ProjectEntry['owner']>;
 
 /** Lists the files of a project directory, each after its parent. It is the only file in the first layer of their image. */

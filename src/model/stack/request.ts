@@ -1,9 +1,10 @@
 import type { Static } from 'typebox';
 import { configSpecSchema } from '../config/config.ts';
-import { bool, list, string, stringEnum, struct, uint32 } from '../json/schema.ts';
+import { bool, list, pointer, string, stringEnum, struct, uint32 } from '../json/schema.ts';
 import { networkCreateSchema } from '../network/network.ts';
 import { conflictResolutions } from '../project/directories.ts';
 import { serviceSpecSchema } from '../service/service-spec.ts';
+import { checkoutRecordSchema } from './checkout.ts';
 import { dependencyConditions } from './revision.ts';
 
 /**
@@ -51,6 +52,10 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   UnversionedVolumes: list(string()),
   /** Whether those directories are in a Git checkout. Deleting files that another checkout may have sent is then a conflict. */
   IsCheckout: bool(),
+  /** Without it, the new revision has the record of the running one. */
+  Checkout: pointer(checkoutRecordSchema),
+  /** The request fails unless this revision still runs. A secret or config without `Data` keeps the content that it has there. */
+  BaseRevision: uint32(),
   TimeoutSeconds: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

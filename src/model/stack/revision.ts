@@ -5,6 +5,7 @@ import type { NetworkSpec } from '../network/network.ts';
 import type { PayloadKind } from '../secret/payload.ts';
 import type { ImagePin, PullCredentials } from '../service/image.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
+import type { CheckoutRecord } from './checkout.ts';
 import { stackId } from './stack.ts';
 
 export const dependencyConditions = ['started', 'healthy', 'completed'] as const;
@@ -45,12 +46,14 @@ export interface RevisionPayload {
   readonly External?: true;
 }
 
-/** Everything that a revision runs. It contains registry credentials, so clients must not receive it as it is. */
+/** Everything that a revision runs. It contains registry credentials and variables, so clients must not receive it as it is. */
 export interface RevisionContent {
   /** Each service follows the services that it depends on. */
   readonly Services: readonly RevisionService[];
   readonly Networks: readonly RevisionNetwork[];
   readonly Payloads: readonly RevisionPayload[];
+  /** It is stored from `LEVEL_0_5` on. */
+  readonly Checkout?: CheckoutRecord;
 }
 
 /** The content of a revision is stored apart from its stack, because a deployment rewrites the stack at every step. */

@@ -16,6 +16,8 @@ export interface FileListing {
 }
 
 export interface OpenFileSet extends FileListing {
+  /** The digests of the image's layers. */
+  readonly layers: readonly string[];
   /** Yields a tar archive with the contents of some entries, which are named by their digests. They are not verified. */
   read(entries: readonly ProjectEntry[]): AsyncIterable<Uint8Array>;
 }
@@ -34,7 +36,7 @@ export async function openFileSet(
 ): Promise<OpenFileSet> {
   const { directory, stack, privateFiles } = files;
   const version = versionOf(files);
-  if (directory.Image === undefined) return { version, entries: [], read: () => archiveOf([], []) };
+  if (directory.Image === undefined) return { version, entries: [], layers: [], read: () => archiveOf([], []) };
   const source = await openImage(directory.Image, signal);
   const { layers } = await readContents(source, parseDigest(directory.Image, 'the image ID'), signal);
   const invalid = () => refused(`the image ${directory.Image} does not have files of the stack ${stack}`);
@@ -56,7 +58,7 @@ export async function openFileSet(
       needed.map(({ digest }) => source.read(digest, signal)),
     );
   };
-  return { version, entries, read };
+  return { version, entries, layers: layers.map(({ digest }) => digest), read };
 }
 
 /** Returns `undefined` if it is not JSON. The error would quote a file that may belong to another stack. */

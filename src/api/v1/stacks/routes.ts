@@ -34,6 +34,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
+import { checkBaseRevision, describeCheckout, withKeptPayloads } from './checkout.ts';
 import { prepareData } from './data.ts';
 import {
   describeDeployment,
@@ -66,6 +67,8 @@ export function stackHandlers(ports: ApiPorts) {
       const showsValues = booleanParameter(exchange, 'show-values') && maySeeValues;
       return json(describeRevisionChanges(view, stack, findRecord(stack, exchange.param('number')), showsValues));
     },
+    'GET /stacks/{name}/checkout': async (exchange) =>
+      json(await describeCheckout(ports, await viewOf(exchange), exchange.param('name'), exchange.signal)),
     'GET /stacks/{name}/deployment': (exchange) => watchDeployment(ports, exchange).then(json),
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
@@ -84,7 +87,9 @@ async function deploy(
   // The specs together may cost as much to check as one spec of the Docker API.
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
     throw apiError('body-too-large', { limitBytes: MAX_SPEC_BYTES });
-  const accepted = await runInSlices(acceptStackRequest(exchange.param('name'), body), exchange.signal);
+  const name = exchange.param('name');
+  const complete = withKeptPayloads(await consistentView(ports.swarm, exchange.signal), name, body);
+  const accepted = await runInSlices(acceptStackRequest(name, complete), exchange.signal);
   const isCheckOnly = booleanParameter(exchange, 'check-only');
   if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
     throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
@@ -102,6 +107,7 @@ async function deploy(
     skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
     propose(view, context) {
+      checkBaseRevision(view, name, body);
       authorizeNetworks(view, context.permissions, request.networks);
       const proposed = proposeRequest(view, data?.request ?? request, context);
       return withComposeStartup(data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context));

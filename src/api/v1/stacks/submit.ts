@@ -14,6 +14,7 @@ import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { emptiedVariables, untrackedRollbackDeletions } from './checkout.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { type Decision, describePlan, fingerprintOf, withWarnings } from './plan.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
@@ -97,10 +98,14 @@ async function submit(
     request.filePolicy && (await checkProjectFiles(ports, planned, { ...request.filePolicy, isDryRun }, signal));
   const aboutFiles = (messages: readonly string[] = []) =>
     warningsAbout(described.Stack, { 'file-conflict': messages });
+  const losses = warningsAbout(described.Stack, {
+    'empty-variable': emptiedVariables(planned),
+    'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
+  });
   const plan = withWarnings(
     { ...described, Data: [...(described.Data ?? []), ...(files?.notes ?? [])] },
     [...(request.warnings ?? []), ...aboutFiles(files?.warnings)],
-    [...(request.dataWarnings ?? []), ...aboutFiles(files?.questions)],
+    [...(request.dataWarnings ?? []), ...aboutFiles(files?.questions), ...losses],
   );
   if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 

@@ -22,6 +22,7 @@ const volumes: VolumesPort = {
   checkVolumes: async () => [{ problem: 'missing' }],
   forgetVolume: async () => undefined,
   findPaths: async () => [],
+  readManifest: async () => ({ entries: [], layers: [] }),
   adoptAnonymous: async () => false,
   async stageImport(_node, _staging, _size, archive) {
     if ((await text(archive)) !== 'archive') throw invalid('unexpected EOF');

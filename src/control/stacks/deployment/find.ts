@@ -6,6 +6,7 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   type StoredStack,
+  stackId,
   stackRevisionId,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -43,4 +44,12 @@ export function contentOf(view: View, stack: StoredStack, number: number): Revis
   const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number));
   assert(revision !== undefined, 'a kept revision has its content', { id: stack.ID, number });
   return withRotations(view, revision.Internal.Content);
+}
+
+/** Returns the revision that a new one builds on. That is the running one, or the latest if none has succeeded yet. */
+export function baseRevision(view: View, name: string): { number: number; content: RevisionContent } | undefined {
+  const stack = view.get('stack', stackId(name));
+  if (stack === undefined) return undefined;
+  const number = stack.Current ?? latestRecord(stack).Number;
+  return { number, content: contentOf(view, stack, number) };
 }

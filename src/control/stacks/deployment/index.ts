@@ -23,7 +23,7 @@ export {
 export { type FoundVolume, type VolumeInventory, volumesToLookUp, withExistingVolumes } from './existing-data.ts';
 export { cancelDeployment, stopDeployment } from './failure.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './failure-log.ts';
-export { contentOf, latestRecord, servicesOfStack } from './find.ts';
+export { baseRevision, contentOf, latestRecord, servicesOfStack } from './find.ts';
 export { predictFit } from './fit.ts';
 export {
   type AnonymousData,
@@ -32,6 +32,7 @@ export {
   nameImplicitVolumes,
 } from './implicit-volumes.ts';
 export { stackLoop } from './loop.ts';
+export { seriesName } from './payloads.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
 export {
   type ProposedRevision,

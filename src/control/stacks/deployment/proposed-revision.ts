@@ -1,11 +1,14 @@
 import {
   acceptContainerLabels,
+  type CheckoutRecord,
   equalCanonical,
+  hasFeatureLevel,
   haveSameContainers,
   type ImagePin,
   imageReferenceOf,
   isMutableReference,
   isPredefinedNetwork,
+  LEVEL_0_5,
   type Network,
   type NetworkSpec,
   type PayloadKind,
@@ -22,7 +25,6 @@ import {
   type Service,
   type ServiceSpec,
   type StoredStack,
-  stackId,
   taskNetworks,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -32,7 +34,7 @@ import type { WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, markClaims, networkCreation } from '../../services/writes/index.ts';
 import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
-import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
+import { baseRevision, contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { describePartialHandover } from './handover.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
@@ -94,15 +96,15 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
       return { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
     }),
   );
-  const proposed = resolver.proposed('deploy', Services);
+  const checkout = request.checkout ?? baseRevision(view, stack)?.content.Checkout;
+  const proposed = resolver.proposed('deploy', Services, hasFeatureLevel(view, LEVEL_0_5) ? checkout : undefined);
   return request.isPartial ? withOtherServices(proposed, request.unselected) : proposed;
 }
 
 /** Adds the stack's other services as they run now, so that every revision describes the whole stack. */
 function withOtherServices(proposed: ProposedRevision, unselected: ReadonlySet<string>): ProposedRevision {
   const { view, stack, content } = proposed;
-  const stored = view.get('stack', stackId(stack));
-  const previous = stored && contentOf(view, stored, stored.Current ?? latestRecord(stored).Number);
+  const previous = baseRevision(view, stack)?.content;
   const selected = new Set(content.Services.map(({ Spec }) => nameOfSpec(Spec)));
   const others = liveContent(view, stack, previous, selected);
   const liveServices = servicesOfStack(view, stack);
@@ -117,6 +119,7 @@ function withOtherServices(proposed: ProposedRevision, unselected: ReadonlySet<s
     conflict: handover,
     kept: new Set(others.Services.map(({ Spec }) => nameOfSpec(Spec))),
     content: {
+      ...content,
       // The selected services depend only on each other, so they can come first.
       Services: [...content.Services, ...others.Services],
       Networks: mergeObjects(content.Networks, others.Networks, previous?.Networks),
@@ -148,7 +151,7 @@ export function proposeRollback(
   number: number,
   context: RevisionContext,
 ): ProposedRevision {
-  const { Services, Networks, Payloads } = contentOf(view, stack, number);
+  const { Services, Networks, Payloads, Checkout } = contentOf(view, stack, number);
   const resolver = new Resolver(view, stack.Spec.Name, context);
   for (const { Spec } of Networks) if (Spec !== undefined) resolver.addNetwork(Spec);
   for (const payload of Payloads) resolver.keepPayload(payload, number);
@@ -170,7 +173,7 @@ export function proposeRollback(
       return { ...service, Spec, ...(Credentials && { Credentials }) };
     }),
   );
-  return { ...resolver.proposed('rollback', copies), copyOf: number };
+  return { ...resolver.proposed('rollback', copies, Checkout), copyOf: number };
 }
 
 function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
@@ -188,7 +191,7 @@ export function proposeRemoval(view: View, stack: string): ProposedRevision {
 /**
  * Records the live services of a stack as a revision.
  *
- * @param previous Provides the dependencies between the services, which only revisions know.
+ * @param previous Provides the dependencies between the services and the record of the checkout, which only revisions know.
  * @param omitted The names of services to leave out.
  */
 export function liveContent(
@@ -216,7 +219,13 @@ export function liveContent(
     }
     for (const payload of payloadsOf(view, Spec)) payloads.set(payload.ID, payload);
   }
-  return { Services, Networks: [...networks.values()], Payloads: [...payloads.values()] };
+  const Checkout = previous?.Checkout;
+  return {
+    Services,
+    Networks: [...networks.values()],
+    Payloads: [...payloads.values()],
+    ...(Checkout && { Checkout }),
+  };
 }
 
 /** Collects the networks, secrets and configs of a proposed revision, and the writes that they need. */
@@ -237,8 +246,17 @@ class Resolver {
     this.#context = context;
   }
 
-  proposed(origin: ProposedRevision['origin'], Services: readonly RevisionService[]): ProposedRevision {
-    const content = { Services, Networks: [...this.#networks.values()], Payloads: [...this.#payloads.values()] };
+  proposed(
+    origin: ProposedRevision['origin'],
+    Services: readonly RevisionService[],
+    Checkout: CheckoutRecord | undefined,
+  ): ProposedRevision {
+    const content = {
+      Services,
+      Networks: [...this.#networks.values()],
+      Payloads: [...this.#payloads.values()],
+      ...(Checkout && { Checkout }),
+    };
     return {
       stack: this.#stack,
       origin,

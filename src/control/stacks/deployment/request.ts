@@ -3,6 +3,7 @@ import {
   acceptConfigSpec,
   acceptSecretSpec,
   acceptSpecBeforeImageVolumes,
+  type CheckoutRecord,
   type ConfigSpec,
   conflictResolutions,
   dependencyConditions,
@@ -45,6 +46,7 @@ export interface AcceptedRequest {
   readonly isPartial: boolean;
   /** The names of the project's services that a partial deployment leaves out. */
   readonly unselected: ReadonlySet<string>;
+  readonly checkout: CheckoutRecord | undefined;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
 }
@@ -108,6 +110,7 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     isPartial: request.Partial === true,
     unselected: new Set(request.Unselected),
     pullPolicies: policies,
+    checkout: request.Checkout,
     networks: Networks,
     payloads,
   };

@@ -115,7 +115,10 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
   if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
-    const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
+    // Another record changes no service, but the next checkout depends on it.
+    const hasSameRecord = equalCanonical(fallback.content.Checkout ?? {}, content.Checkout ?? {});
+    const isUnchanged =
+      changes.every(({ action }) => action === 'none') && hasSameRecord && hasSameOrder(fallback.content, content);
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }

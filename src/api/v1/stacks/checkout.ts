@@ -1,0 +1,160 @@
+/** Lets a checkout deploy without the files that Git does not track. See docs/design/checkouts.md. */
+import { formatBytes, formatList, messageOf, plural, RucheError, sanitizeLine } from '../../../base/index.ts';
+import type { DeployedCheckout } from '../../../contract/index.ts';
+import { baseRevision, controlError, seriesName } from '../../../control/index.ts';
+import {
+  type ConfigSpec,
+  coversPath,
+  MAX_CHECKOUT_BYTES,
+  type PayloadKind,
+  type ProjectDirectory,
+  payloadFiles,
+  payloadOf,
+  projectDirectories,
+  type RevisionContent,
+  type ServiceSpec,
+  type StackRequest,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Decision } from './plan.ts';
+
+/** Describes the files of the running revision. The result has the values of variables, but no content of any other file. */
+export async function describeCheckout(
+  ports: ApiPorts,
+  view: View,
+  stack: string,
+  signal: AbortSignal,
+): Promise<DeployedCheckout> {
+  const base = baseRevision(view, stack);
+  if (base === undefined) return { Revision: 0, Payloads: [], Directories: [] };
+  const { number, content } = base;
+  const mounted = content.Services.flatMap(({ Spec }) => payloadFiles(Spec.TaskTemplate?.ContainerSpec ?? {}));
+  const Payloads = ownPayloads(view, content).map(({ Kind, Name, object }) => {
+    const { uid = 0, gid = 0, mode = 0o444 } = mounted.find(({ id }) => id === object.ID) ?? {};
+    return { Kind, Name, UID: uid, GID: gid, Mode: mode };
+  });
+  const Directories = await Array.fromAsync(directoriesOf(content), (each) =>
+    listDirectory(ports, stack, each, signal),
+  );
+  return { Revision: number, ...(content.Checkout && { Record: content.Checkout }), Payloads, Directories };
+}
+
+/** External objects are left out, because a user may have lost the privilege to use them. */
+function ownPayloads(view: View, content: RevisionContent | undefined) {
+  return (content?.Payloads ?? []).flatMap(({ Kind, ID, External }) => {
+    const object = External ? undefined : view.get(Kind, ID);
+    return object?.Internal.VersionOf === undefined ? [] : { Kind, Name: seriesName(object), object };
+  });
+}
+
+function directoriesOf({ Services }: RevisionContent): ProjectDirectory[] {
+  const all = Services.flatMap(({ Spec }) => projectDirectories(Spec.TaskTemplate));
+  return [...new Map(all.map((directory) => [`${directory.Volume} ${directory.Image}`, directory])).values()];
+}
+
+async function listDirectory(
+  ports: ApiPorts,
+  stack: string,
+  directory: ProjectDirectory,
+  signal: AbortSignal,
+): Promise<DeployedCheckout['Directories'][number]> {
+  try {
+    const files = { directory, stack, privateFiles: new Map() };
+    const { entries, layers } = await requireVolumes(ports).readManifest(files, signal);
+    return { ...directory, Entries: [...entries], Layers: [...layers] };
+  } catch (error) {
+    if (!(error instanceof RucheError) || signal.aborted) throw error;
+    // A deployment is the way to replace an image that the cluster has lost, so it must remain possible.
+    return { ...directory, Entries: [], Layers: [], Error: messageOf(error) };
+  }
+}
+
+/** @throws {RucheError} `stack-plan-outdated` if the request could bring back files that a later revision has replaced. */
+export function checkBaseRevision(view: View, stack: string, { BaseRevision }: StackRequest): void {
+  if (BaseRevision && BaseRevision !== baseRevision(view, stack)?.number)
+    throw apiError('stack-plan-outdated', { name: stack });
+}
+
+/**
+ * Gives each secret and config without data the content that it has in the request's base revision.
+ *
+ * @throws {RucheError} `stack-invalid` if that revision has no such object, or if the record of the checkout is too large.
+ */
+export function withKeptPayloads(view: View, stack: string, request: StackRequest): StackRequest {
+  if (Buffer.byteLength(JSON.stringify(request.Checkout ?? {})) > MAX_CHECKOUT_BYTES) {
+    const reason = `the variables and the names of the files that Git does not track exceed ${formatBytes(MAX_CHECKOUT_BYTES)}; move those files into a directory of their own`;
+    throw controlError('stack-invalid', { reason });
+  }
+  if (!request.BaseRevision) return request;
+  checkBaseRevision(view, stack, request);
+  const deployed = ownPayloads(view, baseRevision(view, stack)?.content);
+  const complete = (kind: PayloadKind, spec: ConfigSpec): ConfigSpec => {
+    if (spec.Data) return spec;
+    const kept = deployed.find(({ Kind, Name }) => Kind === kind && Name === spec.Name);
+    if (kept !== undefined) return { ...spec, Data: payloadOf(kept.object).Data };
+    const reason = `the running revision has no ${kind} ${spec.Name}; deploy from a checkout that has its file`;
+    throw controlError('stack-invalid', { reason });
+  };
+  const { Secrets = [], Configs = [] } = request;
+  return {
+    ...request,
+    Secrets: Secrets.map((spec) => complete('secret', spec)),
+    Configs: Configs.map((spec) => complete('config', spec)),
+  };
+}
+
+/** Warns of the environment variables that a deployment leaves without a value. This needs no record of the checkout. */
+export function emptiedVariables({ proposed, submission }: Decision): string[] {
+  if (proposed.origin !== 'deploy') return [];
+  return submission.changes.flatMap(({ name, live, desired }) => {
+    const before = environmentOf(live?.Spec);
+    const emptied = [...environmentOf(desired?.Spec)].filter(([key, value]) => value === '' && before.get(key));
+    if (emptied.length === 0) return [];
+    const names = sanitizeLine(formatList(emptied.map(([key]) => key)));
+    return `${name}: ${names} would become empty, although the running service has a value`;
+  });
+}
+
+function environmentOf(spec: ServiceSpec | undefined): Map<string, string> {
+  const variables = new Map<string, string>();
+  for (const entry of spec?.TaskTemplate?.ContainerSpec?.Env ?? []) {
+    const [name = ''] = entry.split('=', 1);
+    variables.set(name, entry.slice(name.length + 1));
+  }
+  return variables;
+}
+
+/** Warns of the untracked files that a rollback takes out of read-only directories. `checkProjectFiles` covers the writable ones. */
+export async function untrackedRollbackDeletions(
+  ports: ApiPorts,
+  { proposed }: Decision,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const { view, stack, origin, content } = proposed;
+  const running = origin === 'rollback' ? baseRevision(view, stack)?.content : undefined;
+  if (running === undefined) return [];
+  const restored = directoriesOf(content);
+  const warnings = new Set<string>();
+  for (const current of directoriesOf(running)) {
+    const untracked = new Set(running.Checkout?.Directories?.[current.Path]?.Untracked);
+    const next = restored.find(({ Volume }) => Volume === current.Volume);
+    if (current.Kind !== 'content' || untracked.size === 0 || next === undefined || next.Image === current.Image)
+      continue;
+    const before = await listDirectory(ports, stack, current, signal);
+    const after = await listDirectory(ports, stack, next, signal);
+    const remaining = new Set(after.Entries.map(({ path }) => path));
+    const deleted = before.Entries.filter(
+      ({ kind, path }) => kind !== 'directory' && !remaining.has(path) && coversPath(untracked, path),
+    );
+    const error = before.Error ?? after.Error;
+    if (error !== undefined) warnings.add(`${current.Path}: its untracked files cannot be compared: ${error}`);
+    else if (deleted.length > 0)
+      warnings.add(
+        `${current.Path}: the rollback deletes ${plural(deleted.length, 'file')} that Git does not track, such as ${deleted[0]?.path}`,
+      );
+  }
+  return Array.from(warnings, (warning) => sanitizeLine(warning));
+}

@@ -1,0 +1,318 @@
+// Runs `ruche deploy` from several checkouts against the real API of a manager in this process. Only images and nodes are fakes.
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer, text } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Command } from 'commander';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { succeed } from '../../../test/support/command.ts';
+import { randomCases } from '../../../test/support/tier.ts';
+import type { ImagesPort } from '../../api/ports.ts';
+import type { VolumesPort } from '../../api/volumes-port.ts';
+import type { DeployedCheckout, Plan } from '../../contract/index.ts';
+import { computeDigest, type Digest } from '../../images/index.ts';
+import { isInProgress } from '../../model/index.ts';
+import { type OpenImage, openFileSet } from '../../volumes/project/file-set.ts';
+import { registerDeploy } from '../deploy.ts';
+import { directoryError } from '../directories/errors.ts';
+
+const STACK = '/ruche/v1/stacks/site';
+const blobs = new Map<string, Buffer>();
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const images: Partial<ImagesPort> = {
+  async addLayer(_stack, diffId, chunks) {
+    blobs.set(diffId, await buffer(chunks));
+  },
+  async addImages(_stack, [config = Buffer.alloc(0)]) {
+    const missing = layersOf(config).filter((digest) => !blobs.has(digest));
+    if (missing.length > 0) return { missing };
+    blobs.set(computeDigest(config), config);
+    return { images: [{ ID: computeDigest(config), Platform: 'linux/unknown', SizeBytes: 1 }] };
+  },
+  replicate: async () => undefined,
+  volumePaths: async () => [],
+};
+const layersOf = (config: Buffer): Digest[] => JSON.parse(config.toString()).rootfs.diff_ids;
+const openImage: OpenImage = async (id) => {
+  const config = blobs.get(id);
+  if (config === undefined) throw directoryError('directory-unsuitable', { reason: 'the image is lost' });
+  const layerBytes = layersOf(config).map((digest) => blobs.get(digest)?.length ?? 0);
+  return {
+    sizes: async () => ({ configBytes: config.length, layerBytes }),
+    read: (digest) => Readable.from([blobs.get(digest)]),
+  };
+};
+const volumes: Partial<VolumesPort> = {
+  readManifest: (files, signal) => openFileSet(files, openImage, signal),
+  listVolumes: async () => [],
+  compareFiles: async () => ({ written: 0, deleted: 0, conflicts: [], conflictCount: 0 }),
+  findPaths: async () => [],
+};
+
+const COMPOSE = `
+services:
+  web:
+    image: busybox
+    environment: {PASSWORD: "\${PASSWORD}", MODE: "\${MODE:-test}"}
+    volumes: ["./conf:/conf:ro", "./certs:/certs:ro", "./run.sh:/run.sh:ro", "./empty.ini:/empty.ini:ro"]
+  db:
+    image: busybox
+    env_file: db.env
+    secrets: [password]
+    configs: [license]
+    volumes: ["./data:/data", "./db.conf:/db.conf:ro", "./db.key:/db.key:ro"]
+secrets: {password: {file: password}}
+configs: {license: {file: license}}
+`;
+const TRACKED = {
+  '.gitignore': '*.env\n*.pem\n*.key\ncerts\npassword\nlicense\n',
+  'compose.yaml': COMPOSE,
+  'conf/site': 'site',
+  'conf/bin/hook.sh': 'hook',
+  'data/settings': 'settings',
+  'db.conf': 'settings',
+  'run.sh': 'run',
+};
+const UNTRACKED = {
+  '.env': 'PASSWORD=hunter2\nMODE=production\nREGION=north\nPERSONAL=unrelated',
+  'db.env': "ZONE=$REGION\nHASH='$HOME'",
+  'conf/site.pem': 'certificate',
+  'conf/site.key': 'private key',
+  'certs/a/b.key': 'private key',
+  'certs/a.key': 'private key',
+  'certs/ca.pem': 'authority',
+  'data/seed': 'seed',
+  'db.key': 'private key',
+  'empty.ini': '',
+  license: 'license',
+  password: 'private password',
+};
+
+let api: AccessApi;
+let root: string;
+beforeEach(async () => {
+  blobs.clear();
+  root = fs.mkdtempSync(join(tmpdir(), 'ruche-checkouts-'));
+  api = await startAccessApi(undefined, { volumes: volumes as VolumesPort, imageCopies: () => images as ImagesPort });
+  // Vitest sets this variable.
+  vi.stubEnv('MODE', undefined);
+  write('laptop', TRACKED);
+  await git('laptop', 'init');
+  await git('laptop', 'add', '.');
+  await git('laptop', '-c', 'user.name=a', '-c', 'user.email=a@example.com', 'commit', '-m', 'first');
+  write('laptop', UNTRACKED);
+  await git('.', 'clone', 'laptop', 'ci');
+});
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  await api.stop();
+  fs.rmSync(root, { recursive: true });
+});
+
+const git = (checkout: string, ...args: string[]) => succeed('git', ['-C', join(root, checkout), ...args]);
+
+function write(checkout: string, files: Record<string, string>): void {
+  for (const [path, content] of Object.entries(files)) {
+    const file = join(root, checkout, path);
+    fs.mkdirSync(dirname(file), { recursive: true });
+    fs.writeFileSync(file, content, { mode: path.endsWith('.sh') ? 0o755 : 0o644 });
+    if (path.endsWith('.key')) fs.chmodSync(file, 0o600);
+  }
+}
+
+/** Gives a checkout the attributes that it would have if another user had made it at another time. */
+function reattribute(checkout: string, umask: number, uid: number, seconds: number): void {
+  for (const path of ['', ...fs.readdirSync(join(root, checkout), { recursive: true, encoding: 'utf8' })]) {
+    const file = join(root, checkout, path);
+    fs.chmodSync(file, (fs.statSync(file).mode & 0o100 ? 0o777 : 0o666) & ~umask);
+    fs.utimesSync(file, seconds, seconds);
+    if (process.getuid?.() === 0) fs.chownSync(file, uid, uid);
+  }
+}
+
+async function run(checkout: string, ...flags: string[]): Promise<Plan & { output: string; changed: string[] }> {
+  const program = new Command();
+  registerDeploy(program);
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const options = ['--socket', api.socket, ...'--name site --no-build --pull never --detach --json'.split(' ')];
+  try {
+    await program.parseAsync(['deploy', '-f', join(root, checkout, 'compose.yaml'), ...options, ...flags], {
+      from: 'user',
+    });
+    const result: Plan = JSON.parse(stdout.mock.calls.join(''));
+    const changed = result.Changes.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
+    return { ...result, changed, output: stderr.mock.calls.join('') };
+  } finally {
+    stdout.mockRestore();
+    stderr.mockRestore();
+  }
+}
+
+const plan = (checkout: string, ...flags: string[]) => run(checkout, '--dry-run', ...flags);
+
+async function finish(): Promise<void> {
+  const status = () => api.root('GET', `${STACK}/deployment`);
+  while (isInProgress((await status()).Revision.State)) {
+    api.clock.advance(2_000);
+    await nextTurn();
+  }
+  const { Revision } = await status();
+  expect(Revision.State, JSON.stringify(Revision)).toBe('succeeded');
+}
+
+async function deploy(checkout: string, ...flags: string[]) {
+  const result = await run(checkout, ...flags);
+  await finish();
+  return result;
+}
+
+/** Returns the paths in the deployed `./conf`, and the archive that a node would get for them. */
+async function deployedConf() {
+  const { Directories }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
+  const directory = Directories.find(({ Path }) => Path === './conf') ?? expect.unreachable();
+  const signal = new AbortController().signal;
+  const files = await openFileSet({ directory, stack: 'site', privateFiles: new Map() }, openImage, signal);
+  const archiveFor = (name: string) => text(files.read(files.entries.filter(({ path }) => path === name)));
+  return { paths: files.entries.map(({ path }) => path), archiveFor };
+}
+
+test('neither the path, umask, owner and times of a checkout nor its missing untracked files change the plan', async () => {
+  await deploy('laptop');
+  for (let seed = 0; seed < randomCases(32); seed++) {
+    const [owner = 0, time = 0, ...choices] = new SeededRandom(seed).bytes(32);
+    const checkout = `${'nested/'.repeat(seed % 3)}clone ${seed}`;
+    await git('.', 'clone', 'laptop', checkout);
+    reattribute(checkout, [0o077, 0o002, 0o027, 0o000][seed % 4] ?? 0, (owner % 3) * 500, time * 1e6);
+    const present = Object.entries(UNTRACKED).filter((_, at) => (choices[at] ?? 0) < 100);
+    write(checkout, Object.fromEntries(present));
+    const { Unchanged, Objects, DataWarnings, output } = await plan(checkout);
+    expect([Unchanged, Objects, DataWarnings], `seed ${seed}: ${output}`).toEqual([true, [], []]);
+  }
+});
+
+test('a fresh clone changes only what its commit changes, and keeps the untracked files', async () => {
+  await deploy('laptop');
+  write('ci', { 'conf/site': 'changed' });
+  await git('ci', 'rm', '-r', 'conf/bin');
+  const { changed, output } = await deploy('ci');
+  expect(changed).toEqual(['site_web']);
+  expect(output).toMatch(/Kept as deployed.*: \.env, .* and 7 more/);
+  const { paths, archiveFor } = await deployedConf();
+  expect(paths).toEqual(['', 'site', 'site.key', 'site.pem']);
+  expect(await archiveFor('site.pem')).toContain('certificate');
+  expect(await archiveFor('site')).toContain('changed');
+
+  write('laptop', { 'conf/site': 'changed' });
+  await git('laptop', 'rm', '-r', 'conf/bin');
+  expect((await plan('laptop')).Unchanged).toBe(true);
+  fs.chmodSync(join(root, 'ci/db.conf'), 0o755);
+  fs.chmodSync(join(root, 'ci/conf/site'), 0o755);
+  expect((await plan('ci')).changed.sort()).toEqual(['site_db', 'site_web']);
+});
+
+test('other content in an untracked file needs confirmation, and a rollback brings the variables back', async () => {
+  await deploy('laptop');
+  const paths = ['.env', 'db.env', 'password', 'license', 'db.key', 'conf/site.key', 'conf/site.pem', 'certs/new.pem'];
+  write('ci', Object.fromEntries(paths.map((path) => [path, 'OTHER=swordfish'])));
+  const { DataWarnings, output } = await plan('ci');
+  expect(output).not.toMatch(/swordfish|hunter2/);
+  expect(DataWarnings).toMatchInlineSnapshot(`
+    [
+      "site_web: PASSWORD would become empty, although the running service has a value",
+      ".env is not in Git, and it differs from the deployed file in PASSWORD, MODE, REGION",
+      "db.env is not in Git, and it differs from the deployed file in ZONE, HASH, OTHER",
+      "PASSWORD, MODE had a value from a file, and would now be empty or have the default",
+      "./conf: files that are not in Git are new or differ from the deployed ones: site.pem",
+      "./certs: files that are not in Git are new or differ from the deployed ones: new.pem",
+      "db.key is not in Git, and it differs from the deployed file",
+      "password is not in Git, and it differs from the deployed file",
+      "conf/site.key is not in Git, and it differs from the deployed file",
+      "license is not in Git, and it differs from the deployed file",
+    ]
+  `);
+  await expect(run('ci')).rejects.toThrow('add --yes');
+  await deploy('ci', '--yes');
+  const rollback = await api.root('POST', `${STACK}/rollback`, {});
+  expect(rollback.DataWarnings).toEqual([expect.stringMatching(/deletes 1 file.*new\.pem/)]);
+  await finish();
+  expect((await plan('laptop')).Unchanged).toBe(true);
+});
+
+test('an untracked file is removed only on request, and a partial deployment forgets none', async () => {
+  await deploy('laptop');
+  const { DataWarnings } = await deploy('ci', 'web', '--remove-untracked', './conf/site.pem', '--yes');
+  expect(DataWarnings).toEqual([expect.stringMatching(/deletes .*: site\.pem$/)]);
+  expect((await deployedConf()).paths).toEqual(['', 'bin', 'bin/hook.sh', 'site', 'site.key']);
+  expect((await plan('ci')).Unchanged).toBe(true);
+  fs.rmSync(join(root, 'ci/.git'), { recursive: true });
+  expect((await plan('ci')).Unchanged).toBe(true);
+});
+
+test('only operators get the variables, and the cluster has neither unused ones nor those of one command', async () => {
+  await deploy('laptop');
+  write('ci', { 'once.env': 'PASSWORD=from-option' });
+  vi.stubEnv('MODE', 'from-shell');
+  await deploy('ci', '--env-file', join(root, 'ci/once.env'));
+  const operator = await api.user('olga', { Role: 'operator', Stack: 'site' });
+  const { raw } = await api.send(operator, 'GET', `${STACK}/checkout`);
+  expect(raw).toContain('hunter2');
+  expect(raw).not.toMatch(/unrelated|from-option|from-shell|private/);
+  const viewer = await api.user('vera', { Role: 'viewer', Stack: 'site' });
+  const outsider = await api.user('otto', { Role: 'operator', Stack: 'blog' });
+  for (const user of [viewer, outsider]) expect((await api.send(user, 'GET', `${STACK}/checkout`)).status).toBe(403);
+  expect((await (await api.socketFor('viewer'))('GET', `${STACK}/checkout`)).status).toBe(403);
+  expect((await api.send(viewer, 'GET', `${STACK}/revisions/1`)).raw).not.toContain('hunter2');
+  expect(JSON.stringify(await api.root('GET', '/ruche/v1/audit'))).not.toContain('hunter2');
+  expect((await api.send(operator, 'POST', `${STACK}/deploy`, { BaseRevision: 1 })).status).toBe(409);
+});
+
+test.each([
+  0o002, 0o077,
+])('files that were deployed with the umask %i, as version 0.4 did, restart nothing', async (umask) => {
+  // Without a repository, files travel with the attributes on the disk, and directories get no record.
+  fs.rmSync(join(root, 'laptop/data/seed'));
+  fs.renameSync(join(root, 'laptop/.git'), join(root, 'saved'));
+  reattribute('laptop', umask, 1000, 0);
+  await deploy('laptop');
+  fs.renameSync(join(root, 'saved'), join(root, 'laptop/.git'));
+  write('ci', { license: UNTRACKED.license, 'db.key': UNTRACKED['db.key'], 'empty.ini': '' });
+  for (const path of ['db.key', 'empty.ini']) fs.chmodSync(join(root, 'ci', path), 0o666 & ~umask);
+  for (const checkout of ['laptop', 'ci']) {
+    const { Changes, DataWarnings, output } = await plan(checkout);
+    expect([Changes.filter(({ StartsTasks }) => StartsTasks), DataWarnings], output).toEqual([[], []]);
+    expect(output).not.toContain('does not exist');
+  }
+});
+
+test('what the cluster cannot supply in full needs confirmation', async () => {
+  await deploy('laptop');
+  blobs.clear();
+  write('ci', { 'compose.yaml': COMPOSE.replace('db.env', '.env') });
+  const warnings = (await plan('ci')).DataWarnings.join('\n');
+  expect(warnings).toContain('./conf: its untracked files cannot be kept');
+  expect(warnings).toContain('.env is missing');
+  expect((await plan('laptop')).DataWarnings).toEqual([]);
+});
+
+test('a submodule that is not checked out loses its files only after confirmation', async () => {
+  await git('laptop', 'clone', '.', 'conf/theme');
+  await git('laptop', 'add', 'conf/theme');
+  await deploy('laptop');
+  fs.rmSync(join(root, 'laptop/conf/theme'), { recursive: true });
+  expect((await plan('laptop')).DataWarnings).toEqual([expect.stringContaining('git submodule update')]);
+});
+
+test('without a record, a missing variable inside a longer value needs confirmation', async () => {
+  const Spec = stackService('site_web', { Env: ['URL=db://app:hunter2@db'] });
+  await api.root('POST', `${STACK}/deploy`, { Services: [{ Spec }] });
+  await finish();
+  write('ci', { 'compose.yaml': 'services: {web: {image: busybox, environment: ["URL=db://app:$PASSWORD@db"]}}' });
+  expect((await plan('ci')).DataWarnings).toEqual([expect.stringContaining('PASSWORD may have had a value')]);
+});

@@ -1,0 +1,153 @@
+/** Compares a checkout with the running release. See docs/design/checkouts.md. */
+import { existsSync, type Stats, statSync } from 'node:fs';
+import { posix } from 'node:path';
+import { formatList, messageOf, RucheError } from '../../base/index.ts';
+import type { ProjectLocation } from '../../compose/index.ts';
+import type { DeployedCheckout, Plan } from '../../contract/index.ts';
+import { type CheckoutRecord, isWithinPath, payloadKey, type StackRequest } from '../../model/index.ts';
+import { ExecError } from '../../os/index.ts';
+import { Repository, resolveLinks } from './repository.ts';
+
+const BUILD_OUTPUT = /(^|\/)(dist|build|out|target|_site|\.next)\//;
+
+export const NOTHING_DEPLOYED: DeployedCheckout = { Revision: 0, Payloads: [], Directories: [] };
+
+type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
+
+/** The inputs of the comparison, and what the steps for variables, single files and directories have found. */
+export class Checkout {
+  readonly stack: string;
+  readonly deployed: DeployedCheckout;
+  /** Without it, the status of the files is unknown. */
+  readonly repository: Repository | undefined;
+  /** The paths of the files that this checkout does not have, and whose deployed content stays. */
+  readonly kept = new Set<string>();
+  /** The changes that need confirmation. */
+  readonly risks = new Set<string>();
+  readonly warnings = new Set<string>();
+  /** The variables without a value, if the running revision has no record of whether they had one. */
+  readonly unverifiedVariables = new Set<string>();
+  /** The parts of the new revision's `CheckoutRecord`. */
+  readonly variableFiles = new Map<string, Readonly<Record<string, string>>>();
+  readonly completeFiles = new Set<string>();
+  readonly suppliedVariables = new Set<string>();
+  readonly payloadFiles = new Map<string, string>();
+  readonly directories = new Map<string, DirectoryRecord>();
+  readonly #directory: string;
+  readonly #removals: readonly string[];
+  /** The Compose file shows which umask and owner Git has given to the files of this checkout. */
+  readonly #typicalFile: Stats;
+
+  private constructor(
+    { name, directory, composeFile }: ProjectLocation,
+    deployed: DeployedCheckout,
+    repository: Repository | undefined,
+    removals: readonly string[],
+  ) {
+    this.stack = name;
+    this.deployed = deployed;
+    this.repository = repository;
+    this.#directory = directory;
+    this.#removals = removals.map((path) => this.absolute(path));
+    this.#typicalFile = statSync(existsSync(composeFile) ? composeFile : directory);
+  }
+
+  /**
+   * @param deployed It is undefined for a manager of version 0.4. Files then travel as they did in that version.
+   * @param removals The paths, relative to the project, below which no deployed file is kept.
+   */
+  static async open(
+    location: ProjectLocation,
+    deployed: DeployedCheckout | undefined,
+    removals: readonly string[] = [],
+  ): Promise<Checkout> {
+    const withoutGit = (warning: string) => {
+      const checkout = new Checkout(location, deployed ?? NOTHING_DEPLOYED, undefined, removals);
+      checkout.warnings.add(warning);
+      return checkout;
+    };
+    if (deployed === undefined)
+      return withoutGit('This manager is too old to keep the untracked files that this checkout does not have.');
+    try {
+      return new Checkout(location, deployed, await Repository.open(location.directory), removals);
+    } catch (error) {
+      if (!(error instanceof ExecError || error instanceof RucheError)) throw error;
+      return withoutGit(`It is unknown which files Git tracks: ${messageOf(error)}`);
+    }
+  }
+
+  absolute(path: string): string {
+    return posix.resolve(this.#directory, path);
+  }
+
+  relative(path: string): string {
+    return posix.relative(this.#directory, this.absolute(path));
+  }
+
+  /** Reports whether Git tracks the file that a path leads to. */
+  tracks(path: string): boolean {
+    return this.repository?.tracks(resolveLinks(this.absolute(path))) ?? false;
+  }
+
+  /** Reports whether the user has asked not to keep a deployed file. */
+  removes(path: string): boolean {
+    return this.#removals.some((removal) => isWithinPath(this.absolute(path), removal));
+  }
+
+  /** Reports whether the deployed version of an untracked file takes the place of a local one. */
+  usesDeployed(path: string): boolean {
+    return !existsSync(this.absolute(path)) && !this.tracks(path) && !this.removes(path);
+  }
+
+  /** Reports whether someone has made a file private, opened it to everyone, or given it to another user. */
+  isCustomized({ mode, uid }: Pick<Stats, 'mode' | 'uid'>): boolean {
+    const typical = this.#typicalFile;
+    const isPrivate = (typical.mode & ~mode & 0o004) !== 0;
+    const isOpen = (mode & ~typical.mode & 0o002) !== 0;
+    return isPrivate || isOpen || (uid !== typical.uid && uid !== 0);
+  }
+
+  /** @param isPartial Whether services stay that this deployment has not examined. Their records stay too. */
+  requestFields(isPartial: boolean): Pick<StackRequest, 'Checkout' | 'BaseRevision'> {
+    const earlier = isPartial ? this.deployed.Record : undefined;
+    const parts: CheckoutRecord = {
+      VariableFiles: Object.fromEntries(this.variableFiles),
+      CompleteFiles: [...this.completeFiles].sort(),
+      SuppliedVariables: [...this.suppliedVariables].sort(),
+      PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },
+      Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
+    };
+    const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
+    return { Checkout: Object.fromEntries(filled), BaseRevision: this.deployed.Revision };
+  }
+
+  /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */
+  describe(plan: Plan): { notes: string[]; warnings: string[]; risks: string[] } {
+    const kept = [...this.kept].sort();
+    const notes =
+      kept.length === 0 ? [] : [`Kept as deployed, because this checkout does not send them: ${formatList(kept)}.`];
+    const warnings = [...this.warnings];
+    const built = kept.filter((path) => BUILD_OUTPUT.test(path));
+    if (built.length > 0 && !plan.Unchanged)
+      warnings.push(
+        `${formatList(built)} may be the output of an earlier build. Build it again, and add "--remove-untracked DIRECTORY" to drop old files.`,
+      );
+    // Only the manager can compare the content of a secret.
+    const replaced = plan.Objects.flatMap(({ Kind, Name, Action }) => {
+      const path = this.payloadFiles.get(payloadKey(Kind, Name));
+      // A mounted file changes between a secret and a config with its mode.
+      const changesKind = Action === 'create' && this.deployed.Payloads.some((payload) => payload.Name === Name);
+      return path !== undefined && (Action === 'update' || changesKind) ? path : [];
+    });
+    const risks = replaced.map((path) => `${path} is not in Git, and it differs from the deployed file`);
+    if (this.unverifiedVariables.size > 0 && changesSettings(plan))
+      risks.push(`${formatList([...this.unverifiedVariables])} may have had a value from a file that is missing here`);
+    return { notes, warnings, risks: [...this.risks, ...risks] };
+  }
+}
+
+/** Reports whether a plan changes a field that can have a password inside a longer text, such as a URL. */
+function changesSettings({ Changes }: Plan): boolean {
+  const fields = Changes.flatMap(({ Fields }) => Fields);
+  return fields.some(({ Field, Action }) => Action === 'change' && /^(environment\.|command|entrypoint)/.test(Field));
+}

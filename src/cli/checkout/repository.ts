@@ -1,0 +1,84 @@
+import { existsSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { describeExit, ExecError } from '../../os/index.ts';
+import { gitOutput, hasRepository, runGit } from '../git.ts';
+
+/** Modes in Git's index. See gitformat-index(5). */
+const EXECUTABLE_MODE = '100755';
+const SUBMODULE_MODE = '160000';
+const DIRECTORY_MODE = '040000';
+
+/** The Git repository of a project, with its submodules. It knows which files every checkout of the commit has. */
+export class Repository {
+  readonly #root: string;
+  /** The mode of each tracked file and of the directories above it, by absolute path. */
+  readonly #modes = new Map<string, string>();
+  readonly #emptySubmodules: string[] = [];
+
+  private constructor(root: string) {
+    this.#root = root;
+  }
+
+  /**
+   * Returns `undefined` unless a repository tracks a file in the project's directory.
+   *
+   * @throws {ExecError} if Git is missing, or if the repository is damaged.
+   */
+  static async open(projectDirectory: string): Promise<Repository | undefined> {
+    const project = realpathSync(projectDirectory);
+    let root = project;
+    for (; !(await hasRepository(root)); root = dirname(root)) if (root === dirname(root)) return undefined;
+    const repository = new Repository(root);
+    await repository.#readIndex(root);
+    return repository.tracks(project) ? repository : undefined;
+  }
+
+  /** @param path An absolute path whose parents are not links. A directory is tracked if a file in it is. */
+  tracks(path: string): boolean {
+    return this.#modes.has(path);
+  }
+
+  /** Reports whether a path is inside a submodule that has not been checked out. */
+  isInEmptySubmodule(path: string): boolean {
+    return this.#emptySubmodules.some((submodule) => path.startsWith(submodule + sep));
+  }
+
+  /** Windows has no executable bit, so only the index has it there. */
+  isExecutable(path: string, modeOnDisk: number): boolean {
+    return process.platform === 'win32' ? this.#modes.get(path) === EXECUTABLE_MODE : (modeOnDisk & 0o100) !== 0;
+  }
+
+  /** Returns those of some missing files that Git would ignore. Their parents must not be links. */
+  async ignored(paths: readonly string[]): Promise<Set<string>> {
+    const inside = paths.map((path) => relative(this.#root, path)).filter((path) => !/^\.\.($|[\\/])/.test(path));
+    if (inside.length === 0) return new Set();
+    // The prefix keeps Git from reading a leading colon as the magic of a pathspec.
+    const input = inside.map((path) => `./${path}\0`).join('');
+    const result = await runGit(this.#root, 'check-ignore', ['--no-index', '--stdin', '-z'], input);
+    if (result.code !== 0 && result.code !== 1) throw new ExecError(['git', 'check-ignore'], describeExit(result));
+    const matches = result.stdout.split('\0').filter(Boolean);
+    return new Set(matches.map((path) => resolve(this.#root, path)).filter((path) => !this.tracks(path)));
+  }
+
+  async #readIndex(root: string): Promise<void> {
+    const listing = await gitOutput(root, 'ls-files', ['-z', '--stage']);
+    for (const line of listing.split('\0').filter(Boolean)) {
+      const mode = line.slice(0, line.indexOf(' '));
+      const path = resolve(root, line.slice(line.indexOf('\t') + 1));
+      const isNew = !this.#modes.has(path);
+      this.#modes.set(path, mode);
+      for (let parent = dirname(path); !this.#modes.has(parent); parent = dirname(parent))
+        this.#modes.set(parent, DIRECTORY_MODE);
+      // A link in the place of a submodule could lead back to this repository.
+      const isSubmodule = isNew && mode === SUBMODULE_MODE && resolveLinks(path) === path;
+      if (!isSubmodule) continue;
+      if (await hasRepository(path)) await this.#readIndex(path);
+      else this.#emptySubmodules.push(path);
+    }
+  }
+}
+
+/** Resolves the links in the part of an absolute path that exists. */
+export function resolveLinks(path: string): string {
+  return existsSync(path) ? realpathSync(path) : join(resolveLinks(dirname(path)), basename(path));
+}

@@ -1,0 +1,74 @@
+import { formatList } from '../../base/index.ts';
+import type { VariableFiles, VariableUsage } from '../../compose/index.ts';
+import type { Checkout } from './checkout.ts';
+
+/** Returns the deployed values of the `.env` and `env_file` files that a checkout does not have, by absolute path. */
+export function keptVariableFiles(checkout: Checkout): VariableFiles {
+  const missing = [...deployedFiles(checkout)].filter(([path]) => checkout.usesDeployed(path));
+  return new Map(missing.map(([path, values]) => [checkout.absolute(path), new Map(Object.entries(values))]));
+}
+
+/**
+ * Records the variables that a project has taken from files, and finds the changes that need confirmation.
+ *
+ * @param shell The environment of the command, which is not remembered.
+ */
+export function compareVariables(checkout: Checkout, usage: VariableUsage, shell: ReadonlyMap<string, string>): void {
+  const deployed = deployedFiles(checkout);
+  for (const [file, { kind, values }] of usage.files) {
+    const path = checkout.relative(file);
+    if (kind === 'option' || checkout.tracks(path)) continue;
+    // A `.env` often has credentials for other tools too, which must not leave this machine.
+    const isUsed = (name: string) => kind === 'service' || usage.lookups.has(name);
+    const before = new Map(Object.entries(deployed.get(path) ?? {}));
+    // A deployed variable stays until its line is removed, because this checkout may lack the file that refers to it.
+    const used = new Map([...values].filter(([name]) => isUsed(name) || before.has(name)));
+    const names = new Set([...before.keys(), ...used.keys()]);
+    const changed = [...names].filter((name) => before.get(name) !== used.get(name));
+    if (changed.length > 0 && checkout.deployed.Record !== undefined)
+      checkout.risks.add(`${path} is not in Git, and it differs from the deployed file in ${formatList(changed)}`);
+    if (path === '.env' && used.size === 0) continue;
+    checkout.variableFiles.set(path, Object.fromEntries(used));
+    if (checkout.usesDeployed(path)) checkout.kept.add(path);
+    if (kind === 'service') requireCompleteFile(checkout, path);
+  }
+  keepReplacedDotenv(checkout, usage);
+  compareSuppliedVariables(checkout, usage, shell);
+}
+
+function requireCompleteFile(checkout: Checkout, path: string): void {
+  if (checkout.usesDeployed(path) && !checkout.deployed.Record?.CompleteFiles?.includes(path))
+    checkout.risks.add(
+      `${path} is missing, and the cluster has only those of its variables that the project used before`,
+    );
+  checkout.completeFiles.add(path);
+}
+
+/** `--env-file` takes the place of `.env` for one deployment only, so the next one must still find the deployed values. */
+function keepReplacedDotenv(checkout: Checkout, { files }: VariableUsage): void {
+  const values = deployedFiles(checkout).get('.env');
+  const isReplaced = [undefined, 'option'].includes(files.get(checkout.absolute('.env'))?.kind);
+  if (values !== undefined && isReplaced && !checkout.removes('.env')) checkout.variableFiles.set('.env', values);
+}
+
+function compareSuppliedVariables(
+  checkout: Checkout,
+  { files, lookups }: VariableUsage,
+  shell: ReadonlyMap<string, string>,
+): void {
+  const before = new Set(checkout.deployed.Record?.SuppliedVariables);
+  const mayMissFile = checkout.deployed.Record === undefined && !files.has(checkout.absolute('.env'));
+  const lost: string[] = [];
+  for (const name of before) if (!lookups.has(name)) checkout.suppliedVariables.add(name);
+  for (const [name, hasValue] of lookups) {
+    if (hasValue && (before.has(name) || !shell.has(name))) checkout.suppliedVariables.add(name);
+    if (!hasValue && before.has(name)) lost.push(name);
+    if (!hasValue && mayMissFile && !name.startsWith('COMPOSE_')) checkout.unverifiedVariables.add(name);
+  }
+  if (lost.length > 0)
+    checkout.risks.add(`${formatList(lost)} had a value from a file, and would now be empty or have the default`);
+}
+
+function deployedFiles({ deployed }: Checkout) {
+  return new Map(Object.entries(deployed.Record?.VariableFiles ?? {}));
+}

@@ -1,0 +1,38 @@
+/** The values of files with variables, by the absolute path of the file and then by name. */
+export type VariableFiles = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
+export interface VariableFile {
+  /** The user has named it for this command, the project substitutes its variables, or it is the `env_file` of a service. */
+  readonly kind: 'option' | 'project' | 'service';
+  readonly values: ReadonlyMap<string, string>;
+}
+
+/** What a project has read while it was loaded. */
+export interface VariableUsage {
+  /** The keys are absolute paths. */
+  readonly files: ReadonlyMap<string, VariableFile>;
+  /** The names that the project has looked up, and whether they had a value other than the empty one. */
+  readonly lookups: ReadonlyMap<string, boolean>;
+}
+
+/** Variables that report each lookup. */
+export class ObservedVariables extends Map<string, string> {
+  readonly #lookups: Map<string, boolean>;
+
+  constructor(values: Iterable<readonly [string, string]>, lookups: Map<string, boolean>) {
+    super(values);
+    this.#lookups = lookups;
+  }
+
+  override get(name: string): string | undefined {
+    const value = super.get(name);
+    // This variable always has the name of the stack, whatever a file says.
+    if (name !== 'COMPOSE_PROJECT_NAME' && !this.#lookups.get(name)) this.#lookups.set(name, Boolean(value));
+    return value;
+  }
+
+  /** Returns a value without counting that as a use by the project. */
+  static peek(variables: ReadonlyMap<string, string>, name: string): string | undefined {
+    return Map.prototype.get.call(variables, name);
+  }
+}

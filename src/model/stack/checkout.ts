@@ -1,0 +1,43 @@
+import type { Static } from 'typebox';
+import { bool, list, map, string, struct } from '../json/schema.ts';
+
+/** The record is a part of its revision, which must fit into one entry of the Raft log together with the specs. */
+export const MAX_CHECKOUT_BYTES = 256 * 1024;
+
+/**
+ * What a revision took from files that Git does not track, so that a checkout without them can deploy the same release.
+ * Paths are relative to the project's directory. It has the values of variables, so viewers must not receive it.
+ * See docs/design/checkouts.md.
+ */
+export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
+  /** The values that the project used from each untracked `.env` or `env_file`, by the file's path and then by name. */
+  VariableFiles: map(map(string())),
+  /** The paths of those files that are the `env_file` of a service. Only they are recorded with all of their variables. */
+  CompleteFiles: list(string()),
+  /** The names of the variables that got a value from any file, including tracked ones and `--env-file`. */
+  SuppliedVariables: list(string()),
+  /** The path of the untracked file of a secret or config, by its `payloadKey`. */
+  PayloadFiles: map(string()),
+  /** A mounted directory has no entry if it is unknown which of its files Git tracks. */
+  Directories: map(
+    struct('ruche.CheckoutDirectory', {
+      /** Each path in the directory stands for everything below it. The empty path is the directory itself. */
+      Untracked: list(string()),
+      /** The mount is a single file, which is empty or too large for a config. */
+      IsFile: bool(),
+    }),
+  ),
+});
+export type CheckoutRecord = Static<typeof checkoutRecordSchema>;
+
+/** Identifies a secret or config in a stack. The name is the one that all of its versions share. */
+export function payloadKey(kind: string, name: string): string {
+  return `${kind} ${name}`;
+}
+
+/** Reports whether a set has a relative path or a directory above it. The empty path is above all others. */
+export function coversPath(paths: ReadonlySet<string>, path: string): boolean {
+  for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1))
+    if (paths.has(path.slice(0, end))) return true;
+  return paths.has('');
+}
