@@ -7,6 +7,7 @@ import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
 import { chooseNextSlot, isForced, recordObstacle } from './budget.ts';
 import { awaitsStableReplica, decideCanary } from './canary.ts';
+import { awaitsDisconnectedService } from './deployment.ts';
 import {
   collectFailures,
   handleFailures,
@@ -27,6 +28,9 @@ const MONITOR_MARGIN_MS = 1_000;
 
 /** The interval at which a slowed update checks whether the managers have caught up, in milliseconds. */
 const SLOWDOWN_POLL_MS = 5_000;
+
+/** The interval at which an update checks whether the node of another service has returned, in milliseconds. */
+const RECONNECT_POLL_MS = 1_000;
 
 /**
  * Decides the next step of a rolling update. It handles failures, resolves slots with overlapping tasks, and replaces
@@ -55,6 +59,19 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   }
   if (!isRolling(service))
     return rollout.outdated.size > 0 && !isSpecProcessed(service) ? { transactions: [skipRollout(service)] } : settled;
+  if (awaitsDisconnectedService(view, service)) return { transactions: [], recheckAt: context.now + RECONNECT_POLL_MS };
+  return continueUpdate(view, service, rollout, { dirty, budget }, context);
+}
+
+/** Decides the next step of an update that has started. `dirty` is the number of slots that still have an old task. */
+function continueUpdate(
+  view: View,
+  service: Service,
+  rollout: Rollout,
+  { dirty, budget }: { readonly dirty: number; readonly budget: AvailabilityBudget | undefined },
+  context: LoopContext,
+): Decision {
+  const { Canary } = service.Internal;
   const { progress } = rollout;
   const deadlineResponse = handleOverdueTasks(
     view,

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { database, MemberWorld } from '../../../../test/support/control/member-world.ts';
-import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import type { NodeId } from '../../../model/index.ts';
 
 const release = (version: number) => [database(1), service('web', `web:${version}`)];
 
@@ -33,4 +34,62 @@ test("a release does not wait for a standby's node", () => {
   world.start(release(2));
   world.run(10);
   expect(world.images.web).toBe('web:2');
+});
+
+describe.each(['start-first', 'stop-first'] as const)('with a database on a node that is down, and %s', (Order) => {
+  const options = { Networks: [{ Name: 'shop_default', Driver: 'overlay', Labels }], TimeoutSeconds: 120 };
+
+  function setUp() {
+    const world = new StackWorld();
+    const [dbNode, webNode] = Array.from(world.view.list('node'), ({ ID }) => ID) as [NodeId, NodeId];
+    const on = (id: NodeId) => ({
+      Networks: [{ Target: 'shop_default' }],
+      Placement: { Constraints: [`node.id==${id}`] },
+    });
+    const services = (image: string) => [
+      service('db', 'db:1', { TaskTemplate: on(dbNode), Labels: { 'ruche.unreachable.timeout': '1h' } }),
+      service('web', image, {
+        TaskTemplate: on(webNode),
+        Mode: { Replicated: { Replicas: 2 } },
+        UpdateConfig: { Order, Parallelism: 1 },
+      }),
+    ];
+    world.deploy(services('web:1'), options);
+    const before = world.taskIds('web');
+    const oldTasks = () => world.live(world.named('web').ID).filter(({ ID }) => before.includes(ID));
+    return { world, dbNode, webNode, oldTasks, start: (image: string) => world.start(services(image), options) };
+  }
+
+  test('a release fails without replacing a task, if only the daemon is gone', () => {
+    const { world, dbNode, oldTasks, start } = setUp();
+    world.setState(dbNode, 'down');
+    start('web:2');
+    expect(world.finish()).toMatchObject({
+      State: 'rolled-back',
+      Failure: { Message: expect.stringContaining('start the daemon') },
+    });
+    expect(oldTasks()).toHaveLength(2);
+  });
+
+  test('an update that has started keeps its remaining old tasks until the daemon returns', () => {
+    const { world, dbNode, oldTasks, start } = setUp();
+    start('slow:1');
+    world.run(5);
+    world.setState(dbNode, 'down');
+    world.run(90);
+    expect(oldTasks()).toHaveLength(Order === 'start-first' ? 2 : 1);
+    world.setState(dbNode, 'ready');
+    expect(world.finish().State).toBe('succeeded');
+  });
+
+  test('a release proceeds if the host is dead', () => {
+    const { world, dbNode, webNode, start } = setUp();
+    world.loseNode(dbNode);
+    world.changeNode(webNode, (node) => {
+      const Internal = { ...node.Description?.Internal, UnreachablePeers: { Nodes: [dbNode], ReachesNone: false } };
+      return { ...node, Description: { ...node.Description, Internal } };
+    });
+    start('web:2');
+    expect(world.finish().State).toBe('succeeded');
+  });
 });

@@ -10,7 +10,7 @@ import {
   type StoredStack,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { describeDisconnection } from './disconnected.ts';
+import { findDisconnections } from '../../replicas/state/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
 import { activeProgress } from './progress.ts';
 import type { Readiness } from './readiness.ts';
@@ -71,12 +71,6 @@ export function readRolloutState(
   const desired = byName(isRollingBack ? RollbackTo : latest);
   const progress = activeProgress(stack);
   const unwritten = progress.filter((entry) => entry.State === 'waiting' && entry.Action !== 'none');
-  const disconnections = new Map<string, string>();
-  for (const { Name, Action } of progress) {
-    const unchanged = Action === 'none' && !isRollingBack ? live.get(Name) : undefined;
-    const message = unchanged && describeDisconnection(view, unchanged);
-    if (message !== undefined) disconnections.set(Name, message);
-  }
   const submittedAs = Origin === 'rollback' ? 'manual-rollback' : 'release';
   return {
     view,
@@ -87,7 +81,7 @@ export function readRolloutState(
     desired,
     fallback: byName(isRollingBack ? undefined : RollbackTo),
     routeOrder: new RouteOrder(view, live, desired, new Set(unwritten.map(({ Name }) => Name))),
-    disconnections,
+    disconnections: findDisconnections(view, stack),
     entries: new Map(progress.map((entry) => [entry.Name, entry])),
     readiness: new Map(),
     tolerated: new Set(),

@@ -1,0 +1,78 @@
+/**
+ * A node without its daemon keeps serving the tasks that it knows, but it does not learn the addresses of new ones. A release would
+ * therefore replace tasks that can reach a database on that node with tasks that cannot.
+ */
+import {
+  isClusterWide,
+  isJob,
+  isReady,
+  type Node,
+  nameOf,
+  type Service,
+  type StoredStack,
+  type Task,
+  unreachablePeersOf,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isLive, isPrimary, needsPrimary } from '../tasks/index.ts';
+
+/** Explains why the new tasks of a release could not reach some of the services that it leaves alone, by their names. */
+export function findDisconnections(view: View, { Deployment }: StoredStack): ReadonlyMap<string, string> {
+  const disconnections = new Map<string, string>();
+  // An automatic rollback does not wait, because the tasks that it replaces are broken.
+  if (Deployment.Phase !== 'rollout' || Deployment.Rollback !== undefined) return disconnections;
+  const { changed = [], unchanged = [] } = Object.groupBy(Deployment.Services, ({ Action }) =>
+    Action === 'none' ? 'unchanged' : 'changed',
+  );
+  const clients = changed.flatMap(({ Name }) => view.byName('service', Name));
+  for (const service of unchanged.flatMap(({ Name }) => view.byName('service', Name))) {
+    const node = findOutdatedNode(view, service, clients);
+    if (node === undefined) continue;
+    const name = nameOf('service', service);
+    const advice = node.Status.State === 'down' ? ': start the daemon there' : '';
+    disconnections.set(
+      name,
+      `new tasks cannot reach ${name} while its node ${nameOf('node', node)} is disconnected${advice}`,
+    );
+  }
+  return disconnections;
+}
+
+/** Returns one of a service's nodes, if all tasks that get its traffic are on nodes that learn no new addresses. */
+function findOutdatedNode(view: View, service: Service, clients: readonly Service[]): Node | undefined {
+  if (isJob(service.Spec)) return undefined;
+  let outdated: Node | undefined;
+  for (const task of view.tasksOfService(service.ID)) {
+    const node = view.get('node', task.NodeID ?? '');
+    if (node === undefined || !getsTraffic(view, service, task)) continue;
+    const { State } = node.Status;
+    if (State !== 'disconnected' && State !== 'down') return undefined;
+    if (State === 'disconnected' || isReachedBy(view, task, clients)) outdated = node;
+  }
+  return outdated;
+}
+
+function getsTraffic(view: View, service: Service, task: Task): boolean {
+  return isLive(task) && isReady(task.Status) && (!needsPrimary(service) || isPrimary(view, task));
+}
+
+/**
+ * Reports whether a client still reaches a task on a node that is down. Each node probes the nodes that have tasks on its networks,
+ * and reports those that do not respond. If the host is dead, a release can do no further harm, and it may be the repair.
+ */
+function isReachedBy(view: View, task: Task, clients: readonly Service[]): boolean {
+  const networks = overlayNetworksOf(view, task);
+  const reaches = (client: Task) => {
+    const node = view.get('node', client.NodeID ?? '');
+    if (node?.Status.State !== 'ready' || !isLive(client) || client.Status.State !== 'running') return false;
+    const hasLostHost = unreachablePeersOf(node)?.Nodes.some((id) => id === task.NodeID);
+    return !hasLostHost && !networks.isDisjointFrom(overlayNetworksOf(view, client));
+  };
+  return clients.some(({ ID }) => [...view.tasksOfService(ID)].some(reaches));
+}
+
+/** Tasks cannot reach each other on the ingress network. */
+function overlayNetworksOf(view: View, { NetworksAttachments = [] }: Task): ReadonlySet<string> {
+  const networks = NetworksAttachments.flatMap(({ Network }) => view.get('network', Network) ?? []);
+  return new Set(networks.filter(({ Spec }) => isClusterWide(Spec) && !Spec.Ingress).map(({ ID }) => ID));
+}
