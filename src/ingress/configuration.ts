@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
 import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
-import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS } from './failed-requests.ts';
+import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS, PASSIVE_CHECK_OPTIONS } from './failed-requests.ts';
 import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
 import {
   type Backend,
@@ -219,6 +219,8 @@ export function renderCertificateCheck(files: readonly string[]): string {
 const defaultLines = [
   'mode http',
   'timeout connect 2s',
+  // Without this, the connection of a check would have the whole interval.
+  'timeout check 2s',
   'timeout http-request 10s',
   // Cloud load balancers keep idle connections for 60 seconds, and they must be the ones to close them.
   'timeout http-keep-alive 75s',
@@ -351,7 +353,8 @@ const healthLines = [
   `acl is_health_check path ${HEALTH_PATH}`,
   `${respond(503, 'This node reaches no other node.')} if is_health_check { ${HEALTH} -m str isolated }`,
   `${respond(503, 'This node is shutting down.')} if is_health_check { ${HEALTH} -m str stopping }`,
-  `${respond(200, 'OK')} if is_health_check`,
+  `${respond(503, 'This node has no daemon, and its routes are outdated.')} if is_health_check { ${HEALTH} -m str outdated }`,
+  `${respond(200, 'OK')} hdr Ruche-Proxy-State %[${HEALTH}] if is_health_check`,
 ];
 
 /** In the maps of host names, this character starts a key of the map of prefixes. Other values are names of backends. */
@@ -447,5 +450,6 @@ function backendLines(
 
 /** Returns what follows the name of a server, both in the configuration and in the command `add server`. */
 export function serverOptions({ address, target }: BackendServer): string {
-  return `${address}:${target.Port} ${IDLE_CONNECTION_OPTION}${target.Protocol === 'h2c' ? ' proto h2' : ''}`;
+  const protocol = target.Protocol === 'h2c' ? ' proto h2' : '';
+  return `${address}:${target.Port} ${IDLE_CONNECTION_OPTION} ${PASSIVE_CHECK_OPTIONS}${protocol}`;
 }

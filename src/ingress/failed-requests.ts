@@ -34,6 +34,16 @@ end, 1)
  */
 export const IDLE_CONNECTION_OPTION = 'pool-purge-delay 250ms';
 
+/**
+ * Takes a server out of service after three failed connections in a row, until it accepts one again. The fourth and last attempt of
+ * a request then gets status 503. If that attempt timed out instead, HAProxy would refuse the stream without a response.
+ */
+export const PASSIVE_CHECK_OPTIONS = [
+  'observe layer4 error-limit 3 on-error mark-down',
+  // A working server needs no checks, but HAProxy cannot turn them off.
+  'check inter 1h fastinter 250ms downinter 250ms rise 1',
+].join(' ');
+
 /** HAProxy's timers and its date can differ slightly. */
 const CLOCK_TOLERANCE_MS = 10;
 

@@ -103,20 +103,26 @@ export function findAssignment(
  * Plans the proxy of a node, or returns `undefined` if the node runs none.
  *
  * @param previous The last plan. Its `routing` object is reused if only tasks have changed.
+ * @param silentNodes The nodes whose tasks get no requests.
  */
-export function planProxy(records: Records, nodeId: NodeId, previous?: ProxyPlan): ProxyPlan | undefined {
+export function planProxy(
+  records: Records,
+  nodeId: NodeId,
+  previous?: ProxyPlan,
+  silentNodes: Iterable<NodeId> = [],
+): ProxyPlan | undefined {
   const assignment = findAssignment(records, nodeId);
   if (assignment === undefined) return undefined;
   const services: ServiceInNetwork[] = [];
   const tasks: TaskInNetwork[] = [];
-  const nodesWithoutOverlay = new Set<NodeId>();
+  const unusableNodes = new Set(silentNodes);
   for (const record of records.values()) {
     if (record.Network !== assignment.network) continue;
     if (record.Kind === 'service' && record.Routes !== undefined) services.push(record);
     else if (record.Kind === 'task' && record.IsServing) tasks.push(record);
-    else if (record.Kind === 'node' && record.OverlayUnsupported) nodesWithoutOverlay.add(record.ID);
+    else if (record.Kind === 'node' && record.OverlayUnsupported) unusableNodes.add(record.ID);
   }
-  const servers = serversByService(tasks.filter(({ NodeID }) => !nodesWithoutOverlay.has(NodeID)));
+  const servers = serversByService(tasks.filter(({ NodeID }) => !unusableNodes.has(NodeID)));
   const sources = { settings: assignment.settings, services };
   if (previous !== undefined && areSameSources(previous.sources, sources)) return { ...previous, servers };
   return { ...planRouting(sources), servers, sources };
@@ -211,4 +217,10 @@ export function parseRanges(ranges: readonly string[]): readonly string[] {
     const address = parseAddress(range);
     return address === undefined ? [] : `${formatAddress(address)}/${address.family === 4 ? 32 : 128}`;
   });
+}
+
+/** Returns the canonical form of an address, if it is an IPv4 address. */
+export function ipv4Of(addressOrCidr: string): string | undefined {
+  const parsed = parseAddress(addressOrCidr.split('/')[0] ?? '');
+  return parsed?.family === 4 ? formatAddress(parsed) : undefined;
 }

@@ -11,7 +11,7 @@ import {
   type ProxyReport,
   proxySettingsKey,
 } from '../model/index.ts';
-import { ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
+import { probeAddress, ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
 import { ExecError } from '../os/index.ts';
 import { CertificateStore } from './certificates.ts';
 import {
@@ -25,9 +25,10 @@ import {
 } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import { Failover, type FailoverOptions } from './failover/failover.ts';
-import { planFailover } from './failover/plan.ts';
+import { planFailover, planRouteChecks } from './failover/plan.ts';
 import { Haproxy } from './haproxy.ts';
 import { withKeptPorts } from './kept-ports.ts';
+import { LastNodes } from './last-nodes.ts';
 import { type Omission, summarizeOmissions } from './omitted-routes.ts';
 import { PasswordFiles, savedUsers } from './password-files.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
@@ -80,6 +81,7 @@ export class IngressProxy {
   readonly #passwordFiles: PasswordFiles;
   readonly #selection: RouteSelection;
   readonly #drains: RequestDrains;
+  readonly #lastNodes: LastNodes;
   readonly #loop: ReconcileLoop;
   readonly #traffic = new TrafficCounters();
   /** Keeps a scrape from reading the counters while a reload replaces the worker. */
@@ -114,6 +116,15 @@ export class IngressProxy {
     this.#passwordFiles = new PasswordFiles(this.#haproxy);
     this.#selection = new RouteSelection(clock);
     this.#drains = new RequestDrains(this.#haproxy, clock);
+    this.#lastNodes = new LastNodes({
+      clock,
+      probe: probeAddress,
+      onChange: (nodeId, isReachable) => {
+        if (isReachable) options.log.info({ nodeId }, 'the last node of an HTTP route responds again');
+        else options.log.warn({ nodeId }, 'the last node of an HTTP route does not respond');
+        this.#loop.trigger();
+      },
+    });
     this.#loop = new ReconcileLoop({ clock, reconcile: () => this.#runPass(), onResync: () => undefined });
   }
 
@@ -166,6 +177,7 @@ export class IngressProxy {
   close(): void {
     this.#isClosed = true;
     this.#loop.close();
+    this.#lastNodes.stop();
     this.#endReloadWait();
     this.#drains.clear();
   }
@@ -185,14 +197,19 @@ export class IngressProxy {
   }
 
   #currentPlan(): ProxyPlan | undefined {
-    const { log, unreachableNodes } = this.#options;
+    const { log } = this.#options;
     const [input, previous] = [this.#input, this.#plan];
-    const records = input && withoutUnreachableBackends(input.records, new Set(unreachableNodes()));
-    const plan = input && records && planProxy(records, input.nodeId, previous);
+    const plan = input && this.#planReachable(input.records, input.nodeId);
     if (plan !== undefined && plan.skipped.length > 0 && plan.routing !== previous?.routing)
       log.warn({ services: plan.skipped }, 'ignoring HTTP routes that are invalid or conflict with others');
     this.#plan = plan;
     return plan;
+  }
+
+  #planReachable(allRecords: Records, nodeId: NodeId): ProxyPlan | undefined {
+    const unreachable = new Set(this.#options.unreachableNodes());
+    const records = withoutUnreachableBackends(allRecords, unreachable);
+    return planProxy(records, nodeId, this.#plan, this.#lastNodes.update(records, nodeId, unreachable));
   }
 
   /** Returns the plan with its password files, and without the routes that would keep HAProxy from loading the others. */
@@ -206,6 +223,7 @@ export class IngressProxy {
   }
 
   async #stop(): Promise<void> {
+    this.#lastNodes.stop();
     if (this.#mayBeRunning) {
       await this.#failover.stop();
       await this.#haproxy.stop();
@@ -243,18 +261,25 @@ export class IngressProxy {
     let hasMoreCertificates = false;
     if (worker === undefined) this.#drains.clear();
     else hasMoreCertificates = await this.#maintainWorker(worker, plan, desired);
-    const input = this.#input;
-    if (input && !this.#isClosed) await this.#failover.reconcile(planFailover(input.records, input.nodeId));
+    await this.#reconcileFailover(plan);
     this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
     const isBusy = hasMoreCertificates || this.#drains.delaysAcknowledgment || this.#pendingReload !== undefined;
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
   }
 
+  async #reconcileFailover(plan: ProxyPlan): Promise<void> {
+    if (this.#input === undefined || this.#isClosed) return;
+    const { records, nodeId } = this.#input;
+    const checks = planRouteChecks(records, nodeId, plan, this.#host.sourceAddress);
+    await this.#failover.reconcile(planFailover(records, nodeId), checks);
+  }
+
   /** Finishes drains and applies certificates, which needs no reload. Returns whether more certificates are waiting. */
   async #maintainWorker(worker: Worker, plan: ProxyPlan, desired: ConfigurationId): Promise<boolean> {
     await this.#drains.check(worker.servers);
     if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
+    await this.#haproxy.clearLog();
     const hasMoreCertificates = await this.#certificates.apply(plan.routing);
     if (worker.configuration.digest === desired.digest)
       await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);

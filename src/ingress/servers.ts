@@ -63,7 +63,11 @@ export class WorkerServers {
         const state = current.get(server.name);
         if (state?.isEnabled) continue;
         if (state === undefined) await this.#add(backend, server);
+        // The checks of an added server start disabled. A server of version 0.4 has none, so the response is ignored.
+        await this.#haproxy.command(`enable health ${backend.name}/${server.name}`);
         await this.#change(`set server ${backend.name}/${server.name} state ready`);
+        // Otherwise, one failed check would suffice, and the first can come before the kernel knows the task.
+        await this.#change(`set server ${backend.name}/${server.name} health up`);
         current.set(server.name, { port: state?.port ?? server.target.Port, isEnabled: true });
       }
     }
@@ -113,7 +117,6 @@ export class WorkerServers {
         const response = await this.#haproxy.command(`del server ${backend}/${server}`);
         if (!response.includes('Server deleted')) continue;
         current.delete(server);
-        await this.#haproxy.clearLog();
       }
   }
 

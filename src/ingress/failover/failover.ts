@@ -7,7 +7,7 @@ import { readRoutes } from '../../os/index.ts';
 import { ingressError } from '../errors.ts';
 import { Keepalived } from './keepalived.ts';
 import { Monitor, type PlacedElection } from './monitor.ts';
-import { type Election, type FailoverPlan, type HostLinks, placeElection } from './plan.ts';
+import { type Election, type FailoverPlan, type HostLinks, placeElection, type RouteChecks } from './plan.ts';
 
 /** The time that load balancers get to notice a shutdown, while the node still serves requests. */
 const SHUTDOWN_NOTICE_MS = 10_000;
@@ -61,14 +61,14 @@ export class Failover {
   }
 
   /** Brings both programs in line with the plan. Failures go into `report`, so this never rejects. */
-  async reconcile({ peers, election }: FailoverPlan): Promise<void> {
+  async reconcile({ peers, election }: FailoverPlan, checks: RouteChecks): Promise<void> {
     if (election?.shouldYield) this.#releaseDeadline ??= this.#clock.now() + RELEASE_TIMEOUT_MS;
     else this.#releaseDeadline = undefined;
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       if (election === undefined) await this.#leaveElection();
       const electionProblem = election && (await this.#joinElection(election));
-      await this.#monitor.apply(peers, this.#placed);
+      await this.#monitor.apply(peers, this.#placed, checks);
       const { isIsolated, holderProblem } = await this.#monitor.status();
       const IsHeld = election !== undefined && hasAddress(election.address);
       const Problem = electionProblem ?? (IsHeld ? holderProblem : undefined);

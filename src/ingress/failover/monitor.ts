@@ -1,12 +1,13 @@
 import { hash } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/index.ts';
+import { HEALTH_PATH } from '../../model/index.ts';
 import { PROBE } from '../../network/index.ts';
 import { readIfExists, readScript } from '../../os/index.ts';
 import { paths } from '../configuration.ts';
 import { DetachedProcess, updateFile } from './detached-process.ts';
-import type { Election, HostLinks, Placement } from './plan.ts';
+import type { Election, HostLinks, Placement, RouteChecks } from './plan.ts';
 
 export interface PlacedElection {
   readonly election: Election;
@@ -34,9 +35,10 @@ export class Monitor {
     this.#process = new DetachedProcess('monitor', directory, clock);
   }
 
-  /** Passes the settings to the monitor, and starts it if that is needed. */
-  async apply(peers: readonly string[], placed: PlacedElection | undefined): Promise<void> {
-    await updateFile(this.#path('settings'), renderSettings(peers, placed));
+  /** Passes the settings to the monitor, and starts it if that is needed. Without a call for five seconds, it assumes that the daemon is gone. */
+  async apply(peers: readonly string[], placed: PlacedElection | undefined, checks: RouteChecks): Promise<void> {
+    await updateFile(this.#path('settings'), renderSettings(peers, placed, checks));
+    await writeFile(this.#path('heartbeat'), '');
     if (this.#hasCheckedVersion && (await this.#process.isRunning())) return;
     const args = ['-e', readScript('ingress-monitor.pl'), '--', ...this.#takeoverCommand];
     // An earlier daemon may have had another version or another takeover command.
@@ -81,13 +83,18 @@ export class Monitor {
   }
 }
 
-function renderSettings(peers: readonly string[], placed: PlacedElection | undefined): string {
+function renderSettings(peers: readonly string[], placed: PlacedElection | undefined, checks: RouteChecks): string {
   const settings = {
     proxy_socket: `../${paths.workerSocket}`,
     health_map: paths.health,
     probe_source: PROBE.source,
     probe_port: PROBE.port,
     peers: peers.join(' '),
+    routes: checks.routes.map((tasks) => tasks.join(',')).join(' '),
+    is_sample: Number(checks.isSample),
+    task_source: checks.source,
+    other_proxies: checks.otherProxies.join(' '),
+    health_path: HEALTH_PATH,
     ...(placed && {
       address: placed.election.address,
       http_port: placed.election.httpPort,

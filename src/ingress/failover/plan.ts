@@ -1,7 +1,6 @@
 import {
   type FloatingCandidate,
   floatingAddressType,
-  formatAddress,
   type NodeId,
   type NodeInNetwork,
   parseAddress,
@@ -11,10 +10,46 @@ import {
 } from '../../model/index.ts';
 import { isHostLink } from '../../network/index.ts';
 import { ingressError } from '../errors.ts';
-import { findAssignment, type Records } from '../plan.ts';
+import { findAssignment, ipv4Of, type ProxyPlan, type Records, serversOfBackend } from '../plan.ts';
 
 /** A node counts as isolated if none of this many peers responds. */
 const MAX_PEERS = 64;
+
+/** The monitor connects to all sampled tasks at once, within the usual limit of 1,024 file descriptors. */
+const MAX_SAMPLED_ROUTES = 64;
+const MAX_SAMPLED_TASKS = 8;
+const MAX_OTHER_PROXIES = 16;
+
+/** What the monitor checks once the daemon is gone, to find out whether the proxy is outdated. Each target is `ADDRESS:PORT`. */
+export interface RouteChecks {
+  /** The tasks of each route that has any. */
+  readonly routes: ReadonlyArray<readonly string[]>;
+  /** Whether routes or tasks were left out. */
+  readonly isSample: boolean;
+  /** The address from which the proxy connects to tasks. */
+  readonly source: string;
+  readonly otherProxies: readonly string[];
+}
+
+export function planRouteChecks(
+  records: Records,
+  nodeId: NodeId,
+  { routing, servers }: ProxyPlan,
+  source: string,
+): RouteChecks {
+  const all = routing.backends.map((backend) => serversOfBackend(servers, backend)).filter(({ length }) => length > 0);
+  const sample = all.slice(0, MAX_SAMPLED_ROUTES).map((tasks) => tasks.slice(0, MAX_SAMPLED_TASKS));
+  const proxies = [...records.values()].flatMap((record) => {
+    if (record.Kind !== 'node' || !record.RunsProxy || record.ID === nodeId) return [];
+    return ipv4Of(record.DataPathAddr) ?? [];
+  });
+  return {
+    routes: sample.map((tasks) => tasks.map(({ address, target }) => `${address}:${target.Port}`)),
+    isSample: sample.flat().length < all.flat().length,
+    source,
+    otherProxies: proxies.slice(0, MAX_OTHER_PROXIES).map((address) => `${address}:${routing.settings.HttpPort}`),
+  };
+}
 
 /** What the cluster asks of a node. All addresses are canonical IPv4 addresses, so they are safe in a configuration. */
 export interface FailoverPlan {
@@ -63,11 +98,6 @@ export function planFailover(records: Records, nodeId: NodeId): FailoverPlan {
     shouldYield: self.IsDrained && Candidates.some(({ IsDrained }) => !IsDrained),
   };
   return { peers, election };
-}
-
-function ipv4Of(addressOrCidr: string): string | undefined {
-  const parsed = parseAddress(addressOrCidr.split('/')[0] ?? '');
-  return parsed?.family === 4 ? formatAddress(parsed) : undefined;
 }
 
 /**

@@ -6,6 +6,7 @@
 # Its arguments are the takeover command, if there is one. It uses these files in its working directory:
 #
 #     settings       From the daemon: lines of `NAME VALUE`. The program exits when this file is gone.
+#     heartbeat      From the daemon, which touches it about once a second.
 #     shutdown       Exists while the host shuts down.
 #     events         From keepalived: a named pipe.
 #     priority       For keepalived: the amount to add to the lowest priority.
@@ -24,12 +25,18 @@ use constant { AF_PACKET => 17, ETH_P_ARP => 0x0806, ETH_P_IP => 0x0800, ARPHRD_
 use constant { ARP_FORMAT => 'n n C C n a6 a4 a6 a4', ARP_REQUEST => 1, ARP_REPLY => 2, MAX_ARP_PACKETS => 1000 };
 use constant { LINK_ADDRESS_FORMAT => 'S n i S C C a8', BROADCAST => "\xff" x 6 };
 use constant { LOWEST_PRIORITY => 0, INELIGIBLE => -254 };
+# These are below the priorities of all nodes with a daemon, and above that of an isolated node.
+use constant { OUTDATED_PRIORITY => 2, PARTIAL_PRIORITY => 6, HOLDER_BONUS => 2 };
 use constant {
   ROUND_SECONDS => 0.5,
   # A node must notice that it is cut off before its keepalived misses three advertisements.
   PEER_ROUNDS => 3,
   NEW_PEER_ROUNDS => 20,
   PROXY_ROUNDS => 4,
+  DAEMON_ROUNDS => 10,
+  ROUTE_ROUNDS => 6,
+  # A restart or an upgrade of the daemon takes less time.
+  OUTDATED_ROUNDS => 120,
   GATEWAY_ROUNDS => 6,
   ANNOUNCE_ROUNDS => 4,
   TAKEOVER_RETRY_ROUNDS => 10,
@@ -92,16 +99,81 @@ sub check_peers {
   return $round - $peer_seen;
 }
 
+my ($last_heartbeat, $daemon_seen) = (0, 0);
+
+sub has_daemon {
+  my $heartbeat = (stat('heartbeat'))[9];
+  ($last_heartbeat, $daemon_seen) = ($heartbeat, $round) if $heartbeat != $last_heartbeat;
+  return $round - $daemon_seen < DAEMON_ROUNDS;
+}
+
+# The last round in which each route had a reachable task. It is empty while the daemon runs.
+my %route_seen;
+
+# Spends the rest of the round connecting to the tasks of some routes. It closes each connection at once, because an idle
+# one can block a server that has a single thread.
+sub probe_routes {
+  my @pending;
+  for my $route (@_) {
+    $route_seen{$route} //= $round;
+    next if $round - $route_seen{$route} < ROUTE_ROUNDS / 2;
+    for my $task (split(/,/, $route)) {
+      push @pending, { route => $route, socket => start_connection(inet_aton($settings{task_source}), split(/:/, $task)) };
+    }
+  }
+  my $seconds_left = ROUND_SECONDS;
+  while (1) {
+    my $finished = '';
+    vec($finished, fileno($_->{socket}), 1) = 1 for @pending;
+    (my $count, $seconds_left) = select(undef, $finished, undef, $seconds_left);
+    return if $count <= 0;
+    $route_seen{ $_->{route} } = $round for grep { getpeername($_->{socket}) } @pending;
+    @pending = grep { !vec($finished, fileno($_->{socket}), 1) } @pending;
+  }
+}
+
+my (@connecting_proxies, @asked_proxies);
+my ($better_proxy_seen, $better_proxy_rounds) = (-ROUTE_ROUNDS(), 0);
+
+# Requests the health URLs of the other proxies. Returns for how many rounds one of them has been healthy and had its daemon.
+sub check_other_proxies {
+  for my $socket (@asked_proxies) {
+    sysread($socket, my $response, 1024);
+    $better_proxy_seen = $round if $response =~ /^ruche-proxy-state: ok\r$/mi;
+  }
+  @asked_proxies = grep { syswrite($_, "GET $settings{health_path} HTTP/1.0\r\n\r\n") } @connecting_proxies;
+  @connecting_proxies = map { start_connection(INADDR_ANY, split(/:/)) } @_;
+  $better_proxy_rounds = $round - $better_proxy_seen < ROUTE_ROUNDS ? $better_proxy_rounds + 1 : 0;
+  return $better_proxy_rounds;
+}
+
+# Returns `ok` while the daemon runs. Otherwise, the proxy is `unmanaged`, `partial` if it has lost a route, or `outdated`
+# if it should get no traffic. It gives up working routes only for a proxy with a daemon, so they survive the loss of all.
+sub check_routes {
+  my ($has_daemon, @routes) = @_;
+  my $rounds_behind = check_other_proxies($has_daemon ? () : split(' ', $settings{other_proxies}));
+  if ($has_daemon) {
+    %route_seen = ();
+    return 'ok';
+  }
+  # Its tasks may still respond, but belong to an old release.
+  return 'outdated' if $rounds_behind >= OUTDATED_ROUNDS;
+  my $lost_count = grep { $round - ($route_seen{$_} // $round) > ROUTE_ROUNDS } @routes;
+  return 'unmanaged' if $lost_count == 0;
+  my $serves_nothing = $lost_count == @routes && !$settings{is_sample};
+  return $serves_nothing || $rounds_behind > 0 ? 'outdated' : 'partial';
+}
+
 my $grace_ends = NEW_PEER_ROUNDS;
 
 # Of only two nodes, both would fail the check in a partition, and so would the survivor of a crash. Nodes that have just
 # joined get time to set up their network.
 sub health_of {
-  my ($peer_count, $silent_rounds) = @_;
+  my ($peer_count, $silent_rounds, $route_state) = @_;
   return 'stopping' if -e 'shutdown';
   if ($peer_count < 2) { $grace_ends = $round + NEW_PEER_ROUNDS }
   elsif ($silent_rounds == 0) { $grace_ends = 0 }
-  return $silent_rounds >= PEER_ROUNDS && $round >= $grace_ends ? 'isolated' : 'ok';
+  return $silent_rounds >= PEER_ROUNDS && $round >= $grace_ends ? 'isolated' : $route_state;
 }
 
 my @proxy_commands;
@@ -249,8 +321,10 @@ sub run_takeover {
 }
 
 sub priority_of {
-  my ($can_serve, $holds, $is_isolated) = @_;
+  my ($can_serve, $holds, $is_isolated, $route_state) = @_;
   return INELIGIBLE if !$can_serve;
+  return OUTDATED_PRIORITY + ($holds ? HOLDER_BONUS : 0) if !$is_isolated && $route_state eq 'outdated';
+  return PARTIAL_PRIORITY + ($holds ? HOLDER_BONUS : 0) if !$is_isolated && $route_state eq 'partial';
   return $settings{ $holds ? 'holder_priority' : 'standby_priority' } if !$is_isolated;
   my $may_be_last_survivor = $round - $gateway_seen < GATEWAY_ROUNDS && $round >= $other_holder_until;
   return $may_be_last_survivor ? LOWEST_PRIORITY : INELIGIBLE;
@@ -264,18 +338,21 @@ while (!$is_stopping && read_settings()) {
   my @peers = split(' ', $settings{peers});
   my $silent_rounds = check_peers(@peers);
   my $is_isolated = $silent_rounds >= PEER_ROUNDS;
-  my $health = health_of(scalar(@peers), $silent_rounds);
+  my $has_daemon = has_daemon();
+  my @routes = $has_daemon ? () : split(' ', $settings{routes});
+  my $route_state = check_routes($has_daemon, @routes);
+  my $health = health_of(scalar(@peers), $silent_rounds, $route_state);
   my $can_serve = update_proxy($health);
   my $address = $settings{address} && inet_aton($settings{address});
   my $holds = $address && source_for($address) eq $address;
   if ($address) {
     check_link($address, $holds, $silent_rounds == 0);
     check_routed_holder(@takeover_command && !$holds && $silent_rounds > 0);
-    publish('priority', priority_of($can_serve, $holds, $is_isolated) . "\n");
+    publish('priority', priority_of($can_serve, $holds, $is_isolated, $route_state) . "\n");
   }
   run_takeover($holds, $is_isolated) if @takeover_command;
   my $conflict = $holds && $round < $other_holder_until ? $other_mac : '';
   publish('status', "health $health\nconflict $conflict\ntakeover $takeover{result}\n");
-  select(undef, undef, undef, ROUND_SECONDS);
+  probe_routes(@routes);
 }
 kill_takeover();

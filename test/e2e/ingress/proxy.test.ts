@@ -3,7 +3,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { Agent, createServer as createHttpServer, type RequestListener, type ServerResponse } from 'node:http';
 import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
@@ -660,6 +660,34 @@ test('retries a failed connection on another task, and ends a silent response af
   expect(await statusOf(plain('a.test', { path: '/?delay=5000' }))).toBe(504);
 });
 
+test('without its daemon, a proxy gives up working routes only if another proxy has one', async () => {
+  let otherState = 'unmanaged';
+  const other = createHttpServer((_request, response) => response.setHeader('Ruche-Proxy-State', otherState).end());
+  await listen(other, port, '127.0.2.1');
+  onTestFinished(() => void other.close().closeAllConnections());
+  const task = await listen(createApp('t1'), port, '127.0.1.1');
+  onTestFinished(() => void task.close());
+  for (const number of [1, 2]) {
+    records.putService(`web${number}`, { host: `web${number}.test`, port, tls: 'off' });
+    records.putTask(`t${number}`, `web${number}`, `127.0.1.${number}`);
+  }
+  await apply();
+  proxy.close();
+  // Real proxies all have the same port, which two on one host cannot.
+  await appendFile(join(directory, 'failover/settings'), `other_proxies 127.0.2.1:${port}\n`);
+  const health = plain('any.test', { path: HEALTH_PATH });
+  await expect.poll(async () => (await send(health)).headers['ruche-proxy-state']).toBe('partial');
+  otherState = 'ok';
+  await waitForStatus(health, 503);
+  otherState = 'unmanaged';
+  await waitForStatus(health, 200);
+  task.close();
+  await waitForStatus(health, 503);
+  proxy = newProxy();
+  await apply();
+  await waitForStatus(health, 200);
+});
+
 test('a cookie keeps a client on its task, across a reload, until that task stops', async () => {
   records.putService('web', { host: 'a.test', port, tls: 'off', sticky: 'true' });
   await startTask('web', 1);
@@ -933,6 +961,29 @@ describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
     let attempts = 0;
     await serve(replicas, ({ socket }, response) => (++attempts === 1 ? socket.end() : response.end()));
     expect(await statusAfterReuse('/')).toBe('200');
+  });
+
+  test.each([
+    'loaded',
+    'added',
+  ])('a %s task that drops connections causes status 503 until it accepts them', async (how) => {
+    if (how === 'added') {
+      records.putService('web', { host: 'a.test', port });
+      await apply();
+    }
+    await serve(1, (_request, response) => response.setHeader('Connection', 'close').end());
+    const rule = `ip daddr 127.0.1.1 tcp dport ${port} tcp flags syn drop`;
+    await succeed('nft', [`table ip drop${port} { chain input { type filter hook input priority 0; ${rule}; }; }`]);
+    // HAProxy must do this without the daemon.
+    proxy.close();
+    try {
+      const { stdout, status } = await curl(['/', '/']);
+      expect([status, stdout]).toEqual([0, expect.stringMatching(/Service unavailable.*503$/s)]);
+    } finally {
+      await succeed('nft', [`delete table ip drop${port}`]);
+    }
+    await waitForStatus(secure('a.test'));
+    proxy = newProxy();
   });
 
   test('a silent task causes status 504, and one that does not speak HTTP causes an error too', async () => {

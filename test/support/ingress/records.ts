@@ -38,6 +38,17 @@ export class IngressRecords {
     this.#put({ Kind: 'node', Network, ID: NODE_ID, Addresses: [], DataPathAddr: '', ...(RunsProxy && { RunsProxy }) });
   }
 
+  putNode(id: string, address: string): void {
+    this.#put({
+      Kind: 'node',
+      Network,
+      ID: id as NodeId,
+      Addresses: [`${address}/8`],
+      DataPathAddr: '',
+      RunsProxy: true,
+    });
+  }
+
   /** @param corruption Fields that replace those of each route, without validation. */
   putService(
     id: string,
@@ -50,9 +61,16 @@ export class IngressRecords {
     this.#put({ Kind: 'service', Network, ID: id as ServiceId, ...fields, Stack, Routes });
   }
 
-  putTask(id: string, service: string, address: string, IsServing = true, Targets?: readonly RouteTarget[]): void {
+  putTask(
+    id: string,
+    service: string,
+    address: string,
+    IsServing = true,
+    Targets?: readonly RouteTarget[],
+    node: string = NODE_ID,
+  ): void {
     const http = Targets && { Http: { Targets, Ports: [] } };
-    const ids = { ID: id as TaskId, NodeID: NODE_ID, ServiceID: service as ServiceId };
+    const ids = { ID: id as TaskId, NodeID: node as NodeId, ServiceID: service as ServiceId };
     this.#put({
       Kind: 'task',
       Network,
