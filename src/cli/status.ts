@@ -10,6 +10,7 @@ const HEALTH = {
   healthy: { exitCode: 0, color: 'green' },
   degraded: { exitCode: 2, color: 'yellow' },
   unavailable: { exitCode: 3, color: 'red' },
+  outage: { exitCode: 4, color: 'red' },
 } as const;
 
 /** The number of rows per section, so that the status fits on one screen. */
@@ -19,7 +20,7 @@ export function registerStatus(program: Command): void {
   withConnection(program.command('status'))
     .summary('Show the health of the cluster')
     .description(
-      'Show the health of the cluster. Exits with 0 if it is healthy, 2 if it is degraded, and 3 if it has no quorum',
+      'Show the health of the cluster. Exits with 0 if it is healthy, 2 if it is degraded, 3 if it has no quorum, and 4 if a site is down',
     )
     .option('--all', 'Do not shorten long lists')
     .option('--json', 'Print the status as JSON')
@@ -30,10 +31,9 @@ export function registerStatus(program: Command): void {
     });
 }
 
-function formatStatus(
-  { Health, Quorum, Nodes, Services, Rollouts, Warnings }: ClusterStatus,
-  showsAll = false,
-): string {
+function formatStatus(status: ClusterStatus, showsAll = false): string {
+  const { Health, Quorum, Nodes, Services, Rollouts } = status;
+  const warnings = status.Warnings.filter(({ Code }) => Code !== 'outage' || !Quorum.Available);
   const section = (title: string, summary: string, rows: readonly (readonly string[])[]) => {
     const listed = alignColumns(showsAll ? rows : rows.slice(0, MAX_ROWS));
     if (listed.length < rows.length) listed.push(paint('dim', `and ${rows.length - listed.length} more (use --all)`));
@@ -45,7 +45,7 @@ function formatStatus(
     : `${Quorum.Required} required`;
   const sections = [
     [
-      section('Cluster', paint(HEALTH[Health].color, Health), []),
+      section('Cluster', paint(HEALTH[Health].color, Health), diagnosisRows(status)),
       ...alignColumns(Quorum.Available ? [] : noLeaderRows(Quorum)).map((row) => `  ${row}`),
     ].join('\n'),
     section(
@@ -80,21 +80,30 @@ function formatStatus(
     ]);
     sections.push(section('Rollouts', `${Rollouts.length} unfinished`, rows));
   }
-  if (Warnings.length > 0)
+  if (warnings.length > 0)
     sections.push(
       section(
         'Warnings',
-        paint('yellow', String(Warnings.length)),
-        Warnings.map(({ Message }) => [Message]),
+        paint('yellow', String(warnings.length)),
+        warnings.map(({ Message }) => [Message]),
       ),
     );
   const fixes = new Map(
     Nodes.Attention.flatMap(({ Conditions = [] }) => Conditions.map(({ Label, Fix }) => [Label, Fix])),
   );
   if (fixes.size > 0) sections.push(section('Fixes', plural(fixes.size, 'condition'), [...fixes]));
-  const [first] = Services.Unconverged;
-  if (first !== undefined && Quorum.Available) sections.push(`For details, run: ruche explain ${first.Service.Name}`);
   return sections.join('\n\n');
+}
+
+function diagnosisRows({ Diagnosis, Warnings }: ClusterStatus): string[][] {
+  if (Diagnosis === undefined) return [];
+  const { Cause, Remedy } = Diagnosis;
+  const outages = Warnings.filter(({ Code, Message }) => Code === 'outage' && Message !== Cause);
+  return [
+    ['Cause:', Cause],
+    ...(Remedy === undefined ? [] : [['Remedy:', Remedy]]),
+    ...outages.map(({ Message }) => ['Down:', Message]),
+  ];
 }
 
 /** Returns one row for each sentence. */

@@ -474,7 +474,13 @@ export type IngressStatus = Type.Static<typeof ingressStatusSchema>;
 
 export const statusSchema = named('ClusterStatus', {
   ClusterID: text(),
-  Health: oneOf('healthy', 'degraded', 'unavailable'),
+  Health: oneOf('healthy', 'degraded', 'outage', 'unavailable'),
+  Diagnosis: optional(
+    Type.Object({
+      Cause: text('The likely cause of the worst problem.'),
+      Remedy: optional(text('What to do first. It is absent if the cause includes that, or if there is no advice.')),
+    }),
+  ),
   FeatureLevel: integer("The cluster's feature level."),
   Quorum: Type.Object({
     Available: flag("If false, the rest of the response is this manager's last known state."),

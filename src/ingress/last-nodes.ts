@@ -100,11 +100,9 @@ export class LastNodes {
 
 /** Returns the nodes of the routed services that have only one node, or only unreachable ones. */
 function findLastNodes(records: Records, network: NetworkId, unreachable: ReadonlySet<NodeId>): NodeId[] {
-  const tasks = records
-    .values()
-    .filter(
-      (record): record is TaskInNetwork => record.Kind === 'task' && record.Network === network && record.IsServing,
-    );
+  const tasks = [...records.values()].filter(
+    (record): record is TaskInNetwork => record.Kind === 'task' && record.Network === network && record.IsServing,
+  );
   const last = [...Map.groupBy(tasks, ({ ServiceID }) => ServiceID)].flatMap(([ID, ofService]) => {
     const service = records.get(endpointRecordKey({ Kind: 'service', Network: network, ID }));
     if (service?.Kind !== 'service' || service.Routes === undefined) return [];

@@ -23,6 +23,7 @@ import {
   renderConfiguration,
   SYSLOG_SOCKET,
 } from './configuration.ts';
+import { ErrorRates, SAMPLE_INTERVAL_MS } from './error-rates.ts';
 import { ingressError } from './errors.ts';
 import { Failover, type FailoverOptions } from './failover/failover.ts';
 import { planFailover, planRouteChecks } from './failover/plan.ts';
@@ -102,6 +103,8 @@ export class IngressProxy {
   #nextLoadAt = Number.NEGATIVE_INFINITY;
   /** Set while a reload waits for `#nextLoadAt`. */
   #pendingReload: PromiseWithResolvers<void> | undefined;
+  readonly #errorRates = new ErrorRates();
+  #nextSampleAt = Number.NEGATIVE_INFINITY;
   #failedPasses = 0;
   #report: ProxyReport | undefined;
   #isClosed = false;
@@ -280,10 +283,18 @@ export class IngressProxy {
     await this.#drains.check(worker.servers);
     if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
     await this.#haproxy.clearLog();
+    await this.#sampleErrors(worker, plan);
     const hasMoreCertificates = await this.#certificates.apply(plan.routing);
     if (worker.configuration.digest === desired.digest)
       await this.#certificates.applyDefault(plan.routing.settings.DefaultCertificate);
     return hasMoreCertificates;
+  }
+
+  async #sampleErrors({ pid }: Worker, { routing }: ProxyPlan): Promise<void> {
+    const now = this.#options.clock.now();
+    if (now < this.#nextSampleAt) return;
+    this.#nextSampleAt = now + SAMPLE_INTERVAL_MS;
+    this.#errorRates.record(pid, await this.#haproxy.command('show stat -1 4 -1'), routing.backends);
   }
 
   /** Returns the current worker, or `undefined` if HAProxy is not running. */
@@ -423,6 +434,7 @@ export class IngressProxy {
       ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
       ...(OmittedRoutes.length > 0 && { OmittedRoutes }),
       ...(BusyTasks.length > 0 && { BusyTasks }),
+      ...this.#errorRates.report,
       ...(healthProblem !== undefined && { HealthProblem: toLine(healthProblem) }),
       ...(floating && { Floating: { ...floating, ...(floating.Problem && { Problem: toLine(floating.Problem) }) } }),
     });

@@ -195,6 +195,7 @@ export { MAX_CHAIN_CERTIFICATES, MAX_HASHES_PER_STACK, MAX_PROXY_LOAD_MS, ProxyL
 export {
   type FloatingReport,
   MAX_BUSY_TASKS,
+  MAX_FAILING,
   MAX_OMISSIONS,
   MAX_OMITTED_ROUTES,
   MAX_PROXY_MESSAGE,
@@ -436,6 +437,7 @@ export {
   type DestinationFormat,
   destinationFormats,
   destinationId,
+  isOutage,
   type Notification,
   type NotificationEvent,
 } from './notification/destination.ts';

@@ -3,9 +3,11 @@ import type { ClusterStatus, ServiceSummary } from '../contract/index.ts';
 import { addressWarning, deliveryProblems, stackOf, toleratedConditions, visibleView } from '../control/index.ts';
 import { isSettled, isUp, type ReplicaState, replicaState, replicasOf } from '../control/replicas/state/index.ts';
 import {
+  type ClusterProblem,
   conditionsOf,
   conditionTraits,
   isJob,
+  isOutage,
   type ManagerProbe,
   type Node,
   type NodeId,
@@ -22,6 +24,7 @@ import { autoscaleWarnings } from './autoscale.ts';
 import { backupWarnings } from './backups.ts';
 import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
+import { diagnose } from './diagnosis.ts';
 import { evictionPauseWarnings } from './eviction-pause.ts';
 import { imageWarnings } from './images.ts';
 import { type IngressEnvironment, ingressProblems } from './ingress.ts';
@@ -123,12 +126,19 @@ export function* assessCluster(
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };
-  const healthWithQuorum = statusProblems(report).length > 0 ? 'degraded' : 'healthy';
+  const problems = statusProblems(report);
+  const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, problems) : undefined;
   return {
     ClusterID: view.cluster()?.ID ?? '',
-    Health: Quorum.Available ? healthWithQuorum : 'unavailable',
+    Health: Quorum.Available ? healthOf(problems) : 'unavailable',
+    ...(Diagnosis && { Diagnosis }),
     ...report,
   };
+}
+
+function healthOf(problems: readonly ClusterProblem[]): ClusterStatus['Health'] {
+  if (problems.some(isOutage)) return 'outage';
+  return problems.length > 0 ? 'degraded' : 'healthy';
 }
 
 /** Gives warnings a code and a subject. The first part of a warning's key is more specific than `code`, so it takes precedence. */

@@ -11,12 +11,12 @@ test('a route without a working task is a problem of its stack, but a route that
   world.run(2);
   expect(problems()).toEqual([
     {
-      Key: `route/${world.named('web').ID}`,
+      Key: `outage/${world.named('web').ID}`,
       Stack: 'shop',
       Message:
         'no task of shop_web serves b.test/: the proxy cannot connect: closed ports: 81; if the route still responds, it uses its previous port until the task or the proxy restarts',
     },
-    { Key: `route/${world.named('api').ID}`, Stack: 'shop', Message: expect.stringContaining('no task is ready') },
+    { Key: `outage/${world.named('api').ID}`, Stack: 'shop', Message: expect.stringContaining('no task is ready') },
   ]);
   world.finish();
   world.start([routed('site', 'slow:1', ['a.test/'])]);
@@ -39,7 +39,7 @@ test('a route that a proxy has left out is one problem of its stack', () => {
   world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'node', object: { ...node, Description } }] }]);
   expect(ingressProblems(world.view, world.view, { now: 0, sha256: (text) => text })).toEqual([
     {
-      Key: 'ingress/omitted/shop',
+      Key: 'outage/omitted/shop',
       Stack: 'shop',
       Message: 'requests for b.test/ fail, because the proxy on edge leaves out 1 route: it is too large',
     },

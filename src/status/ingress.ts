@@ -36,6 +36,7 @@ import {
 import type { View } from '../store/index.ts';
 import { floatingAddressStatus } from './floating-address.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
+import { errorProblems, hasNoProxy, isUnwantedOutage } from './outages.ts';
 
 type NodeStatus = IngressStatus['Nodes'][number];
 type RouteStatus = IngressStatus['Routes'][number];
@@ -126,7 +127,11 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
   for (const Message of FloatingAddress?.Problems ?? []) warnings.push({ Key: 'ingress/floating-address', Message });
   if (DefaultCertificate?.Problem)
     warnings.push({ Key: 'ingress/default-certificate', Message: DefaultCertificate.Problem });
-  warnings.push(...omittedRouteProblems(Routes), ...deadRouteProblems(Routes));
+  if (Routes.length > 0 && hasNoProxy(view))
+    warnings.push({ Key: 'outage/ingress', Message: 'no node runs the HTTP proxy' });
+  const dead = deadRouteProblems(view, Routes);
+  const errors = errorProblems(view, visible).filter(({ Key }) => !dead.some((other) => other.Key === Key));
+  warnings.push(...omittedRouteProblems(Routes), ...dead, ...errors);
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
   for (const { Host, Stack, Certificate } of onePerHost)
@@ -285,7 +290,7 @@ function omittedRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] 
     ([Stack, ofStack]) => {
       const addresses = formatList(ofStack.map(({ Host, Path }) => Host + Path));
       return {
-        Key: `ingress/omitted/${Stack ?? ''}`,
+        Key: `outage/omitted/${Stack ?? ''}`,
         Message: `requests for ${addresses} fail, because ${ofStack[0]?.Problem}`,
         ...(Stack && { Stack }),
       };
@@ -294,16 +299,18 @@ function omittedRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] 
 }
 
 /** Returns one problem for each service that has a route without a working task. */
-function deadRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] {
+function deadRouteProblems(view: View, routes: readonly RouteStatus[]): ClusterProblem[] {
   const dead = routes.filter((route) => route.Tasks === 0 && routeNeedsTasks(route) && !route.Omitted);
   return Array.from(
     Map.groupBy(dead, ({ ServiceID }) => ServiceID),
     ([id, ofService]) => {
       const { Service, Stack, Problem } = ofService[0] ?? {};
       const addresses = formatList(ofService.map(({ Host, Path }) => Host + Path));
+      const service = view.get('service', id);
+      const isDown = service !== undefined && isUnwantedOutage(view, service);
       return {
-        Key: `route/${id}`,
-        Message: `no task of ${Service} serves ${addresses}: ${Problem}`,
+        Key: `${isDown ? 'outage' : 'route'}/${id}`,
+        Message: `no task of ${Service} ${isDown ? 'serves' : 'is known to serve'} ${addresses}: ${Problem}`,
         ...(Stack && { Stack }),
       };
     },

@@ -7,14 +7,14 @@ const STARTING_HOLD_MS = 5 * 60_000;
 const UNREACHABLE_HOLD_MS = 60_000;
 
 /**
- * Lists the problems in a status, most important first. This is the only definition of a problem: the cluster is degraded
- * exactly if the list is not empty, and notifications report the same list. A warning counts if it has a key.
+ * Lists the problems in a status, most important first. This is the only definition of a problem: the cluster is healthy
+ * exactly if the list is empty, and notifications report the same list. A warning counts if it has a key.
  */
 export function statusProblems(status: Omit<ClusterStatus, 'ClusterID' | 'Health'>): ObservedProblem[] {
   const { Services, Rollouts, Warnings } = status;
   const paused = Rollouts.filter(({ Rollout }) => Rollout?.State.endsWith('paused'));
   // The routes of a service that is still starting get as much time as the service.
-  const holds = new Map(Services.Unconverged.map((each) => [`route/${each.Service.ID}`, serviceProblem(each).holdMs]));
+  const holds = new Map(Services.Unconverged.map((each) => [`outage/${each.Service.ID}`, serviceProblem(each).holdMs]));
   return [
     ...nodeProblems(status),
     ...Warnings.flatMap(({ Key, Message, Stack }) => {
@@ -56,7 +56,10 @@ function describeNode({ ID, Name, Role, State, Conditions }: NodeSummary): strin
   return `${subject}: ${Conditions.map(({ Label, Message }) => `${Label}: ${Message}`).join('; ')}`;
 }
 
-function serviceProblem({ Service, Problem }: ClusterStatus['Services']['Unconverged'][number]): ObservedProblem {
+export function serviceProblem({
+  Service,
+  Problem,
+}: ClusterStatus['Services']['Unconverged'][number]): ObservedProblem {
   const { ID, Name, Stack, RunningTasks, UnreadyTasks = 0, DesiredTasks } = Service;
   const cause = Problem === undefined ? '' : `: ${Problem.Message}`;
   const isStarting = Problem === undefined || Problem.Reason === 'waiting';

@@ -70,7 +70,7 @@ export function summarizeNode(node: Node): NodeSummary {
     Role: node.Internal.Role,
     Availability: node.Spec.Availability ?? 'active',
     State: node.Status.State,
-    Message: node.Status.Message ?? '',
+    Message: describeNodeState(node),
     Addr: node.Status.Addr ?? '',
     Labels: node.Spec.Labels ?? {},
     Resources: { NanoCPUs: Number(NanoCPUs), MemoryBytes: Number(MemoryBytes) },
@@ -82,6 +82,13 @@ export function summarizeNode(node: Node): NodeSummary {
     ...(RuntimeWarning && { RuntimeWarning }),
     ...(node.ManagerStatus && { Reachability: node.ManagerStatus.Reachability }),
   };
+}
+
+/** The stored message of a node that is down is Docker's, such as `heartbeat failure for node in "unknown" state`. */
+function describeNodeState({ Status, Internal: { MarkedDown, HasLeft } }: Node): string {
+  if (Status.State !== 'down' || MarkedDown === undefined) return Status.Message ?? '';
+  if (HasLeft) return 'it has left the cluster';
+  return MarkedDown.HasLostDaemon ? 'its daemon has stopped' : 'it has stopped responding to the managers';
 }
 
 /** Summarizes a service. Its tasks are read only if it is global, is a job, may have completed, or has a budget or an unfinished rollout. */

@@ -13,6 +13,7 @@ const RECENT_ITEMS = 5;
 const verdicts = {
   healthy: ['good', 'The cluster is healthy', 'The managers have a quorum, and no service is missing tasks.'],
   degraded: ['warn', 'The cluster is degraded', 'It accepts changes, but some nodes or services need attention.'],
+  outage: ['bad', 'A site is down', 'Its visitors get errors.'],
   unavailable: ['bad', 'This manager has no leader', 'Tasks keep running, but this manager cannot make changes.'],
 } as const;
 
@@ -25,7 +26,7 @@ export function Overview() {
         <Loading error={error} />
       </Page>
     );
-  const { Quorum, Nodes, Services, Warnings } = status;
+  const { Quorum, Nodes, Services, Warnings, Diagnosis } = status;
   const [tone, verdict, meaning] = verdicts[status.Health];
   const attention = [
     ...Nodes.Attention.map((node) => ({
@@ -57,15 +58,16 @@ export function Overview() {
         </span>
         <div>
           <h2>{verdict}</h2>
-          <p className="muted">{meaning}</p>
+          <p className="muted">{Diagnosis ? sentence(Diagnosis.Cause) : meaning}</p>
+          {Diagnosis?.Remedy && <p>{sentence(Diagnosis.Remedy)}</p>}
         </div>
         <Link href="/map" className="button">
           Open the map
         </Link>
       </section>
       {Quorum.Problem && <Notice tone="warn">{Quorum.Problem}</Notice>}
-      {Warnings.map(({ Message }) => (
-        <Notice key={Message} tone="warn">
+      {Warnings.map(({ Code, Message }) => (
+        <Notice key={Message} tone={Code === 'outage' ? 'bad' : 'warn'}>
           {sentence(Message)}
         </Notice>
       ))}

@@ -12,6 +12,10 @@ export interface ProxyReport {
   readonly OmittedRoutes?: readonly OmittedRoutes[];
   /** The tasks that get no new requests, but are still working on a long one. Managers delay their stop. */
   readonly BusyTasks?: readonly TaskId[];
+  /** The routes whose recent responses are mostly errors. */
+  readonly FailingRoutes?: ReadonlyArray<{ readonly ServiceID: ServiceId; readonly Name: string }>;
+  /** The tasks that cause clearly more errors than the other tasks of a route. */
+  readonly FailingTasks?: readonly TaskId[];
   /** Why the health URL fails or cannot be trusted. The proxy still serves requests. */
   readonly HealthProblem?: string;
   readonly Floating?: FloatingReport;
@@ -46,3 +50,6 @@ export const MAX_OMITTED_ROUTES = 40;
 
 /** The maximum length of each message in a `ProxyReport`, in characters. */
 export const MAX_PROXY_MESSAGE = 300;
+
+/** The maximum length of `ProxyReport.FailingRoutes` and of `ProxyReport.FailingTasks`. */
+export const MAX_FAILING = 100;

@@ -26,6 +26,8 @@ export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
       if (conditionsOf(node).length > 0) keys.push('conditions');
       if (node.Description?.Internal?.Proxy?.BusyTasks !== undefined) keys.push('busyTasks');
       if (node.Description?.Internal?.Proxy?.OmittedRoutes !== undefined) keys.push('omittedRoutes');
+      const { FailingRoutes, FailingTasks } = node.Description?.Internal?.Proxy ?? {};
+      if (node.Status.State !== 'down' && (FailingRoutes || FailingTasks)) keys.push('failingRequests');
       return keys.length > 1 ? keys : keys[0];
     },
   },

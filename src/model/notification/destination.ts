@@ -19,6 +19,11 @@ export interface ClusterProblem {
   readonly Stack?: string;
 }
 
+/** Reports whether a problem means that a site is down, as opposed to a loss of redundancy. */
+export function isOutage({ Key }: { readonly Key?: string }): boolean {
+  return Key?.startsWith('outage/') === true;
+}
+
 export interface NotificationEvent extends ClusterProblem {
   readonly Type: 'problem-started' | 'problem-ended' | 'deployment-failed' | 'test';
   /** When the leader first saw the change. */

@@ -4,7 +4,7 @@
  */
 import { plural, sanitizeLine, unreachable } from '../../base/index.ts';
 import type { Delivery } from '../../control/index.ts';
-import type { Notification, NotificationEvent } from '../../model/index.ts';
+import { isOutage, type Notification, type NotificationEvent } from '../../model/index.ts';
 
 export interface WebhookRequest {
   readonly method: 'GET' | 'POST';
@@ -22,7 +22,14 @@ const LATE_MS = 10 * 60_000;
 /** The flag of a Discord message that turns off link previews. */
 const SUPPRESS_EMBEDS = 4;
 
-const labels: Readonly<Record<NotificationEvent['Type'], string>> = {
+type EventKind = NotificationEvent['Type'] | 'outage-started';
+
+function kindOf(event: NotificationEvent): EventKind {
+  return event.Type === 'problem-started' && isOutage(event) ? 'outage-started' : event.Type;
+}
+
+const labels: Readonly<Record<EventKind, string>> = {
+  'outage-started': 'OUTAGE',
   'problem-started': 'PROBLEM',
   'problem-ended': 'RESOLVED',
   'deployment-failed': 'FAILED',
@@ -52,14 +59,19 @@ export function formatDelivery(
       return postJson({ content, allowed_mentions: { parse: [] }, flags: SUPPRESS_EMBEDS });
     }
     case 'ntfy': {
-      const isBad = notification.Events.some(({ Type }) => Type === 'problem-started' || Type === 'deployment-failed');
-      const urgency = isBad ? { priority: 'high', tags: 'warning' } : { priority: 'default', tags: 'white_check_mark' };
-      const headers = { 'content-type': 'text/plain; charset=utf-8', title, ...urgency };
+      const headers = { 'content-type': 'text/plain; charset=utf-8', title, ...ntfyUrgency(notification) };
       return { method: 'POST', headers, body: listEvents() };
     }
     default:
       return unreachable(format);
   }
+}
+
+function ntfyUrgency({ Events }: Notification): { priority: string; tags: string } {
+  const kinds = new Set(Events.map(kindOf));
+  if (kinds.has('outage-started')) return { priority: 'urgent', tags: 'rotating_light' };
+  if (kinds.has('problem-started') || kinds.has('deployment-failed')) return { priority: 'high', tags: 'warning' };
+  return { priority: 'default', tags: 'white_check_mark' };
 }
 
 function postJson(document: object): WebhookRequest {
@@ -72,13 +84,14 @@ function escapeForSlack(line: string): string {
 }
 
 function summarize({ Events, OmittedEvents }: Notification): string {
-  const byType = Map.groupBy(Events, ({ Type }) => Type);
+  const byType = Map.groupBy(Events, kindOf);
   if (byType.has('test')) return 'test message';
-  const part = (type: NotificationEvent['Type'], noun: string, verb: string) => {
+  const part = (type: EventKind, noun: string, verb: string) => {
     const events = byType.get(type);
     return events === undefined ? [] : [`${plural(events.length, noun)} ${verb}`];
   };
   return [
+    ...part('outage-started', 'outage', 'started'),
     ...part('problem-started', 'problem', 'started'),
     ...part('deployment-failed', 'deployment', 'failed'),
     ...part('problem-ended', 'problem', 'ended'),
@@ -104,11 +117,12 @@ function listLines(notification: Notification, now: number, limitBytes: number, 
   return lines.join('\n');
 }
 
-function describeEvent({ Type, Message, Time, StartedAt }: NotificationEvent, now: number): string {
+function describeEvent(event: NotificationEvent, now: number): string {
+  const { Message, Time, StartedAt } = event;
   const isLate = now - Date.parse(Time) > LATE_MS;
   const when = isLate ? ` at ${Time.slice(0, 10)} ${Time.slice(11, 16)} UTC` : '';
   const duration = StartedAt === undefined ? '' : ` after ${formatDuration(Date.parse(Time) - Date.parse(StartedAt))}`;
-  return `${labels[Type]}${when}${duration}: ${Message}`;
+  return `${labels[kindOf(event)]}${when}${duration}: ${Message}`;
 }
 
 function formatDuration(durationMs: number): string {

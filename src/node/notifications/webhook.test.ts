@@ -12,10 +12,8 @@ import { sendWebhook, WEBHOOK_TIMEOUT_MS } from './webhook.ts';
 
 const HOSTILE = '```\r\nX-Actions: view\n<!channel> <https://evil.example|click> @everyone [a](https://evil.example) &';
 
-function delivery(format: DestinationFormat, messages: readonly string[], url = ''): Delivery {
-  const Events = messages.map(
-    (Message) => ({ Type: 'problem-started', Key: '', Message, Time: timestamp(0) }) as const,
-  );
+function delivery(format: DestinationFormat, messages: readonly string[], url = '', Key = ''): Delivery {
+  const Events = messages.map((Message) => ({ Type: 'problem-started', Key, Message, Time: timestamp(0) }) as const);
   const notification = { ID: 'id', Events, OmittedEvents: 0, OpenProblems: Events.length };
   return { url, format, clusterId: 'id', clusterName: 'production', notification };
 }
@@ -51,6 +49,12 @@ test.each(['x', '&', '\u754c'])('a burst of long messages of %s fits the limit o
   expect(Buffer.byteLength(bodyOf('ntfy', messages))).toBeLessThanOrEqual(4_096);
   for (const format of ['slack', 'discord', 'ntfy'] as const)
     expect(bodyOf(format, messages)).toMatch(/PROBLEM.*and \d+ more/s);
+});
+
+test('an outage stands out from other problems', () => {
+  const { headers, body } = formatDelivery(delivery('ntfy', ['down'], '', 'outage/web'), 0);
+  expect(headers).toMatchObject({ title: 'production: 1 outage started', priority: 'urgent' });
+  expect(body).toMatch(/^OUTAGE: down/);
 });
 
 test('an event that is delivered late says when it happened', () => {

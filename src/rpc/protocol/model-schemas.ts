@@ -13,6 +13,7 @@ import {
   MAX_BUSY_TASKS,
   MAX_CDI_NAMES,
   MAX_CONDITION_MESSAGE,
+  MAX_FAILING,
   MAX_OMISSIONS,
   MAX_OMITTED_ROUTES,
   MAX_PROBE_MESSAGE,
@@ -156,13 +157,15 @@ const conditionMessage = { ...displayLine, maxLength: MAX_CONDITION_MESSAGE };
 
 const proxyMessage = { ...displayLine, maxLength: MAX_PROXY_MESSAGE };
 
+const routeReference = object({
+  ServiceID: identifier<ServiceId>(),
+  Name: matching('the name of a route', /^[a-z0-9-]{0,63}$/),
+});
+
 const omittedRoutes = object({
   Reason: proxyMessage,
   Count: count,
-  Routes: list(
-    object({ ServiceID: identifier<ServiceId>(), Name: matching('the name of a route', /^[a-z0-9-]{0,63}$/) }),
-    MAX_OMITTED_ROUTES,
-  ),
+  Routes: list(routeReference, MAX_OMITTED_ROUTES),
 });
 
 const proxyReport = object(
@@ -173,6 +176,8 @@ const proxyReport = object(
     RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
     OmittedRoutes: list(omittedRoutes, MAX_OMISSIONS),
     BusyTasks: list(taskId, MAX_BUSY_TASKS),
+    FailingRoutes: list(routeReference, MAX_FAILING),
+    FailingTasks: list(taskId, MAX_FAILING),
     HealthProblem: proxyMessage,
     Floating: object({ Address: ipAddress, IsHeld: bool }, { Problem: proxyMessage }),
   },

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { findHost, killHosts } from '../../../src/lab/index.ts';
-import { launchBrowser, load } from '../../support/browser.ts';
+import { launchBrowser, load, startLabDashboard } from '../../support/browser.ts';
 import { send } from '../../support/ingress/client.ts';
 import { FloatingCluster } from '../../support/ingress/floating-cluster.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -55,6 +55,10 @@ afterAll(async () => {
 test("a release fails and keeps the old task while the database's node has no daemon", async () => {
   await swarm.kill('node2');
   await expect.poll(stateOfNode2).toBe('down');
+  expect(await cluster.ruche('status')).toMatchObject({
+    status: 2,
+    stdout: expect.stringMatching(/Cause: +the daemon on node node2/),
+  });
   const { status, stdout, stderr } = await deploy(2, '5s');
   expect([status, stdout + stderr]).toEqual([1, expect.stringContaining('new tasks cannot reach shop_db')]);
   expect((await send({ name: 'shop.test', host: cluster.address })).body).toContain('release 1');
@@ -93,6 +97,15 @@ test('a browser shows the error page while the node of the only task is dead, an
     await page.evaluate('JSON.stringify(performance.getEntriesByType("navigation")[0])'),
     (await cluster.ruche('status')).stdout,
   ); // TEMP
+  expect(await cluster.ruche('status')).toMatchObject({
+    status: 4,
+    stdout: expect.stringMatching(/^Cluster: outage\s+Cause: +node node2/),
+  });
+  const dashboard = await startLabDashboard(swarm.lab.name);
+  onTestFinished(dashboard.stop);
+  await load(page, dashboard.link);
+  await page.getByRole('heading', { name: 'A site is down' }).waitFor();
+  await page.screenshot({ path: '/tmp/core_shot.png' }); // TEMP
   expect(await deploy(2)).toMatchObject({ status: 0 });
   await swarm.start('node2');
   await expect.poll(visit).toContain('release 1');

@@ -922,6 +922,17 @@ async function serve(replicas: number, handler: RequestListener, options = {}): 
   await waitForStatus(secure('a.test', { path: '/ok' }));
 }
 
+test('reports the tasks that send errors or no response, and their route', async () => {
+  await serve(3, ({ socket }, response) => {
+    if (socket.localAddress === '127.0.1.3') socket.end();
+    else response.writeHead(socket.localAddress === '127.0.1.2' ? 500 : 404).end();
+  });
+  for (let count = 0; count < 45; count++) await statusOf(secure('a.test', { method: 'POST' }));
+  await expect
+    .poll(() => proxy.report)
+    .toMatchObject({ FailingRoutes: [{ ServiceID: 'web' }], FailingTasks: ['t2', 't3'] });
+});
+
 // Like a browser, curl repeats a request if its stream is refused, or if a connection that it has used before is closed.
 describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
   /** Requests the paths on one connection. The output has the body and the status of each response. */
@@ -966,7 +977,7 @@ describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
   test.each([
     'loaded',
     'added',
-  ])('a %s task that drops connections causes status 503 until it accepts them', async (how) => {
+  ])('the %s task that drops connections causes status 503 until it accepts them', async (how) => {
     if (how === 'added') {
       records.putService('web', { host: 'a.test', port });
       await apply();

@@ -14,5 +14,5 @@ export { certificateRenewal } from './certificate-writes.ts';
 export { findHostConflict, hostPreconditions } from './hosts.ts';
 export { checkProxyPortsFree, findProxyPortConflict, proxyPortPreconditions, routeWarnings } from './proxy-checks.ts';
 export { hasSubstitute } from './substitute.ts';
-export { workingTasks } from './task-routes.ts';
+export { failureReports, workingTasks } from './task-routes.ts';
 export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';

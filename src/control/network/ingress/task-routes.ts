@@ -1,4 +1,12 @@
-import { checkedPortOf, type HttpRoute, routeTarget, type Service, type Task } from '../../../model/index.ts';
+import {
+  checkedPortOf,
+  type HttpRoute,
+  isIngressNode,
+  type ProxyReport,
+  routeTarget,
+  type Service,
+  type Task,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isKnownReady, roleOf, taskRouting } from '../../replicas/tasks/index.ts';
 
@@ -10,6 +18,13 @@ export function workingTasks(view: View, service: Service, route: HttpRoute): Ta
     const target = routeTarget(route, taskRouting(view, service, task)?.routes ?? [route]);
     return target !== undefined && !task.Status.Probes?.Ports?.Closed.includes(checkedPortOf(target));
   });
+}
+
+/** Returns the reports of the proxies that see failing routes or tasks. Other nodes have no say in that. */
+export function failureReports(view: View): ProxyReport[] {
+  return [...view.find('node', 'has', 'failingRequests')]
+    .filter((node) => isIngressNode(view.cluster()?.Spec, node))
+    .flatMap(({ Description }) => Description?.Internal?.Proxy ?? []);
 }
 
 /** A task from before the service's first route is not on the ingress network. */

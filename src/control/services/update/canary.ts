@@ -24,11 +24,14 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
+import { failureReports } from '../../network/ingress/index.ts';
 import { replicaState, slotsOf } from '../../replicas/state/index.ts';
-import { findPrimary, isLive, isPaused, needsPrimary } from '../../replicas/tasks/index.ts';
+import { findPrimary, isDirty, isLive, isPaused, needsPrimary } from '../../replicas/tasks/index.ts';
 import type { Decision } from '../../runtime/worklist.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { withExplanation } from './status.ts';
+
+const FAILING_POLL_MS = 5_000;
 
 /**
  * Returns the canary that a service has after an update to `next`, if any.
@@ -122,9 +125,27 @@ export function decideCanary(view: View, service: Service, canary: Canary, now: 
     };
     return { transactions: [putIfUnchanged('service', waiting)] };
   }
+  // The report of a proxy does not wake the update loop.
+  if (hasFailingCanary(view, service)) return { transactions: [], recheckAt: now + FAILING_POLL_MS };
   const promoteAt = promotionTime(view, service);
   if (promoteAt === undefined || now < promoteAt) return { transactions: [], recheckAt: promoteAt };
   return { transactions: [canaryPromotion(service)] };
+}
+
+/** Reports whether a proxy gets clearly more errors from a task of the canary than from the other replicas. */
+export function hasFailingCanary(view: View, service: Service): boolean {
+  const { Canary: canary } = service.Internal;
+  if (canary === undefined) return false;
+  const tasks = failureReports(view)
+    .flatMap(({ FailingTasks = [] }) => FailingTasks)
+    .flatMap((id) => view.get('task', id) ?? []);
+  return tasks.some(
+    (task) =>
+      task.ServiceID === service.ID &&
+      isLive(task) &&
+      canary.Slots.includes(task.Slot) &&
+      !isDirty(view, service, task),
+  );
 }
 
 function waitingMessage(service: Service): string {
@@ -137,12 +158,12 @@ function waitingMessage(service: Service): string {
 /**
  * Returns the store time at which a waiting canary is promoted if its tasks keep running. It is `undefined` if the
  * promotion is manual, or while a task of the canary is not ready or its node cannot run its probes. Each of these, and
- * a restart, starts the wait again.
+ * a restart, starts the wait again. It is also `undefined` while `hasFailingCanary` holds.
  */
 export function promotionTime(view: View, service: Service): Instant | undefined {
   const waitMs = labelValue(service.Spec, 'ruche.update.promote');
   const { Canary: canary } = service.Internal;
-  if (waitMs === 'manual' || canary?.IsWaiting !== true) return undefined;
+  if (waitMs === 'manual' || canary?.IsWaiting !== true || hasFailingCanary(view, service)) return undefined;
   let latestStart: Instant | undefined;
   for (const slot of canary.Slots) {
     const tasks = [...view.tasksOfSlot(service.ID, slot)].filter(({ DesiredState }) => DesiredState !== 'remove');

@@ -9,7 +9,7 @@
  */
 export { isDirty } from '../../replicas/tasks/index.ts';
 export { budgetOverride, updateObstacle } from './budget.ts';
-export { awaitsStableReplica, canaryPromotion, promotionTime, requireCanary } from './canary.ts';
+export { awaitsStableReplica, canaryPromotion, hasFailingCanary, promotionTime, requireCanary } from './canary.ts';
 export { type AwaitedChange, changeProgress } from './change-progress.ts';
 export { describeFailedUpdate } from './failure.ts';
 export { updateLoop } from './loop.ts';

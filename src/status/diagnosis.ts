@@ -1,0 +1,91 @@
+import { formatShellArgument, trueFirst } from '../base/index.ts';
+import type { ClusterStatus } from '../contract/index.ts';
+import {
+  type ClusterProblem,
+  conditionsOf,
+  conditionTraits,
+  isOutage,
+  isTerminal,
+  type Node,
+  nameOf,
+  type ServiceId,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { hasLostOnlyDaemon } from './outages.ts';
+import { serviceProblem } from './status-problems.ts';
+
+type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
+type Unconverged = ClusterStatus['Services']['Unconverged'][number];
+
+/**
+ * Names the likely cause of the worst problem, and one thing to do about it. A site often fails because of another service of
+ * its stack, and that service because of its node.
+ *
+ * @param problems The result of `statusProblems`.
+ */
+export function diagnose(
+  view: View,
+  unconverged: readonly Unconverged[],
+  problems: readonly ClusterProblem[],
+): Diagnosis | undefined {
+  const outage = problems.find(isOutage);
+  const isOwn = ({ Service }: Unconverged) => outage?.Key === `outage/${Service.ID}`;
+  const isRelated = (entry: Unconverged) =>
+    outage === undefined || isOwn(entry) || (outage.Stack !== undefined && outage.Stack === entry.Service.Stack);
+  const stopped = unconverged
+    .filter((entry) => isStopped(entry) && isRelated(entry))
+    .sort((a, b) => trueFirst(!isOwn(a), !isOwn(b)));
+  const [lostNode] = stopped.flatMap(({ Service }) => lostNodesOf(view, Service.ID as ServiceId));
+  if (lostNode !== undefined) return diagnoseLostNode(view, lostNode);
+  const [culprit] = stopped;
+  const problem = culprit === undefined ? (outage ?? problems[0]) : serviceProblem(culprit);
+  return problem && diagnoseProblem(view, problem);
+}
+
+function isStopped({ Service: { Mode, RunningTasks, UnreadyTasks = 0 } }: Unconverged): boolean {
+  return !Mode.endsWith('job') && RunningTasks === UnreadyTasks;
+}
+
+function lostNodesOf(view: View, id: ServiceId): Node[] {
+  const tasks = [...view.tasksOfService(id)];
+  // A task that has been replaced on another node no longer explains anything.
+  const isReplaced = tasks.some(
+    ({ DesiredState, NodeID = '' }) =>
+      DesiredState !== 'shutdown' && view.get('node', NodeID)?.Status.State === 'ready',
+  );
+  if (isReplaced) return [];
+  return tasks
+    .filter(({ Status }) => !isTerminal(Status.State))
+    .flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? [])
+    .filter(({ Status }) => Status.State === 'down');
+}
+
+function diagnoseLostNode(view: View, node: Node): Diagnosis {
+  const name = nameOf('node', node);
+  if (node.Internal.HasLeft)
+    return { Cause: `node ${name} has left the cluster`, Remedy: `run: ruche node rm ${node.ID}` };
+  if (hasLostOnlyDaemon(view, node))
+    return { Cause: `the daemon on node ${name} has stopped`, Remedy: `run on ${name}: systemctl start ruche` };
+  return { Cause: `node ${name} does not respond`, Remedy: `check the power and the network of ${name}` };
+}
+
+/** The commands that help with the problems of a service, by the first part of their key. */
+const SERVICE_COMMANDS: Readonly<Record<string, string>> = {
+  service: 'ruche explain',
+  rollout: 'ruche explain',
+  outage: 'ruche logs',
+  canary: 'ruche rollout abort',
+};
+
+function diagnoseProblem(view: View, { Key, Message: Cause }: ClusterProblem): Diagnosis {
+  if (Key === 'outage/ingress') return { Cause, Remedy: 'run: ruche ingress status' };
+  const [kind = '', id = ''] = Key.split('/');
+  const node = kind === 'node' ? view.get('node', id) : undefined;
+  if (node?.Status.State === 'down') return diagnoseLostNode(view, node);
+  const [condition] = node === undefined ? [] : conditionsOf(node);
+  if (condition !== undefined) return { Cause, Remedy: conditionTraits[condition.Type].fix };
+  const command = SERVICE_COMMANDS[kind];
+  const service = view.get('service', id);
+  if (command === undefined || service === undefined) return { Cause };
+  return { Cause, Remedy: `run: ${command} ${formatShellArgument(nameOf('service', service))}` };
+}

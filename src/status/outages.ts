@@ -1,0 +1,67 @@
+/** Distinguishes a site that is down from one that has only lost redundancy. */
+import { formatList } from '../base/index.ts';
+import { failureReports, hasFailingCanary, stackOf } from '../control/index.ts';
+import {
+  type ClusterProblem,
+  desiredReplicas,
+  httpRoutes,
+  isIngressNode,
+  isReady,
+  type Node,
+  nameOf,
+  type Service,
+  serviceModeKind,
+  unreachablePeersOf,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+
+/** Reports whether a node is down only because of its daemon. Its containers and its proxy then keep working. */
+export function hasLostOnlyDaemon(view: View, node: Node | undefined): boolean {
+  if (node?.Status.State !== 'down' || !node.Internal.MarkedDown?.HasLostDaemon) return false;
+  const reports = Array.from(view.find('node', 'has', 'unreachablePeers'), unreachablePeersOf);
+  return !reports.some((report) => report?.Nodes.includes(node.ID));
+}
+
+/** Reports whether the routes of a service without ready tasks are down against the user's will. */
+export function isUnwantedOutage(view: View, { ID, Spec }: Service): boolean {
+  if (serviceModeKind(Spec) === 'replicated' && desiredReplicas(Spec) === 0) return false;
+  const serving = [...view.tasksOfService(ID)].filter(
+    ({ DesiredState, Status }) => DesiredState === 'running' && isReady(Status),
+  );
+  return !serving.some(({ NodeID = '' }) => hasLostOnlyDaemon(view, view.get('node', NodeID)));
+}
+
+/** Reports whether all ingress nodes are dead or have reported that their proxy does not run. */
+export function hasNoProxy(view: View): boolean {
+  const isDead = (node: Node) => node.Status.State === 'down' && !hasLostOnlyDaemon(view, node);
+  return [...view.list('node')]
+    .filter((node) => isIngressNode(view.cluster()?.Spec, node))
+    .every((node) => isDead(node) || node.Description?.Internal?.Proxy?.Ports.length === 0);
+}
+
+/** Returns the routes and the canaries from which the proxies get errors, among the services in `visible`. */
+export function errorProblems(view: View, visible: View): ClusterProblem[] {
+  const reports = failureReports(view);
+  if (reports.length === 0) return [];
+  const failing = Map.groupBy(
+    reports.flatMap(({ FailingRoutes = [] }) => FailingRoutes),
+    ({ ServiceID }) => ServiceID,
+  );
+  const problems: ClusterProblem[] = [];
+  for (const service of visible.list('service')) {
+    const name = nameOf('service', service);
+    const Stack = stackOf(service);
+    const add = (Key: string, Message: string) => problems.push({ Key, Message, ...(Stack && { Stack }) });
+    const addresses = httpRoutes(service.Spec.Labels)
+      .filter((route) => !route.Maintenance && failing.get(service.ID)?.some(({ Name }) => Name === route.Name))
+      .flatMap(({ Hosts, Path }) => Hosts.map((host) => host + Path));
+    if (addresses.length > 0)
+      add(`outage/${service.ID}`, `${name} responds to most requests for ${formatList(addresses)} with errors`);
+    if (hasFailingCanary(view, service))
+      add(
+        `canary/${service.ID}`,
+        `the canary of ${name} causes clearly more errors than the other replicas, so it is not promoted automatically`,
+      );
+  }
+  return problems;
+}
