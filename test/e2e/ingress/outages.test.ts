@@ -87,16 +87,7 @@ test('a browser shows the error page while the node of the only task is dead, an
   await expect.poll(visit).toContain('release 1');
   await killHosts(swarm.lab, [findHost(swarm.lab, 'node2')]);
   await expect.poll(stateOfNode2, { interval: 100 }).toBe('down');
-  const t0 = Date.now(); // TEMP
   expect(await visit()).toContain('Service unavailable');
-  const t1 = Date.now(); // TEMP
-  console.log(
-    'MEASURE',
-    t1 - t0,
-    t1 - Date.parse(JSON.parse(await cluster.docker('node inspect node2'))[0].UpdatedAt),
-    await page.evaluate('JSON.stringify(performance.getEntriesByType("navigation")[0])'),
-    (await cluster.ruche('status')).stdout,
-  ); // TEMP
   expect(await cluster.ruche('status')).toMatchObject({
     status: 4,
     stdout: expect.stringMatching(/^Cluster: outage\s+Cause: +node node2/),
@@ -104,8 +95,8 @@ test('a browser shows the error page while the node of the only task is dead, an
   const dashboard = await startLabDashboard(swarm.lab.name);
   onTestFinished(dashboard.stop);
   await load(page, dashboard.link);
+  await page.getByRole('link', { name: 'Overview' }).first().click();
   await page.getByRole('heading', { name: 'A site is down' }).waitFor();
-  await page.screenshot({ path: '/tmp/core_shot.png' }); // TEMP
   expect(await deploy(2)).toMatchObject({ status: 0 });
   await swarm.start('node2');
   await expect.poll(visit).toContain('release 1');
