@@ -74,7 +74,7 @@ const SERVICE_COMMANDS: Readonly<Record<string, string>> = {
   service: 'ruche explain',
   rollout: 'ruche explain',
   outage: 'ruche logs',
-  canary: 'ruche rollout abort',
+  canary: 'ruche rollout cancel',
 };
 
 function diagnoseProblem(view: View, { Key, Message: Cause }: ClusterProblem): Diagnosis {

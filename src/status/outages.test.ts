@@ -82,7 +82,7 @@ test('a canary with errors is promoted automatically only after they have ended'
   site.run(30);
   expect(site.assess()).toMatchObject({
     Health: 'degraded',
-    Diagnosis: { Remedy: 'run: ruche rollout abort shop_app' },
+    Diagnosis: { Remedy: 'run: ruche rollout cancel shop_app' },
   });
   site.report(proxy, { Proxy: { Ports: [80] } });
   expect(site.finish().State).toBe('succeeded');
