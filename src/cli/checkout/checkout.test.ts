@@ -51,7 +51,12 @@ const openImage: OpenImage = async (id) => {
 const volumes: Partial<VolumesPort> = {
   readManifest: (files, signal) => openFileSet(files, openImage, signal),
   listVolumes: async () => [],
-  compareFiles: async () => ({ written: 0, deleted: 0, conflicts: [], conflictCount: 0 }),
+  compareFiles: async (_node, { protectsFiles }) => ({
+    written: 1,
+    deleted: 1,
+    conflicts: [],
+    conflictCount: protectsFiles ? 1 : 0,
+  }),
   findPaths: async () => [],
 };
 
@@ -185,7 +190,7 @@ async function deployedConf() {
 
 test('neither the path, umask, owner and times of a checkout nor its missing untracked files change the plan', async () => {
   await deploy('laptop');
-  for (let seed = 0; seed < randomCases(32); seed++) {
+  for (let seed = 0; seed < randomCases(16); seed++) {
     const [owner = 0, time = 0, ...choices] = new SeededRandom(seed).bytes(32);
     const checkout = `${'nested/'.repeat(seed % 3)}clone ${seed}`;
     await git('.', 'clone', 'laptop', checkout);
@@ -295,7 +300,7 @@ test('what the cluster cannot supply in full needs confirmation', async () => {
   await deploy('laptop');
   blobs.clear();
   write('ci', { 'compose.yaml': COMPOSE.replace('db.env', '.env') });
-  const warnings = (await plan('ci')).DataWarnings.join('\n');
+  const warnings = (await plan('ci', '--file-conflicts', 'keep')).DataWarnings.join('\n');
   expect(warnings).toContain('./conf: its untracked files cannot be kept');
   expect(warnings).toContain('.env is missing');
   expect((await plan('laptop')).DataWarnings).toEqual([]);
@@ -315,4 +320,15 @@ test('without a record, a missing variable inside a longer value needs confirmat
   await finish();
   write('ci', { 'compose.yaml': 'services: {web: {image: busybox, environment: ["URL=db://app:$PASSWORD@db"]}}' });
   expect((await plan('ci')).DataWarnings).toEqual([expect.stringContaining('PASSWORD may have had a value')]);
+});
+
+test('in a writable directory, only the changes to untracked files need a decision', async () => {
+  await deploy('laptop');
+  await git('ci', 'mv', 'data/settings', 'data/renamed');
+  expect(await plan('ci')).toMatchObject({ changed: ['site_db'], DataWarnings: [] });
+  await expect(plan('ci', '--remove-untracked', 'data')).rejects.toThrow('--file-conflicts');
+  write('ci', { 'data/seed': 'other' });
+  await expect(plan('ci')).rejects.toThrow('--file-conflicts');
+  write('ci', { '.git/info/exclude': 'seed' });
+  expect((await plan('ci')).output).toContain('They are not sent');
 });

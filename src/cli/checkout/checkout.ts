@@ -27,6 +27,8 @@ export class Checkout {
   readonly warnings = new Set<string>();
   /** The variables without a value, if the running revision has no record of whether they had one. */
   readonly unverifiedVariables = new Set<string>();
+  /** The volumes of the writable directories in which only tracked files change. */
+  readonly verifiedVolumes = new Set<string>();
   /** The parts of the new revision's `CheckoutRecord`. */
   readonly variableFiles = new Map<string, Readonly<Record<string, string>>>();
   readonly completeFiles = new Set<string>();
@@ -108,7 +110,7 @@ export class Checkout {
   }
 
   /** @param isPartial Whether services stay that this deployment has not examined. Their records stay too. */
-  requestFields(isPartial: boolean): Pick<StackRequest, 'Checkout' | 'BaseRevision'> {
+  requestFields(isPartial: boolean): Pick<StackRequest, 'Checkout' | 'BaseRevision' | 'VerifiedVolumes'> {
     const earlier = isPartial ? this.deployed.Record : undefined;
     const parts: CheckoutRecord = {
       VariableFiles: Object.fromEntries(this.variableFiles),
@@ -118,7 +120,11 @@ export class Checkout {
       Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
     };
     const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
-    return { Checkout: Object.fromEntries(filled), BaseRevision: this.deployed.Revision };
+    return {
+      Checkout: Object.fromEntries(filled),
+      BaseRevision: this.deployed.Revision,
+      VerifiedVolumes: [...this.verifiedVolumes],
+    };
   }
 
   /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */

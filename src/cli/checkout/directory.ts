@@ -87,11 +87,7 @@ export class DirectoryComparison {
       this.#checkout.repository?.isInEmptySubmodule(this.#fileAt(path)),
     );
     this.#addRisk('without "git submodule update --init", the deployment deletes files', ofSubmodules);
-    // The manager examines the changes to a writable directory, because it must ask the volume's node anyway.
-    if (this.#directory.kind === 'content') {
-      this.#checkDeletions(deleted);
-      this.#checkChanges(local);
-    }
+    this.#checkChanges(local, deleted);
     return kept;
   }
 
@@ -118,22 +114,25 @@ export class DirectoryComparison {
     this.#checkout.risks.add(`${this.#directory.path}: its untracked files cannot be kept: ${unreadable.Error}`);
   }
 
-  #checkDeletions(deleted: readonly ProjectEntry[]): void {
-    const mayBeLost = ({ path }: ProjectEntry) =>
-      !this.#tracks(path) && (this.#untracked === undefined || this.#wasUntracked(path));
-    this.#addRisk('the deployment deletes files that may not be in Git', deleted.filter(mayBeLost));
-  }
-
-  #checkChanges(local: Entries): void {
+  #checkChanges(local: Entries, deleted: readonly ProjectEntry[]): void {
     if (!this.versions.some((version) => version.Error === undefined)) return;
-    const differs = ({ path, kind, content }: ProjectEntry) => {
-      const deployed = this.#deployed.get(path);
-      return this.#isUntracked(path) && (deployed?.kind !== kind || deployed.content !== content);
-    };
-    this.#addRisk(
-      'files that are not in Git are new or differ from the deployed ones',
-      [...local.values()].filter(differs),
+    const lost = deleted.filter(
+      ({ path }) => !this.#tracks(path) && (this.#untracked === undefined || this.#wasUntracked(path)),
     );
+    const changed = [...local.values()].filter(({ path, kind, content }) => {
+      const deployed = this.#deployed.get(path);
+      const isUntracked = this.#isUntracked(path) || (deployed !== undefined && this.#wasUntracked(path));
+      return isUntracked && (deployed?.kind !== kind || deployed.content !== content);
+    });
+    if (this.#directory.kind === 'content') {
+      this.#addRisk('the deployment deletes files that may not be in Git', lost);
+      this.#addRisk('files that are not in Git are new or differ from the deployed ones', changed);
+      return;
+    }
+    // The manager reports all other changes to a writable directory, together with the conflicts in its volume.
+    const isKnown = this.#checkout.repository !== undefined && this.#untracked !== undefined;
+    if (isKnown && local.size > 0 && lost.length + changed.length === 0)
+      this.#checkout.verifiedVolumes.add(this.#directory.volume);
   }
 
   #addRisk(risk: string, entries: readonly ProjectEntry[]): void {

@@ -52,6 +52,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   UnversionedVolumes: list(string()),
   /** Whether those directories are in a Git checkout. Deleting files that another checkout may have sent is then a conflict. */
   IsCheckout: bool(),
+  /** The volumes in which only tracked files differ from `BaseRevision`. Their changes need no confirmation. */
+  VerifiedVolumes: list(string()),
   /** Without it, the new revision has the record of the running one. */
   Checkout: pointer(checkoutRecordSchema),
   /** The request fails unless this revision still runs. A secret or config without `Data` keeps the content that it has there. */

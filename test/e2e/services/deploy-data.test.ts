@@ -66,8 +66,8 @@ describe('the data of Compose projects', () => {
     await ruche(deploy, '--local-data copy');
     write('site/.gitignore', 'photo');
     write('site/data/settings', '2\n');
-    await expect(ruche(deploy, '--yes')).rejects.toThrow(/would delete or replace photo; .*--file-conflicts keep/);
-    await ruche(deploy, '--file-conflicts keep');
+    write('site/data/photo', 'local\n');
+    expect(await ruche(deploy)).toMatch(/Kept as deployed.*data\/photo/);
     expect(await inside('site', 'cat /data/*')).toBe('photo 2');
   });
 
@@ -85,8 +85,8 @@ describe('the data of Compose projects', () => {
 
     rmSync(photo);
     write('blog/data/other', '');
-    await expect(ruche(deploy, '--yes')).rejects.toThrow('would delete or replace photo');
-    await ruche(deploy, '--yes --file-conflicts keep');
+    await expect(ruche(deploy, '--yes --remove-untracked data')).rejects.toThrow('would delete or replace photo');
+    await ruche(deploy, '--yes');
     expect(await inside('blog', 'ls /data')).toBe('other photo settings');
   });
 

@@ -250,7 +250,7 @@ test("a restore applies later releases again, and keeps what may be the applicat
 
   for (const name of ['added', 'changed', 'edited']) write(`saved/site/${name}`, '2');
   for (const path of ['site/deleted', 'seed/b']) fs.rmSync(join(root, 'saved', path));
-  await deploy('--yes --file-conflicts keep');
+  await deploy('--yes --file-conflicts keep --remove-untracked seed');
   await inside('node2', 'saved_app', 'echo later > /site/row');
   await exitsWith(0, ruche('volume restore saved_app --snapshot latest --yes'));
   expect(await inside('node2', 'saved_app', 'cd /site; grep . *; ls /seed')).toBe(

@@ -64,7 +64,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
 
   async function deploy(version: number): Promise<string> {
     await writeFile(join(directory, 'compose.yaml'), composeFile(version));
-    return ok(`${RUCHE} deploy --name shop`);
+    return ok(`${RUCHE} deploy --name shop --yes`);
   }
 
   beforeAll(async () => {

@@ -1,6 +1,12 @@
 /** Finds out what a revision does to the files in the volumes of project directories, before it changes anything. */
 import { plural, sanitizeLine, withTimeout } from '../../../base/index.ts';
-import { controlError, hostnameOfData, type ProjectFileUpdate, projectFileUpdates } from '../../../control/index.ts';
+import {
+  baseRevision,
+  controlError,
+  hostnameOfData,
+  type ProjectFileUpdate,
+  projectFileUpdates,
+} from '../../../control/index.ts';
 import {
   type ConflictResolution,
   type FileComparison,
@@ -8,10 +14,12 @@ import {
   type PayloadFile,
   payloadOf,
   projectFileSets,
+  projectFileVersions,
   type ServiceSpec,
   UNTRACKED_FILES_LABEL,
   type VolumeRecord,
 } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Decision } from './plan.ts';
@@ -25,6 +33,8 @@ export interface FilePolicy {
   readonly unversioned: readonly string[];
   /** Whether those directories are in a Git checkout. */
   readonly isCheckout?: boolean | undefined;
+  /** The volumes in which only tracked files differ from the running revision. */
+  readonly verified?: readonly string[] | undefined;
   readonly isRollback?: true;
 }
 
@@ -65,7 +75,7 @@ export async function checkProjectFiles(
   const report: FileReport = { notes: [], warnings: [], questions: [] };
   const unresolved: string[] = [];
   for (const update of projectFileUpdates(view, submission.changes)) {
-    const risks = assessRisks(update, policy);
+    const risks = isVerified(view, stack, update, policy) ? NO_RISKS : assessRisks(update, policy);
     for (const record of update.copies) {
       const subject = `${sanitizeLine(update.directory.Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
@@ -98,6 +108,21 @@ interface FileRisks {
   readonly hasVanished: boolean;
   readonly hasUntracked: boolean;
   readonly mayDeleteUntracked: boolean;
+}
+
+const NO_RISKS: FileRisks = {
+  isUnversioned: false,
+  hasVanished: false,
+  hasUntracked: false,
+  mayDeleteUntracked: false,
+};
+
+/** The client has compared with the running revision. After a failed deployment, the volume can have other files. */
+function isVerified(view: View, stack: string, { volume, current }: ProjectFileUpdate, policy: FilePolicy): boolean {
+  if (current === undefined || !policy.verified?.includes(volume.Name)) return false;
+  const versionIn = (spec: ServiceSpec) => projectFileVersions(spec.TaskTemplate).get(volume.Name);
+  const services = baseRevision(view, stack)?.content.Services ?? [];
+  return services.some(({ Spec }) => versionIn(Spec) === versionIn(current));
 }
 
 function assessRisks(update: ProjectFileUpdate, policy: FilePolicy): FileRisks {

@@ -103,7 +103,12 @@ async function deploy(
     beforeWrites: data?.adopt,
     filePolicy: isCheckOnly
       ? undefined
-      : { resolution: body.FileConflicts, unversioned: body.UnversionedVolumes ?? [], isCheckout: body.IsCheckout },
+      : {
+          resolution: body.FileConflicts,
+          unversioned: body.UnversionedVolumes ?? [],
+          isCheckout: body.IsCheckout,
+          verified: body.VerifiedVolumes,
+        },
     skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
     propose(view, context) {
