@@ -28,6 +28,9 @@ jobs:
       # Another user owns the checkout, so Git would refuse to read it in the container.
       - run: .devcontainer/run git config --global --add safe.directory /ruche
       - run: .devcontainer/run npm run test:full -- --shard ${{ matrix.shard }}/3
+      # The full tier leaves out the check that the simulator finds planted bugs.
+      - run: .devcontainer/run npm run test:full -- sim-self-test
+        if: matrix.shard == 1
       - uses: actions/upload-artifact@v6
         if: always()
         with:
