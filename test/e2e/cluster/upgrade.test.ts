@@ -125,7 +125,8 @@ describe('an upgrade from the real version 0.4.0', withRelease('0.4.0'), () => {
     await expect.poll(() => ruche('volume', 'ls')).toContain('shop_data');
     await install(newRelease, 'node1');
     await deploy(newRelease, 'mixed');
-    expect(await ruche('logs', 'shop_db')).toMatch(/started first.*started mixed/s);
+    // The deployment needed only one worker. The other may still be reconnecting to the restarted manager.
+    await expect.poll(() => ruche('logs', 'shop_db')).toMatch(/started first.*started mixed/s);
     await ruche('volume', 'move', '--yes', 'shop_db', target);
     expect(await currentHost()).toBe(target);
 
