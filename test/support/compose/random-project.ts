@@ -1,5 +1,5 @@
 // Generates Compose projects whose containers record their starts and write to all their data.
-import { chmodSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { succeed } from '../command.ts';
@@ -52,7 +52,8 @@ const NAMES = [
   ['web', 'web_', `web-${'long'.repeat(14)}`],
 ];
 const VALUES = ['', 'two words', '$$literal', '{{braces}}', 'ünï', 'a=b', 'two\nlines', '$RELEASE', 1.5];
-const MODES = [0o644, 0o755, 0o600, 0o640, 0o666, 0o444];
+/** The modes that a new tracked file keeps. Others are deployed as 0644 or 0755; see docs/design/checkouts.md. */
+const MODES = [0o644, 0o755, 0o600, 0o640, 0o666];
 const DIRECTORIES = ['sites', 'conf', 'data/public', 'with space'];
 
 export class RandomProject {
@@ -115,12 +116,15 @@ cat /journal/$NAME.starts`;
   /** Also changes a variable of every service, because Compose replaces no container for a changed file. */
   async changeFiles(): Promise<void> {
     for (const directory of DIRECTORIES) {
-      const mode = this.#pick(MODES);
+      const modeOf = (name: string) => statSync(join(this.#copies[0] ?? '', directory, name)).mode & 0o777;
+      // Once a tracked file is deployed, only its executable bit counts.
+      const mode = toggleExecutable(modeOf('mode'));
       for (const copy of this.#copies) {
         for (const name of ['deleted', 'becomes-directory', 'link']) rmSync(join(copy, directory, name));
         chmodSync(join(copy, directory, 'mode'), mode);
       }
-      for (const name of ['changed', 'added', 'becomes-directory/file'])
+      this.#write(`${directory}/changed`, 'changed 2', modeOf('changed'));
+      for (const name of ['added', 'becomes-directory/file'])
         this.#write(`${directory}/${name}`, `${name} 2`, this.#pick(MODES));
       this.#link(`${directory}/link`, this.#pick(['added', '/etc/group', 'missing']));
     }
@@ -190,4 +194,10 @@ cat /journal/$NAME.starts`;
   #some<T>(choices: readonly T[]): T[] {
     return choices.filter(() => this.#random.below(2) === 0);
   }
+}
+
+/** Takes the right to execute a file from everyone, or gives it to those who can read the file. */
+function toggleExecutable(mode: number): number {
+  const isExecutable = (mode & 0o100) !== 0;
+  return isExecutable ? mode & ~0o111 : mode | ((mode & 0o444) >> 2);
 }
