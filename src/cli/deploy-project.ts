@@ -16,7 +16,7 @@ import type { DeployedCheckout, Plan } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import { Checkout, NOTHING_DEPLOYED } from './checkout/checkout.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
-import { compareVariables, keptVariableFiles } from './checkout/variables.ts';
+import { compareVariables, keptVariableFiles, storedVariables } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
@@ -28,6 +28,7 @@ const MAX_LISTED_PORTS = 4;
 
 export interface ProjectFlags {
   readonly file?: readonly string[];
+  readonly projectName?: string;
   readonly name?: string;
   readonly envFile?: readonly string[];
   readonly profile?: readonly string[];
@@ -81,12 +82,17 @@ export async function readStack(
     composeFiles: flags.file?.map(projectPath),
     envFiles: flags.envFile?.map(projectPath),
     profiles: flags.profile,
-    name: flags.name,
+    name: flags.projectName ?? flags.name,
   };
   const location = locateProject(request);
   const checkout = await Checkout.open(location, await cluster.readDeployed(location.name), flags.removeUntracked);
   // Deployed variables must not redirect the deployment to another stack.
-  const project = loadProject({ ...request, name: location.name, keptVariableFiles: keptVariableFiles(checkout) });
+  const project = loadProject({
+    ...request,
+    name: location.name,
+    keptVariableFiles: keptVariableFiles(checkout),
+    storedVariables: storedVariables(checkout),
+  });
   compareVariables(checkout, project.variableUsage, request.variables);
   const files = checkoutFiles(checkout, request.files);
   const fresh = translateProject(project, files);

@@ -15,6 +15,7 @@ import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from 
 interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly fileConflicts?: ConflictResolution;
   readonly offline?: true;
+  readonly trust?: readonly string[];
   readonly pull?: PullPolicy;
   readonly build: boolean;
   readonly builder?: string;
@@ -34,7 +35,8 @@ export function registerDeploy(program: Command): void {
       'Compose file, or - for stdin (repeatable; default: compose.yaml and its override)',
       collect,
     )
-    .option('--name <name>', "Name of the stack (default: the project's name)")
+    .option('-p, --project-name <name>', "Name of the stack (default: the project's name)")
+    .addOption(new Option('--name <name>', 'The same as --project-name').conflicts('projectName'))
     .option('--env-file <file>', 'File with variables (repeatable; default: .env)', collect)
     .option('--profile <name>', 'Profile to enable (repeatable)', collect)
     .addOption(
@@ -62,6 +64,11 @@ export function registerDeploy(program: Command): void {
       'Remove the deployed files at this path in the project that this checkout does not have (repeatable)',
       collect,
     )
+    .option(
+      '--trust <user>',
+      'Let the files and variables that this user has supplied run with privileges that they lack (repeatable)',
+      collect,
+    )
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
   withConnection(withSubmitOptions(command)).action(deploy);
 }
@@ -85,6 +92,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     readDeployed: async (name) => readDeployed(await resolveDaemon(flags), name),
   });
   const { stack, directories, existingVolumes, outsideFiles, checkout } = project;
+  await checkout.readSource();
   if (!flags.yes) await confirmOutsideFiles(outsideFiles);
   const daemon = await resolveDaemon(flags);
   const localData = await chooseLocalData(directories, existingVolumes, flags);
@@ -98,6 +106,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     ...stackRequestOf(built.stack, flags.pull),
     ...checkout.requestFields(stack.isPartial === true),
     ...timeout,
+    ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
     ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
@@ -109,6 +118,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     return {
       notes: [...notes, ...untracked.notes],
       risks: untracked.risks,
+      questions: untracked.questions,
       warnings: [
         ...warnings,
         ...untracked.warnings,

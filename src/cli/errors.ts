@@ -339,6 +339,17 @@ export const cliError = defineErrors({
     message: ({ program, address, reason }: { program: string; address: string; reason: string }) =>
       `${program} cannot provide the credentials for ${address}: ${reason}`,
   },
+  'env-value-unexpected': { kind: 'invalid', message: () => 'give only the names of the variables, without values' },
+  'env-values-missing': {
+    kind: 'invalid',
+    message: () => 'write NAME=VALUE; only one variable can take its value from the standard input',
+  },
+  'env-value-empty': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `nothing was changed, because the input is empty; for an empty value, write ${name}=`,
+  },
+  'env-file-empty': { kind: 'invalid', message: () => 'nothing was changed, because the input has no variables' },
   'stack-plan-unconfirmed': {
     kind: 'invalid',
     message: ({ risks }: { risks: string }) =>

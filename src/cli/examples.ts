@@ -10,6 +10,14 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche port-forward db 15432:5432',
     'ruche explain -H ssh://admin@manager1 web',
   ],
+  'ruche env ls': ['ruche env ls', 'ruche env ls -p shop-staging --show-values'],
+  'ruche env set': [
+    'ruche env set MODE=production',
+    'ruche env set --generate DB_PASSWORD',
+    'ruche env set API_KEY < key.txt',
+  ],
+  'ruche env rm': ['ruche env rm MODE'],
+  'ruche env import': ['ruche env import production.env'],
   'ruche daemon': ['ruche daemon --config /etc/ruche/ruche.json'],
   'ruche start': ['ruche start --engine docker'],
   'ruche cluster create': [
@@ -97,7 +105,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche deploy',
     'ruche deploy web worker',
     'ruche deploy --yes --timeout 30m',
-    'ruche deploy --dry-run -f compose.yaml -f production.yaml --name shop',
+    'ruche deploy --dry-run -f compose.yaml -f staging.yaml -p shop-staging',
     'ruche deploy --offline --json',
   ],
   'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],

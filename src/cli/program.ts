@@ -8,6 +8,7 @@ import { registerCluster } from './cluster.ts';
 import { registerCompletion } from './completion.ts';
 import { registerCron } from './cron.ts';
 import { registerDeploy } from './deploy.ts';
+import { registerEnv } from './env.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
@@ -69,6 +70,7 @@ function buildProgram(node: NodeCommands): Command {
   registerMembership(program);
 
   program.commandsGroup('Manage applications:');
+  registerEnv(program);
   registerRotation(program);
   registerPortForward(program);
   registerImage(program);

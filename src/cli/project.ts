@@ -25,7 +25,7 @@ export async function localProject(): Promise<LocalProject | undefined> {
 
 /** Returns the given stack, or else that of the project, if there is one. Rejects if the project cannot be read. */
 export async function selectedStack(explicitName: string | undefined): Promise<string | undefined> {
-  return explicitName ?? (await localProject())?.stack;
+  return explicitName ?? (process.env.COMPOSE_PROJECT_NAME || (await localProject())?.stack);
 }
 
 /** Like `selectedStack`, but without a stack, it tells the user to name `what`. */
@@ -43,7 +43,7 @@ export function acceptShortNames(program: Command): void {
     let qualifier: Qualifier | undefined;
     const qualify = async (value: string | string[] | undefined, placeholder: string) => {
       if (!/^(service|volume)/.test(placeholder) || !value?.length) return value;
-      qualifier ??= await qualifierFor(command);
+      qualifier ??= await qualifierFor(command, program.opts().projectName);
       const fullName = qualifier;
       return typeof value === 'string'
         ? fullName(value, placeholder)
@@ -62,20 +62,24 @@ export function acceptShortNames(program: Command): void {
 /** Returns a full name. The placeholder in the command's usage, such as `volume-or-service`, says what it can name. */
 type Qualifier = (name: string, placeholder: string) => string;
 
-async function qualifierFor(command: Command): Promise<Qualifier> {
+async function qualifierFor(command: Command, projectName: string | undefined): Promise<Qualifier> {
   const { stack } = command.opts<StackFlag>();
-  if (stack !== undefined && command.options.some((option) => option instanceof StackOption))
-    return (name) => (name.startsWith(`${stack}_`) ? name : `${stack}_${name}`);
+  if (stack !== undefined && command.options.some((option) => option instanceof StackOption)) return prefixWith(stack);
   const project = await localProject().catch((error) => {
     // A file that is being edited must not keep anyone from reaching a service.
     printNote(`Warning: services and volumes need their full names, because ${messageOf(error)}`);
     return undefined;
   });
+  if (project === undefined && projectName !== undefined) return prefixWith(stack ?? projectName);
   if (project === undefined || (stack !== undefined && stack !== project.stack)) return (name) => name;
   return (name, placeholder) => {
     const volume = placeholder.includes('volume') ? project.volumeName(name) : undefined;
     return volume ?? (placeholder.includes('service') ? qualifyInProject(project, name) : name);
   };
+}
+
+function prefixWith(stack: string): Qualifier {
+  return (name) => (name.startsWith(`${stack}_`) ? name : `${stack}_${name}`);
 }
 
 function qualifyInProject({ services }: LocalProject, name: string): string {

@@ -1,5 +1,5 @@
 import { delimiter, isAbsolute } from 'node:path';
-import { Command } from 'commander';
+import { Command, InvalidArgumentError } from 'commander';
 import { hintFor } from './hints.ts';
 import { printableLines, writeError } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
@@ -11,6 +11,10 @@ export function createRoot(): Command {
   return new Command('ruche')
     .description('A container orchestrator that is compatible with Docker Swarm mode')
     .version(version, '-v, --version', 'Print the version')
+    .option('-p, --project-name <name>', 'Name of the project, which is also the name of its stack', projectName)
+    .on('option:project-name', (name: string) => {
+      process.env.COMPOSE_PROJECT_NAME = name;
+    })
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .enablePositionalOptions()
     .showHelpAfterError('(run with --help for usage)');
@@ -24,10 +28,27 @@ export function runProgram(program: Command): void {
     running = command;
     checkFileOptions(command);
   });
-  const words = currentSpelling(program, process.argv.slice(2));
+  const given = process.argv.slice(2);
+  const projectOption = leadingProjectOption(given);
+  const words = currentSpelling(program, given.slice(projectOption.length));
   const hint = hintFor(program, words);
   if (hint !== undefined) program.error(`error: ${printableLines(hint)}`);
-  program.parseAsync(words, { from: 'user' }).catch((error: unknown) => exitWithError(error, running, 1));
+  program
+    .parseAsync([...projectOption, ...words], { from: 'user' })
+    .catch((error: unknown) => exitWithError(error, running, 1));
+}
+
+/** An unset variable in a script must not select the default project, which may be in production. */
+function projectName(text: string): string {
+  if (text === '') throw new InvalidArgumentError('It must not be empty.');
+  return text;
+}
+
+/** Returns the words of `-p NAME`, which comes before the command, as in Compose. */
+function leadingProjectOption(words: readonly string[]): readonly string[] {
+  const [first = ''] = words;
+  if (first === '-p' || first === '--project-name') return words.slice(0, 2);
+  return /^(-p|--project-name=)/.test(first) ? [first] : [];
 }
 
 /**

@@ -10,6 +10,7 @@ export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from '
 export {
   identifyProject,
   loadProject,
+  loadVariableFile,
   locateProject,
   type ProjectLocation,
   type ProjectRequest,

@@ -147,6 +147,7 @@ export {
   describeRevisionDetails,
   describeRevisionState,
   describeRevisionUser,
+  describeSource,
   type ProgressRow,
   planRisks,
   progressRow,

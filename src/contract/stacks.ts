@@ -7,6 +7,7 @@ import {
   progressStates,
   projectEntrySchema,
   revisionOrigins,
+  revisionSourceSchema,
   serviceActions,
   stackRequestSchema,
 } from '../model/index.ts';
@@ -20,6 +21,7 @@ const revisionInfo = named('RevisionInfo', {
   Number: integer(),
   Origin: oneOf(...revisionOrigins),
   User: optional(text('Absent if the request came through a socket.')),
+  Source: optional(revisionSourceSchema),
   CreatedAt: time(),
   EndedAt: optional(time()),
   State: oneOf(...deploymentStates),
@@ -206,6 +208,11 @@ const planQuery = {
 const deployedCheckoutSchema = named('DeployedCheckout', {
   Revision: integer('The running revision, the latest one if none has succeeded, or 0 for a new stack.'),
   Record: optional(checkoutRecordSchema),
+  Source: optional(revisionSourceSchema),
+  Variables: Type.Object(
+    { Generation: integer('Increases with every change.'), Values: Type.Record(Type.String(), text()) },
+    { description: 'The variables that are stored for the next deployment.' },
+  ),
   Payloads: list(
     Type.Object({ Kind: oneOf('secret', 'config'), Name: text(), UID: integer(), GID: integer(), Mode: integer() }),
     "The stack's own secrets and configs, with the attributes of their first mount.",
@@ -223,6 +230,34 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
   ),
 });
 export type DeployedCheckout = Type.Static<typeof deployedCheckoutSchema>;
+
+const variableSchema = named(
+  'StackVariable',
+  { Name: text(), State: oneOf('changed', 'removed', 'deployed', 'unused'), UpdatedAt: time() },
+  'The states `changed` and `removed` await a deployment.',
+);
+
+const variableUpdateSchema = Type.Object(
+  {
+    Variables: list(
+      Type.Object(
+        {
+          Name: text(),
+          Value: Type.Union([text(), Type.Null()], { description: 'a string, or null to remove the variable' }),
+        },
+        { additionalProperties: false },
+      ),
+    ),
+    KeepExisting: optional(flag('With `true`, variables that have a value keep it.')),
+  },
+  { title: 'VariableUpdate', additionalProperties: false },
+);
+
+const variableUpdateResultSchema = named('VariableUpdateResult', {
+  Changed: list(text()),
+  Imported: list(text(), 'The variables that the first change has copied from the deployed `.env`.'),
+  ...warningProperties,
+});
 
 export const stackOperations = {
   'GET /stacks': {
@@ -255,6 +290,19 @@ export const stackOperations = {
     summary: 'Get the variables and the list of files that were deployed. This is only for operators of the stack',
     permission: ['stack', 'export'],
     response: deployedCheckoutSchema,
+  },
+  'GET /stacks/{name}/variables': {
+    id: 'listVariables',
+    summary: 'List the stored variables of a stack, without their values',
+    permission: ['stack', 'read'],
+    response: list(variableSchema),
+  },
+  'POST /stacks/{name}/variables': {
+    id: 'updateVariables',
+    summary: 'Set or remove variables for the next deployment. The stack need not exist yet',
+    permission: ['stack', 'update'],
+    request: variableUpdateSchema,
+    response: variableUpdateResultSchema,
   },
   'GET /stacks/{name}/deployment': {
     id: 'getDeployment',

@@ -1,7 +1,7 @@
 /** Derives history records from commits. Every manager derives the same records, with the same IDs. */
 
 import { formatList, maskPasswords, plural, sanitizeLine } from '../base/index.ts';
-import type { HistoryEntry, HistoryRecord } from '../contract/index.ts';
+import { describeSource, type HistoryEntry, type HistoryRecord } from '../contract/index.ts';
 import { stackOf, stackOfTask } from '../control/index.ts';
 import {
   conditionsOf,
@@ -294,12 +294,13 @@ function describeStack(before: StoredStack | undefined, after: StoredStack): Det
   });
 }
 
-function describeRevision({ Number: number, State, Origin, User, CopyOf, Failure }: RevisionRecord): Summary {
+function describeRevision({ Number: number, State, Origin, User, Source, CopyOf, Failure }: RevisionRecord): Summary {
   const subject = Origin === 'removal' ? 'the removal of the stack' : `revision ${number} of the stack`;
   if (State === 'succeeded') return info(State, subject);
   if (State === 'deploying') {
     const origin = CopyOf === undefined ? '' : `, a rollback to revision ${CopyOf}`;
-    return info('started', `${subject}${origin}${User === undefined ? '' : `, by ${User}`}`);
+    const commit = Source === undefined ? '' : `, from commit ${describeSource(Source)}`;
+    return info('started', `${subject}${origin}${User === undefined ? '' : `, by ${User}`}${commit}`);
   }
   return problem(State, Failure === undefined ? subject : `${subject}: ${Failure.Message}`);
 }

@@ -665,6 +665,7 @@ export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } 
 export {
   dependencyConditions,
   type RevisionContent,
+  type RevisionInputs,
   type RevisionNetwork,
   type RevisionPayload,
   type RevisionService,
@@ -672,6 +673,7 @@ export {
   type StackRevision,
   stackRevisionId,
 } from './stack/revision.ts';
+export { COMMIT_ID, type RevisionSource, revisionSourceSchema } from './stack/source.ts';
 export {
   type Deployment,
   type DeploymentFailure,
@@ -691,6 +693,13 @@ export {
   serviceActions,
   stackId,
 } from './stack/stack.ts';
+export {
+  locatesProject,
+  MAX_VARIABLES_BYTES,
+  type StackVariable,
+  type StackVariables,
+  stackVariablesId,
+} from './stack/variables.ts';
 export { commandFailure, withoutCommandOutput } from './task/command-output.ts';
 export {
   closedPortProblem,

@@ -15,6 +15,7 @@ import { secretKind } from './secret/secret.ts';
 import { serviceKind } from './service/kind.ts';
 import { stackRevisionKind } from './stack/revision.ts';
 import { stackKind } from './stack/stack.ts';
+import { stackVariablesKind } from './stack/variables.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/kind.ts';
 import { legacyMoveKind, legacyRestoreKind } from './volume/legacy-operations.ts';
@@ -61,6 +62,7 @@ const registry = {
   clusterRestore: clusterRestoreKind,
   recovery: recoveryKind,
   volumeOperation: volumeOperationKind,
+  stackVariables: stackVariablesKind,
 };
 
 type Registry = typeof registry;

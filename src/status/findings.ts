@@ -1,5 +1,5 @@
 import { maskPasswords } from '../base/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { type ClusterStatus, describeSource } from '../contract/index.ts';
 import { type Findings, stackOf } from '../control/index.ts';
 import {
   type ClusterProblem,
@@ -44,14 +44,15 @@ const outcomes: Readonly<Record<string, string>> = {
 };
 
 function failedRevisions({ Spec: { Name }, History }: StoredStack): Failure[] {
-  return History.flatMap(({ Number: revision, State, Failure, CreatedAt, EndedAt }) => {
+  return History.flatMap(({ Number: revision, State, Failure, Source, CreatedAt, EndedAt }) => {
     const outcome = outcomes[State];
     // A failure without a service is a cancellation.
     if (outcome === undefined || EndedAt === undefined || Failure?.Service === undefined) return [];
+    const commit = Source === undefined ? '' : ` from commit ${describeSource(Source)}`;
     return {
       // The numbers start again when a stack is removed and deployed again.
       Key: `deployment/${Name}/${revision}/${CreatedAt}`,
-      Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${Failure.Service}: ${Failure.Message}`,
+      Message: `revision ${revision} of stack ${Name}${commit} failed, and ${outcome}: ${Failure.Service}: ${Failure.Message}`,
       Stack: Name,
       At: EndedAt,
     };

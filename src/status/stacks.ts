@@ -1,4 +1,5 @@
-import { latestRecord, servicesOfStack } from '../control/index.ts';
+import { formatList } from '../base/index.ts';
+import { latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
 import type { ClusterProblem, Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -15,6 +16,23 @@ export function stackProblems(view: View, permissions: Permissions | undefined):
       Key: `stack/${Name}`,
       Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,
       Stack: Name,
+    };
+  });
+}
+
+/** Returns a warning for each visible stack that runs without the latest change of its variables. It does not affect the health. */
+export function variableWarnings(
+  view: View,
+  permissions: Permissions | undefined,
+): Array<{ Message: string; Stack: string }> {
+  return Array.from(view.list('stackVariables')).flatMap(({ Spec: { Stack } }) => {
+    if (permissions?.views(Stack) === false || servicesOfStack(view, Stack).size === 0) return [];
+    const pending = variableStatuses(view, Stack).filter(({ State }) => State === 'changed' || State === 'removed');
+    if (pending.length === 0) return [];
+    const names = formatList(pending.map(({ Name }) => Name));
+    return {
+      Message: `stack ${Stack} has changes of variables that are not deployed (${names}): run "ruche deploy"`,
+      Stack,
     };
   });
 }

@@ -362,6 +362,15 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       },
     },
   },
+  stackVariables: {
+    ID: 'variables:shop',
+    ...meta,
+    Spec: { Stack: 'shop', Generation: 1 },
+    Internal: {
+      Revision: 1,
+      Variables: [{ Name: 'MODE', Value: 'production', Generation: 1, UpdatedAt: meta.UpdatedAt, Authors: [] }],
+    },
+  },
   replicatedImage: {
     ID: 'sha256:1',
     ...meta,

@@ -166,6 +166,7 @@ export async function startAccessApi(wrapRoute = (route: Route) => route, extraP
     clock,
     swarm,
     port,
+    ca,
     socket,
     root,
     deploy,

@@ -5,6 +5,7 @@ import {
   describeFailure,
   describeRevisionDetails,
   describeRevisionUser,
+  describeSource,
   planRisks,
   progressRow,
 } from '../../src/contract/wording/stacks.ts';
@@ -167,6 +168,7 @@ function History({ name, latest }: { name: string; latest: RevisionInfo }) {
   const version = `${latest.Number} ${latest.State}`;
   const { data, error } = useApi(v1('GET /stacks/{name}', { name }), { version, everyMs: HISTORY_MS });
   if (data === undefined) return <Loading error={error} />;
+  const hasCommits = data.History.some(({ Source }) => Source !== undefined);
   const isBusy = isInProgress(latest);
   const rollbackDenial = ({ Number: number }: RevisionInfo) => {
     if (isBusy) return 'A deployment is in progress.';
@@ -186,6 +188,7 @@ function History({ name, latest }: { name: string; latest: RevisionInfo }) {
           Result: (revision) => <Badge {...revisionState(revision)} />,
           Started: ({ CreatedAt }) => <Ago time={CreatedAt} />,
           User: describeRevisionUser,
+          ...(hasCommits && { Commit: ({ Source }: RevisionInfo) => (Source ? describeSource(Source) : '–') }),
           Details: (revision) => describeRevisionDetails(revision) || '–',
           Actions: (revision) =>
             revision.Origin !== 'removal' && (

@@ -2,11 +2,13 @@
 import {
   formatDiagnostic,
   loadProject,
+  locateProject,
   type MemoryFile,
   memoryFiles,
   stackRequestOf,
   translateProject,
 } from '../../src/compose/index.ts';
+import { send, v1 } from './api.ts';
 import type { StackChange } from './stacks.ts';
 
 /** The directory that the files appear to be in. Its name gives no valid stack name, so the user must choose one. */
@@ -38,7 +40,7 @@ export interface Translation {
 }
 
 /** @throws An error whose message has one line for each problem of the files. */
-export function translateDraft({ name, compose, files: others }: Draft): Translation {
+export async function translateDraft({ name, compose, files: others }: Draft): Promise<Translation> {
   const entries = new Map<string, MemoryFile>([[COMPOSE_FILE, { content: compose }]]);
   for (const { path, content, isPrivate } of others) {
     const relative = path.trim().replace(/^(\.\/)+/, '');
@@ -47,12 +49,17 @@ export function translateDraft({ name, compose, files: others }: Draft): Transla
     entries.set(relative, { content, mode: isPrivate ? 0o600 : 0o644 });
   }
   const files = memoryFiles([...entries].map(([path, file]) => [DIRECTORY + path, file] as const));
-  const project = loadProject({
+  const request = {
     files,
     variables: new Map(),
     workingDirectory: DIRECTORY,
     name: name.trim() || undefined,
-  });
+  };
+  const located = locateProject(request).name;
+  const { Generation, Values } = (await send(v1('GET /stacks/{name}/checkout', { name: located }))).Variables;
+  const project = loadProject({ ...request, name: located, storedVariables: new Map(Object.entries(Values)) });
+  const Names = project.variableUsage.stored;
+  const variableNotes = Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`];
   const stack = translateProject(project, files);
   const built = stack.services.find(({ build }) => build !== undefined);
   if (built !== undefined)
@@ -62,8 +69,12 @@ export function translateDraft({ name, compose, files: others }: Draft): Transla
   const linesOf = (level: 'info' | 'warning') =>
     stack.notes.filter((note) => note.level === level).map(formatDiagnostic);
   return {
-    change: { name: stack.name, action: 'deploy', body: stackRequestOf(stack) },
-    notes: linesOf('info'),
+    change: {
+      name: stack.name,
+      action: 'deploy',
+      body: { ...stackRequestOf(stack), Variables: { Generation, Names } },
+    },
+    notes: [...linesOf('info'), ...variableNotes],
     warnings: linesOf('warning'),
   };
 }

@@ -37,7 +37,7 @@ function DeployForm({ initialName }: { initialName: string }) {
   const [showsValues, setShowsValues] = useState(false);
   const planning = useMutation({
     mutationFn: async () => {
-      const translation = translateDraft(draft);
+      const translation = await translateDraft(draft);
       return { translation, plan: await fetchPlan(translation.change, showsValues) };
     },
     gcTime: 0,

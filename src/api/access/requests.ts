@@ -2,6 +2,7 @@ import { type Operation, operations, type RequestOf, type V1Endpoint } from '../
 import {
   findViolation,
   type Grant,
+  MAX_VARIABLES_BYTES,
   type Meta,
   type PullCredentials,
   type ServiceSpec,
@@ -27,6 +28,7 @@ const bodyFormats: Partial<Record<V1Endpoint, { readonly limitBytes: number; rea
   // Real image configurations have a few kilobytes.
   'POST /images': { limitBytes: 2 * 1024 * 1024 },
   'POST /stacks/{name}/deploy': { limitBytes: MAX_STACK_BYTES, isDocker: true },
+  'POST /stacks/{name}/variables': { limitBytes: MAX_VARIABLES_BYTES },
   'POST /secrets/{id}/rotate': { limitBytes: MAX_DATA_BODY_BYTES, isDocker: true },
   'POST /configs/{id}/rotate': { limitBytes: MAX_DATA_BODY_BYTES, isDocker: true },
 };

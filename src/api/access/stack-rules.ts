@@ -3,12 +3,10 @@
  * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
  */
 
-import { formatList } from '../../base/index.ts';
 import {
   contentOf,
   mayKeepPreviousSpec,
   type ProposedRevision,
-  payloadsOf,
   servicesOfStack,
   stackOf,
   visibleView,
@@ -24,12 +22,13 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
-import { denied, invalid } from '../http/errors.ts';
+import { denied } from '../http/errors.ts';
 import { checkStackClaims } from '../manager/stack-claims.ts';
 import { checkStackLimits } from '../manager/stack-limits.ts';
+import { checkAuthors } from './author-rules.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
-import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
+import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule, V1Rule } from './rule-context.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 
@@ -88,8 +87,18 @@ export function authorizeProposedRevision(
       const service = live.get(Spec.Name ?? '');
       if (service !== undefined) checkKeptUpload(proposed.view, service, Spec, { pin: Pin });
     }
-  checkOverriddenFiles(proposed);
-  if (permissions === undefined || permissions.isAdmin) return;
+  if (permissions !== undefined && !permissions.isAdmin) checkOperator(view, permissions, proposed, fallback);
+  checkAuthors(view, proposed);
+}
+
+function checkOperator(
+  view: View,
+  permissions: Permissions,
+  proposed: ProposedRevision,
+  fallback: RevisionContent | undefined,
+): void {
+  const { stack, content } = proposed;
+  const live = servicesOfStack(view, stack);
   const authority = authorityOf(proposed.view, permissions);
   for (const { Spec } of content.Services) {
     // The spec is in its stored form, so it says itself which of its container labels take effect.
@@ -107,24 +116,6 @@ export function authorizeProposedRevision(
   authorizeRollback(view, permissions, stack, fallback);
   checkPreviousSpecs(authorityOf(view, permissions), live, content);
   checkStackClaims(view, permissions, stack, specsOf(content.Services));
-}
-
-/**
- * Rejects a revision in which an operator's rotation replaces the file of a service that has privileges beyond theirs. The
- * rotation itself was checked only against the services of that time, and the file may be a script.
- */
-function checkOverriddenFiles({ view, content, overriddenFiles }: ProposedRevision): void {
-  if (overriddenFiles.size === 0) return;
-  for (const { Spec } of content.Services)
-    for (const { Kind, ID, Name } of payloadsOf(view, Spec)) {
-      const author = overriddenFiles.has(ID) ? view.get(Kind, ID)?.Internal.Rotation?.Author : undefined;
-      if (author === undefined) continue;
-      const missing = missingPrivileges(view, Spec, author.Grants);
-      if (missing.size > 0)
-        throw invalid(
-          `${author.Name} rotated the ${Kind} ${Name}, but lacked privileges that service ${Spec.Name} requires (${formatList([...missing])}): put the content that you want into its file, or rotate to a new content as a user who has them`,
-        );
-    }
 }
 
 /** Returns the networks that the cleanup after a successful deployment would remove. */
@@ -173,6 +164,11 @@ function checkPreviousSpecs(authority: Authority, live: ReadonlyMap<string, Serv
     const what = `the last update of service ${Spec.Name} is unfinished, so a canary or the failure action rollback can run its previous spec, which`;
     check(authority, what, previous, serviceRequirements(authority, previous, true, previous));
   }
+}
+
+/** A variable can reach every service of its stack, and even its removal changes them. */
+export function authorizeVariables(view: View, permissions: Permissions | undefined, stack: string): void {
+  authorizeRollback(view, permissions, stack, undefined);
 }
 
 /** A one-off task has the privileges of its service, so it requires what creating that service would. */

@@ -96,9 +96,16 @@ const rotation: Describe<unknown> = (_body, { subject }) => ({
 });
 
 const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> } = {
-  'POST /stacks/{name}/deploy': stack,
+  'POST /stacks/{name}/deploy': (body, exchange) => ({
+    ...stack(body, exchange),
+    trusted: body.TrustedUsers?.join(','),
+  }),
   'POST /stacks/{name}/rollback': stack,
   'DELETE /stacks/{name}': stack,
+  'POST /stacks/{name}/variables': ({ Variables = [] }) => ({
+    set: Variables.flatMap(({ Name, Value }) => (Value === null ? [] : Name)).join(','),
+    removed: Variables.flatMap(({ Name, Value }) => (Value === null ? Name : [])).join(','),
+  }),
   'POST /secrets/{id}/rotate': rotation,
   'POST /configs/{id}/rotate': rotation,
   'POST /services/{id}/run': ({ Command = [], Entrypoint, User, Node }, { subject }) => ({

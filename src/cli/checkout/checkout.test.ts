@@ -1,12 +1,16 @@
 // Runs `ruche deploy` from several checkouts against the real API of a manager in this process. Only images and nodes are fakes.
+
+import { once } from 'node:events';
 import * as fs from 'node:fs';
+import { createServer } from 'node:http';
+import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Command } from 'commander';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { succeed } from '../../../test/support/command.ts';
@@ -19,6 +23,7 @@ import { isInProgress } from '../../model/index.ts';
 import { type OpenImage, openFileSet } from '../../volumes/project/file-set.ts';
 import { registerDeploy } from '../deploy.ts';
 import { directoryError } from '../directories/errors.ts';
+import { registerEnv } from '../env.ts';
 
 const STACK = '/ruche/v1/stacks/site';
 const blobs = new Map<string, Buffer>();
@@ -75,6 +80,7 @@ services:
 secrets: {password: {file: password}}
 configs: {license: {file: license}}
 `;
+const PRIVILEGED = COMPOSE.replaceAll('image: busybox', 'image: busybox\n    cap_add: [SYS_ADMIN]');
 const TRACKED = {
   '.gitignore': '*.env\n*.pem\n*.key\ncerts\npassword\nlicense\n',
   'compose.yaml': COMPOSE,
@@ -110,7 +116,7 @@ beforeEach(async () => {
   write('laptop', TRACKED);
   await git('laptop', 'init');
   await git('laptop', 'add', '.');
-  await git('laptop', '-c', 'user.name=a', '-c', 'user.email=a@example.com', 'commit', '-m', 'first');
+  await commit('laptop', 'first');
   write('laptop', UNTRACKED);
   await git('.', 'clone', 'laptop', 'ci');
 });
@@ -121,6 +127,8 @@ afterEach(async () => {
 });
 
 const git = (checkout: string, ...args: string[]) => succeed('git', ['-C', join(root, checkout), ...args]);
+const commit = (checkout: string, subject: string) =>
+  git(checkout, '-c', 'user.name=a', '-c', 'user.email=a@example.com', 'commit', '-am', subject);
 
 function write(checkout: string, files: Record<string, string>): void {
   for (const [path, content] of Object.entries(files)) {
@@ -141,24 +149,36 @@ function reattribute(checkout: string, umask: number, uid: number, seconds: numb
   }
 }
 
-async function run(checkout: string, ...flags: string[]): Promise<Plan & { output: string; changed: string[] }> {
+async function command(...words: string[]) {
   const program = new Command();
   registerDeploy(program);
+  registerEnv(program);
   const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  const options = ['--socket', api.socket, ...'--name site --no-build --pull never --detach --json'.split(' ')];
   try {
-    await program.parseAsync(['deploy', '-f', join(root, checkout, 'compose.yaml'), ...options, ...flags], {
-      from: 'user',
-    });
-    const result: Plan = JSON.parse(stdout.mock.calls.join(''));
-    const changed = result.Changes.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
-    return { ...result, changed, output: stderr.mock.calls.join('') };
+    await program.parseAsync(words, { from: 'user' });
+    return { stdout: stdout.mock.calls.join(''), stderr: stderr.mock.calls.join('') };
   } finally {
     stdout.mockRestore();
     stderr.mockRestore();
   }
 }
+
+async function run(checkout: string, ...flags: string[]): Promise<Plan & { output: string; changed: string[] }> {
+  const options = ['--socket', api.socket, ...'-p site --no-build --pull never --detach --json'.split(' ')];
+  const { stdout, stderr } = await command('deploy', '-f', join(root, checkout, 'compose.yaml'), ...options, ...flags);
+  const result: Plan = JSON.parse(stdout);
+  const changed = result.Changes.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
+  return { ...result, changed, output: stderr };
+}
+
+async function env(verb: string, ...args: string[]): Promise<string> {
+  const { stdout, stderr } = await command('env', verb, '--socket', api.socket, '-p', 'site', ...args);
+  return stdout + stderr;
+}
+
+const webEnvironment = async () => (await api.root('GET', '/services/site_web')).Spec.TaskTemplate.ContainerSpec.Env;
+const statusWarnings = async () => JSON.stringify((await api.root('GET', '/ruche/v1/status')).Warnings);
 
 const plan = (checkout: string, ...flags: string[]) => run(checkout, '--dry-run', ...flags);
 
@@ -176,6 +196,23 @@ async function deploy(checkout: string, ...flags: string[]) {
   const result = await run(checkout, ...flags);
   await finish();
   return result;
+}
+
+/** Returns the options with which a command runs as a new operator of the stack. */
+async function asOperator(name: string): Promise<string[]> {
+  const user = await api.user(name, { Role: 'operator', Stack: 'site' });
+  const socket = join(root, `${name}.sock`);
+  const proxy = createServer((incoming, outgoing) => {
+    const { method, url: path } = incoming;
+    const headers = { ...incoming.headers, ...user.headers, host: '127.0.0.1' };
+    const forwarded = request({ host: '127.0.0.1', port: api.port, ca: api.ca, method, path, headers }, (response) =>
+      response.pipe(outgoing.writeHead(response.statusCode ?? 500, response.headers)),
+    );
+    incoming.pipe(forwarded);
+  });
+  await once(proxy.listen(socket), 'listening');
+  onTestFinished(() => void proxy.close());
+  return ['--socket', socket];
 }
 
 /** Returns the paths in the deployed `./conf`, and the archive that a node would get for them. */
@@ -331,4 +368,179 @@ test('in a writable directory, only the changes to untracked files need a decisi
   await expect(plan('ci')).rejects.toThrow('--file-conflicts');
   write('ci', { '.git/info/exclude': 'seed' });
   expect((await plan('ci')).output).toContain('They are not sent');
+});
+
+test.each([
+  '.env',
+  'db.env',
+  'license',
+  'conf/site.key',
+  'conf/site.pem',
+])("an operator's %s does not gain privileges through an administrator's clone", async (path) => {
+  await deploy('laptop');
+  write('ci', { [path]: 'PASSWORD=planted' });
+  await deploy('ci', '--yes', ...(await asOperator('olga')));
+  fs.rmSync(join(root, 'ci', path));
+  // A deployment that merely keeps the content does not become its author.
+  write('ci', { 'conf/site': 'changed' });
+  await deploy('ci');
+  for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': PRIVILEGED });
+  await expect(run('ci', '--yes')).rejects.toThrow(/olga supplied .*capability:SYS_ADMIN/);
+  expect((await plan('laptop')).changed).toHaveLength(2);
+  await deploy('ci', '--trust', 'olga');
+  expect((await plan('ci')).Unchanged).toBe(true);
+});
+
+test('an operator becomes the author of a file by rotating it, but not by keeping it', async () => {
+  await deploy('laptop');
+  write('ci', { 'run.sh': 'changed' });
+  await deploy('ci', ...(await asOperator('olga')));
+  write('ci', { 'compose.yaml': PRIVILEGED });
+  expect((await plan('ci')).changed).toHaveLength(2);
+  const rita = await api.user('rita', { Role: 'operator', Stack: 'site' });
+  await api.send(rita, 'POST', '/ruche/v1/secrets/site_password/rotate', { Data: btoa('planted') });
+  await expect(plan('ci')).rejects.toThrow('rita supplied the secret site_password');
+});
+
+test('stored variables win over .env, lose to the shell and --env-file, and are reported until they are deployed', async () => {
+  await deploy('laptop');
+  expect(await env('set', 'PASSWORD=sword=fish')).toMatch(/deployed .env: MODE, REGION\n.*next "ruche deploy"/);
+  await deploy('ci', 'db');
+  expect(await statusWarnings()).toContain('not deployed (PASSWORD)');
+  const { output } = await deploy('laptop');
+  expect(output).toContain('override those in .env: PASSWORD.');
+  expect(output).not.toContain('sword=fish');
+  expect(await webEnvironment()).toEqual(['MODE=production', 'PASSWORD=sword=fish']);
+  expect(await statusWarnings()).not.toContain('not deployed');
+  expect(await env('set', 'PASSWORD=sword=fish')).toContain('not changed');
+  expect((await plan('ci')).Unchanged).toBe(true);
+
+  await api.root('POST', `${STACK}/rollback`, { Revision: 1 });
+  await finish();
+  expect(await env('ls')).toMatch(/MODE +deployed.*\nPASSWORD +not deployed/);
+  write('ci', { 'once.env': 'PASSWORD=option' });
+  vi.stubEnv('MODE', 'shell');
+  expect((await deploy('ci', '--env-file', join(root, 'ci/once.env'))).output).toContain('--env-file overrides');
+  expect(await webEnvironment()).toEqual(['MODE=shell', 'PASSWORD=option']);
+  expect(await env('ls', '--show-values')).toMatch(/PASSWORD +unused .*sword=fish/);
+});
+
+test('a removed variable returns with a local .env, but not with the deployed one', async () => {
+  await deploy('laptop');
+  await env('rm', 'MODE');
+  await expect(env('rm', 'MODE')).rejects.toThrow('no variable MODE');
+  expect(await statusWarnings()).toContain('not deployed (MODE)');
+  await expect(run('ci')).rejects.toThrow('add --yes');
+  await deploy('ci', '--yes');
+  expect([await webEnvironment(), await env('ls', '-q')]).toEqual([
+    ['MODE=test', 'PASSWORD=hunter2'],
+    'PASSWORD\nREGION\n',
+  ]);
+  await deploy('laptop', '--yes');
+  expect((await plan('ci')).Unchanged).toBe(true);
+});
+
+test('variables can precede the stack, stand for "env_file: .env", and stay until its volumes are removed', async () => {
+  write('ci', {
+    'compose.yaml': 'services: {web: {image: busybox, env_file: .env}}',
+    'new.env': "COMPOSE_FILE=other\nKEY=hunter2\nURL=db://$KEY@db\nRAW='$HOME'",
+  });
+  expect(await env('import', join(root, 'ci/new.env'))).toMatch(/Skipped.*COMPOSE_FILE/);
+  expect(await env('set', '--generate', 'KEY', 'TOKEN')).toContain('not changed: KEY');
+  await deploy('ci');
+  const token = expect.stringMatching(/^TOKEN=[0-9a-f]{64}$/);
+  expect(await webEnvironment()).toEqual(['KEY=hunter2', 'RAW=$HOME', token, 'URL=db://hunter2@db']);
+  expect(await env('set', 'KEY=other')).toContain('previous value of KEY is still a part of URL');
+
+  const remove = async (query: string) => {
+    await api.root('DELETE', STACK + query);
+    while (JSON.stringify(await api.root('GET', '/ruche/v1/stacks')).includes('"site"')) api.clock.advance(2_000);
+    return env('ls', '-q');
+  };
+  expect([await remove(''), await remove('?forget-volumes=true')]).toEqual(['KEY\nRAW\nTOKEN\nURL\n', '']);
+});
+
+test('a value can come from the standard input, and invalid input changes nothing', async () => {
+  const setFrom = (input: string) => {
+    const stdin = vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([input]) as typeof process.stdin);
+    return env('set', 'KEY').finally(() => stdin.mockRestore());
+  };
+  await setFrom('two\nlines\n');
+  await expect(setFrom('')).rejects.toThrow('the input is empty');
+  await expect(setFrom('a\0b')).rejects.toThrow('null byte');
+  await expect(env('set', 'KEY=1', 'a b=2')).rejects.toThrow('the name of a variable');
+  await expect(env('set', 'COMPOSE_FILE=other')).rejects.toThrow('cannot be stored');
+  await expect(env('set', ...Array.from({ length: 500 }, (_, at) => `V${at}=`))).rejects.toThrow('500 variables');
+  expect(JSON.parse(await env('ls', '--show-values', '--json'))).toMatchObject([{ Name: 'KEY', Value: 'two\nlines' }]);
+  await expect(
+    api.root('POST', `${STACK}/deploy`, {
+      Services: [{ Spec: stackService('site_web') }],
+      Variables: { Generation: 0 },
+    }),
+  ).rejects.toThrow('run the command again');
+});
+
+test('viewers, plans and the audit log get the names of stored variables, but no values', async () => {
+  await env('set', 'KEY=swordfish', ...(await asOperator('olga')));
+  const viewer = await api.user('vera', { Role: 'viewer', Stack: 'site' });
+  const outsider = await api.user('otto', { Role: 'operator', Stack: 'blog' });
+  write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: serve $KEY}}' });
+  const planned = await plan('ci', '--verbose');
+  expect(planned.output).toContain('viewers can read KEY');
+  const listed = await api.send(viewer, 'GET', `${STACK}/variables`);
+  for (const document of [planned, listed.body, await api.root('GET', '/ruche/v1/audit')]) {
+    expect(JSON.stringify(document)).toContain('KEY');
+    expect(JSON.stringify(document)).not.toContain('swordfish');
+  }
+  expect((await api.send(outsider, 'GET', `${STACK}/variables`)).status).toBe(404);
+  for (const user of [viewer, outsider])
+    expect((await api.send(user, 'POST', `${STACK}/variables`, { Variables: [] })).status).toBe(403);
+});
+
+test("an operator's variable gains no privileges through an administrator's deployment", async () => {
+  const olga = await asOperator('olga');
+  await env('set', 'SOURCE=/', 'SUBNET=10.99.0.0/24', ...olga);
+  write('ci', { '.env': 'COPY=$SOURCE' });
+  const web = (fields: string) => `services: {web: {image: busybox, ${fields}}}`;
+  for (const compose of [
+    web('volumes: ["$COPY:/data"]'),
+    web('env_file: .env, cap_add: [SYS_ADMIN]'),
+    `${web('')}\nnetworks: {default: {ipam: {config: [{subnet: $SUBNET}]}}}`,
+    web('volumes: ["$SOURCE:/data"]'),
+  ]) {
+    write('ci', { 'compose.yaml': compose });
+    await expect(run('ci', '--yes'), compose).rejects.toThrow('olga supplied the variable');
+  }
+  await expect(run('ci', '--trust', 'olga', ...olga)).rejects.toThrow('bind:/');
+  await deploy('ci', '--trust', 'olga');
+  expect((await plan('ci')).Unchanged).toBe(true);
+  await expect(env('rm', 'SOURCE', ...olga)).rejects.toThrow('bind:/');
+});
+
+test('variables keep their author when they are imported from the deployed .env', async () => {
+  await deploy('laptop', ...(await asOperator('olga')));
+  await env('set', 'MODE=other');
+  write('laptop', { 'compose.yaml': PRIVILEGED });
+  await expect(plan('laptop')).rejects.toThrow('olga supplied the variable PASSWORD');
+});
+
+test('a revision records its commit, and an ancestor needs confirmation if the clone can tell', async () => {
+  const source = async () => (await api.root('GET', STACK)).Latest.Source;
+  await git('laptop', 'checkout', '-b', 'release');
+  write('laptop', { 'run.sh': 'second' });
+  await commit('laptop', 'Fix\x1bit');
+  await deploy('laptop');
+  const second = { Commit: (await git('laptop', 'rev-parse', 'HEAD')).trim(), Subject: 'Fix it', Branch: 'release' };
+  expect(await source()).toEqual(second);
+
+  expect((await plan('ci')).output).not.toContain('ancestor');
+  await git('ci', 'fetch');
+  await expect(run('ci')).rejects.toThrow(/ancestor of the running commit \w{7} \(release\) "Fix it".*--yes/);
+  await git('ci', 'checkout', '--detach');
+  vi.stubEnv('GITHUB_HEAD_REF', 'topic');
+  write('ci', { 'run.sh': 'edited' });
+  await deploy('ci', '--yes');
+  expect(await source()).toMatchObject({ Subject: 'first', Branch: 'topic', IsDirty: true });
+  await api.root('POST', `${STACK}/rollback`, {});
+  expect(await source()).toEqual(second);
 });

@@ -3,14 +3,25 @@ import { existsSync, type Stats, statSync } from 'node:fs';
 import { posix } from 'node:path';
 import { formatList, messageOf, RucheError } from '../../base/index.ts';
 import type { ProjectLocation } from '../../compose/index.ts';
-import type { DeployedCheckout, Plan } from '../../contract/index.ts';
-import { type CheckoutRecord, isWithinPath, payloadKey, type StackRequest } from '../../model/index.ts';
+import { type DeployedCheckout, describeSource, type Plan } from '../../contract/index.ts';
+import {
+  type CheckoutRecord,
+  isWithinPath,
+  payloadKey,
+  type RevisionSource,
+  type StackRequest,
+} from '../../model/index.ts';
 import { ExecError } from '../../os/index.ts';
 import { Repository, resolveLinks } from './repository.ts';
 
 const BUILD_OUTPUT = /(^|\/)(dist|build|out|target|_site|\.next)\//;
 
-export const NOTHING_DEPLOYED: DeployedCheckout = { Revision: 0, Payloads: [], Directories: [] };
+export const NOTHING_DEPLOYED: DeployedCheckout = {
+  Revision: 0,
+  Variables: { Generation: 0, Values: {} },
+  Payloads: [],
+  Directories: [],
+};
 
 type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 
@@ -22,6 +33,11 @@ export class Checkout {
   readonly repository: Repository | undefined;
   /** The paths of the files that this checkout does not have, and whose deployed content stays. */
   readonly kept = new Set<string>();
+  /** The variable files and mounted directories that have deployed content. The manager checks who has supplied it. */
+  readonly keptPaths = new Set<string>();
+  /** The names of the stored variables that the project uses. */
+  readonly usedVariables = new Set<string>();
+  readonly notes = new Set<string>();
   /** The changes that need confirmation. */
   readonly risks = new Set<string>();
   readonly warnings = new Set<string>();
@@ -39,6 +55,9 @@ export class Checkout {
   readonly #removals: readonly string[];
   /** The Compose file shows which umask and owner Git has given to the files of this checkout. */
   readonly #typicalFile: Stats;
+  #source: RevisionSource | undefined;
+  /** Whether the commit is an ancestor of the running one. */
+  #isBehind = false;
 
   private constructor(
     { name, directory, composeFile }: ProjectLocation,
@@ -78,6 +97,24 @@ export class Checkout {
     }
   }
 
+  /** Finds the commit, and compares it with the running one. A failure of Git only causes a warning. */
+  async readSource(): Promise<void> {
+    const running = this.deployed.Source?.Commit;
+    try {
+      this.#source = await this.repository?.readSource();
+      if (running !== undefined && this.#isOtherCommit())
+        this.#isBehind = (await this.repository?.precedes(running)) === true;
+    } catch (error) {
+      if (!(error instanceof ExecError)) throw error;
+      this.warnings.add(`The commit of this checkout is unknown: ${messageOf(error)}`);
+    }
+  }
+
+  #isOtherCommit(): boolean {
+    const [own, running] = [this.#source, this.deployed.Source];
+    return own !== undefined && running !== undefined && own.Commit !== running.Commit;
+  }
+
   absolute(path: string): string {
     return posix.resolve(this.#directory, path);
   }
@@ -110,7 +147,7 @@ export class Checkout {
   }
 
   /** @param isPartial Whether services stay that this deployment has not examined. Their records stay too. */
-  requestFields(isPartial: boolean): Pick<StackRequest, 'Checkout' | 'BaseRevision' | 'VerifiedVolumes'> {
+  requestFields(isPartial: boolean): StackRequest {
     const earlier = isPartial ? this.deployed.Record : undefined;
     const parts: CheckoutRecord = {
       VariableFiles: Object.fromEntries(this.variableFiles),
@@ -123,18 +160,22 @@ export class Checkout {
     return {
       Checkout: Object.fromEntries(filled),
       BaseRevision: this.deployed.Revision,
+      KeptPaths: [...this.keptPaths],
+      Variables: { Generation: this.deployed.Variables.Generation, Names: [...this.usedVariables] },
+      ...(this.#source && { Source: this.#source }),
       VerifiedVolumes: [...this.verifiedVolumes],
     };
   }
 
   /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */
-  describe(plan: Plan): { notes: string[]; warnings: string[]; risks: string[] } {
+  describe(plan: Plan): { notes: string[]; warnings: string[]; risks: string[]; questions: string[] } {
     const kept = [...this.kept].sort();
-    const notes =
-      kept.length === 0 ? [] : [`Kept as deployed, because this checkout does not send them: ${formatList(kept)}.`];
+    const notes = [...this.notes];
+    if (this.#source !== undefined && !plan.Unchanged) notes.unshift(`Commit: ${describeSource(this.#source)}`);
+    if (kept.length > 0) notes.push(`Kept as deployed, because this checkout does not send them: ${formatList(kept)}.`);
     const warnings = [...this.warnings];
     const built = kept.filter((path) => BUILD_OUTPUT.test(path));
-    if (built.length > 0 && !plan.Unchanged)
+    if (built.length > 0 && (!plan.Unchanged || this.#isOtherCommit()))
       warnings.push(
         `${formatList(built)} may be the output of an earlier build. Build it again, and add "--remove-untracked DIRECTORY" to drop old files.`,
       );
@@ -148,7 +189,9 @@ export class Checkout {
     const risks = replaced.map((path) => `${path} is not in Git, and it differs from the deployed file`);
     if (this.unverifiedVariables.size > 0 && changesSettings(plan))
       risks.push(`${formatList([...this.unverifiedVariables])} may have had a value from a file that is missing here`);
-    return { notes, warnings, risks: [...this.risks, ...risks] };
+    const undone = this.#isBehind && !plan.Unchanged ? this.deployed.Source : undefined;
+    const questions = undone ? [`deploys an ancestor of the running commit ${describeSource(undone)}`] : [];
+    return { notes, warnings, risks: [...this.risks, ...risks], questions };
   }
 }
 

@@ -82,6 +82,7 @@ export class DirectoryComparison {
     for (const path of paths) paths.add(parentOf(path));
     const kept = missing.filter(({ path }) => paths.has(path));
     for (const { path } of kept.filter(isNotDirectory)) this.#checkout.kept.add(this.#nameOf(path));
+    if (kept.some(isNotDirectory)) this.#checkout.keptPaths.add(this.#directory.path);
     const deleted = missing.filter(({ path }) => !paths.has(path));
     const ofSubmodules = deleted.filter(({ path }) =>
       this.#checkout.repository?.isInEmptySubmodule(this.#fileAt(path)),

@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { COMMIT_ID, type RevisionSource } from '../../model/index.ts';
 import { describeExit, ExecError } from '../../os/index.ts';
 import { gitOutput, hasRepository, runGit } from '../git.ts';
 
@@ -7,6 +8,9 @@ import { gitOutput, hasRepository, runGit } from '../git.ts';
 const EXECUTABLE_MODE = '100755';
 const SUBMODULE_MODE = '160000';
 const DIRECTORY_MODE = '040000';
+
+/** Pipelines often check out a commit without its branch. GitHub, Gitea and GitLab name it in these variables. */
+const BRANCH_VARIABLES = ['GITHUB_HEAD_REF', 'GITHUB_REF_NAME', 'CI_COMMIT_REF_NAME'];
 
 /** The Git repository of a project, with its submodules. It knows which files every checkout of the commit has. */
 export class Repository {
@@ -58,6 +62,25 @@ export class Repository {
     if (result.code !== 0 && result.code !== 1) throw new ExecError(['git', 'check-ignore'], describeExit(result));
     const matches = result.stdout.split('\0').filter(Boolean);
     return new Set(matches.map((path) => resolve(this.#root, path)).filter((path) => !this.tracks(path)));
+  }
+
+  /** Describes the commit that is checked out. Returns `undefined` before the first commit. */
+  async readSource(): Promise<RevisionSource | undefined> {
+    const options = ['--porcelain=v2', '--branch', '--untracked-files=no', '--no-renames'];
+    const lines = (await gitOutput(this.#root, 'status', options)).split('\n').filter(Boolean);
+    const header = (name: string) => lines.find((line) => line.startsWith(`# branch.${name} `))?.split(' ')[2];
+    const Commit = header('oid') ?? '';
+    if (!COMMIT_ID.test(Commit)) return undefined;
+    const head = header('head');
+    const Branch = head === '(detached)' ? BRANCH_VARIABLES.map((name) => process.env[name]).find(Boolean) : head;
+    const Subject = (await gitOutput(this.#root, 'log', ['-1', '--format=%s', Commit, '--'])).trim();
+    return { Commit, Subject, ...(Branch && { Branch }), IsDirty: lines.some((line) => !line.startsWith('#')) };
+  }
+
+  /** Reports whether the history of a commit has the one that is checked out. It is false if the clone lacks that history. */
+  async precedes(commit: string): Promise<boolean> {
+    if (!COMMIT_ID.test(commit)) return false;
+    return (await runGit(this.#root, 'merge-base', ['--is-ancestor', 'HEAD', commit])).code === 0;
   }
 
   async #readIndex(root: string): Promise<void> {

@@ -8,6 +8,11 @@ export function keptVariableFiles(checkout: Checkout): VariableFiles {
   return new Map(missing.map(([path, values]) => [checkout.absolute(path), new Map(Object.entries(values))]));
 }
 
+/** Returns the variables of `ruche env`. */
+export function storedVariables({ deployed }: Checkout): ReadonlyMap<string, string> {
+  return new Map(Object.entries(deployed.Variables.Values));
+}
+
 /**
  * Records the variables that a project has taken from files, and finds the changes that need confirmation.
  *
@@ -15,14 +20,18 @@ export function keptVariableFiles(checkout: Checkout): VariableFiles {
  */
 export function compareVariables(checkout: Checkout, usage: VariableUsage, shell: ReadonlyMap<string, string>): void {
   const deployed = deployedFiles(checkout);
+  const stored = storedVariables(checkout);
   for (const [file, { kind, values }] of usage.files) {
     const path = checkout.relative(file);
-    if (kind === 'option' || checkout.tracks(path)) continue;
+    if (kind === 'option') continue;
+    const effective = path === '.env' ? withoutStored(checkout, values, stored) : values;
+    if (checkout.usesDeployed(path)) checkout.keptPaths.add(path);
+    if (checkout.tracks(path)) continue;
     // A `.env` often has credentials for other tools too, which must not leave this machine.
     const isUsed = (name: string) => kind === 'service' || usage.lookups.has(name);
     const before = new Map(Object.entries(deployed.get(path) ?? {}));
     // A deployed variable stays until its line is removed, because this checkout may lack the file that refers to it.
-    const used = new Map([...values].filter(([name]) => isUsed(name) || before.has(name)));
+    const used = new Map([...effective].filter(([name]) => isUsed(name) || before.has(name)));
     const names = new Set([...before.keys(), ...used.keys()]);
     const changed = [...names].filter((name) => before.get(name) !== used.get(name));
     if (changed.length > 0 && checkout.deployed.Record !== undefined)
@@ -34,6 +43,29 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
   }
   keepReplacedDotenv(checkout, usage);
   compareSuppliedVariables(checkout, usage, shell);
+  recordStoredVariables(checkout, usage);
+}
+
+/** Returns the lines of a `.env` that no stored variable overrides. */
+function withoutStored(checkout: Checkout, values: ReadonlyMap<string, string>, stored: ReadonlyMap<string, string>) {
+  const differing = [...values.keys()].filter((name) => stored.has(name) && stored.get(name) !== values.get(name));
+  if (differing.length > 0)
+    checkout.notes.add(`The values from "ruche env" override those in .env: ${formatList(differing)}.`);
+  return new Map([...values].filter(([name]) => !stored.has(name)));
+}
+
+function recordStoredVariables(checkout: Checkout, { stored, overridden }: VariableUsage): void {
+  for (const name of stored) checkout.usedVariables.add(name);
+  if (stored.length > 0) checkout.notes.add(`Variables from "ruche env": ${formatList(stored)}.`);
+  if (overridden.length > 0)
+    checkout.warnings.add(`The shell or --env-file overrides values from "ruche env": ${formatList(overridden)}.`);
+  const unused = [...storedVariables(checkout).keys()].filter(
+    (name) => !stored.includes(name) && !overridden.includes(name),
+  );
+  if (unused.length > 0)
+    checkout.notes.add(
+      `No service gets these variables from "ruche env", because the Compose files do not refer to them: ${formatList(unused)}.`,
+    );
 }
 
 function requireCompleteFile(checkout: Checkout, path: string): void {
@@ -46,9 +78,11 @@ function requireCompleteFile(checkout: Checkout, path: string): void {
 
 /** `--env-file` takes the place of `.env` for one deployment only, so the next one must still find the deployed values. */
 function keepReplacedDotenv(checkout: Checkout, { files }: VariableUsage): void {
-  const values = deployedFiles(checkout).get('.env');
+  const values = deployedFiles(checkout).get('.env') ?? {};
   const isReplaced = [undefined, 'option'].includes(files.get(checkout.absolute('.env'))?.kind);
-  if (values !== undefined && isReplaced && !checkout.removes('.env')) checkout.variableFiles.set('.env', values);
+  if (Object.keys(values).length === 0 || !isReplaced || checkout.removes('.env')) return;
+  checkout.variableFiles.set('.env', values);
+  checkout.keptPaths.add('.env');
 }
 
 function compareSuppliedVariables(

@@ -5,6 +5,7 @@ import {
   describeRevisionDetails,
   describeRevisionState,
   describeRevisionUser,
+  describeSource,
   type StackInfo,
   type StackSummary,
   v1,
@@ -84,9 +85,11 @@ export function registerStack(program: Command): void {
     });
 
   withConnection(stack.command('rm'))
-    .description('Remove the services, networks, secrets, configs and revisions of a stack. Its volumes stay')
+    .description(
+      'Remove the services, networks, secrets, configs and revisions of a stack. Its volumes and variables stay',
+    )
     .argument('<stack>', 'Name of the stack')
-    .option('--volumes', 'Also delete the volumes of the stack on all nodes')
+    .option('--volumes', 'Also delete the volumes of the stack on all nodes, and its variables')
     .option('-y, --yes', 'Do not prompt before deleting volumes')
     .action(async (name: string, flags: ConnectionOptions & RemoveFlags) => {
       await removeStack(await resolveDaemon(flags), name, flags);
@@ -105,11 +108,13 @@ function formatStacks(stacks: readonly StackSummary[]): string[] {
 }
 
 function formatHistory({ Current, Modified, History, Latest }: StackInfo): string[] {
+  const hasCommits = History.some(({ Source }) => Source !== undefined);
   const rows = History.map((revision) => [
     `${revision.Number}${revision.Number === Current ? '*' : ''}`,
     formatTimestamp(revision.CreatedAt),
     describeRevisionUser(revision),
     describeRevisionState(revision),
+    ...(hasCommits ? [revision.Source ? describeSource(revision.Source) : '-'] : []),
     describeRevisionDetails(revision),
   ]);
   const isDeploying = Latest !== undefined && isInProgress(Latest.State);
@@ -117,6 +122,9 @@ function formatHistory({ Current, Modified, History, Latest }: StackInfo): strin
     ...(Latest?.Notes ?? []).map(printable),
     ...(Modified && !isDeploying ? [`The services differ from revision ${Current}.`] : []),
   ];
-  const table = alignColumns([['REVISION', 'STARTED', 'USER', 'RESULT', 'DETAILS'], ...rows]);
+  const table = alignColumns([
+    ['REVISION', 'STARTED', 'USER', 'RESULT', ...(hasCommits ? ['COMMIT'] : []), 'DETAILS'],
+    ...rows,
+  ]);
   return notes.length === 0 ? table : [...table, '', ...notes];
 }

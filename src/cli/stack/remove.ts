@@ -20,7 +20,8 @@ export interface RemoveFlags {
 /** Removes a stack and waits for its tasks to stop. Only `volumes` deletes data. */
 export async function removeStack(daemon: DaemonAddress, name: string, { volumes, yes }: RemoveFlags): Promise<void> {
   if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
-  if (volumes && !yes) await confirm(`This deletes the data in the volumes of ${name} on all nodes. Continue?`);
+  if (volumes && !yes)
+    await confirm(`This deletes the data in the volumes of ${name} on all nodes, and its variables. Continue?`);
   const exists = await runRemoval(daemon, name, false);
   if (process.exitCode === 1) return;
   // An earlier removal may have left only volumes, which the cluster does not know about.
@@ -31,6 +32,9 @@ export async function removeStack(daemon: DaemonAddress, name: string, { volumes
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
   for (const { Name, Hostname } of rest.ok ? rest.body.Volumes : [])
     writeOutput(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
+  const variables = await callApi(daemon, v1('GET /stacks/{name}/variables', { name }));
+  if (variables.ok && variables.body.some(({ State }) => State !== 'removed'))
+    writeOutput(`Its variables stay. To list them, run: ruche env ls -p ${name}\n`);
 }
 
 /** Returns false if there is no such stack. */

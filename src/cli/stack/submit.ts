@@ -26,9 +26,16 @@ export interface SubmitFlags extends ConnectionOptions {
   readonly json?: true;
 }
 
+interface LocalFindings extends LocalNotes {
+  /** Sentences about data that is at risk. */
+  readonly risks?: readonly string[];
+  /** Other reasons to ask first, in the form of `planRisks`. */
+  readonly questions?: readonly string[];
+}
+
 type Request = StackChange & {
   /** Returns the notes about the Compose files that belong in this plan, and further risks that need confirmation. */
-  readonly notesFor?: (plan: Plan) => LocalNotes & { readonly risks?: readonly string[] };
+  readonly notesFor?: (plan: Plan) => LocalFindings;
   /** Runs once the plan is confirmed. */
   readonly beforeApply?: (plan: Plan) => Promise<void>;
 };
@@ -60,15 +67,16 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
   const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
-  const { risks = [], ...notes } = request.notesFor?.(planned) ?? {};
+  const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
+  const warnings = [...(notes.warnings ?? []), ...questions.map((question) => `This plan ${question}.`)];
   const plan = withRisks(planned, risks);
   const isVerbose = flags.verbose === true || flags.showValues === true;
-  print(...formatPlan(plan, { ...notes, cluster: describeCluster(daemon), isVerbose }));
+  print(...formatPlan(plan, { ...notes, warnings, cluster: describeCluster(daemon), isVerbose }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (flags.dryRun || !hasWork) return finish(plan);
 
-  if (!flags.yes) await confirmPlan(plan);
+  if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions]);
   await request.beforeApply?.(plan);
   await apply(daemon, request, plan);
   if (plan.Unchanged) {
@@ -96,12 +104,11 @@ function withRisks(plan: Plan, risks: readonly string[]): Plan {
 }
 
 /** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */
-async function confirmPlan(plan: Plan): Promise<void> {
+async function confirmPlan(risks: readonly string[]): Promise<void> {
   if (process.stdin.isTTY) {
     writeError('\n');
     return confirm('Apply this plan?');
   }
-  const risks = planRisks(plan);
   if (risks.length > 0) throw cliError('stack-plan-unconfirmed', { risks: printable(risks.join(' and ')) });
 }
 

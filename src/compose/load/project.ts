@@ -4,6 +4,7 @@ import { stackError } from '../errors.ts';
 import { baseName, type ProjectFiles, parentOf, resolvePath } from '../files.ts';
 import { combineFiles, withDefaultContexts } from './combine.ts';
 import { checkConsistency } from './consistency.ts';
+import { parseDotenv } from './dotenv.ts';
 import { readField } from './fields.ts';
 import { interpolateTree } from './interpolate.ts';
 import { Reader } from './reader.ts';
@@ -37,6 +38,8 @@ export interface ProjectRequest {
   readonly name?: string | undefined;
   /** The values that take the place of missing `.env` and `env_file` files. */
   readonly keptVariableFiles?: VariableFiles;
+  /** The variables of `ruche env`. They take precedence over `.env`, but not over `variables` and `envFiles`. */
+  readonly storedVariables?: ReadonlyMap<string, string>;
 }
 
 export interface Project {
@@ -124,8 +127,25 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
   return { name, serviceKeys, volumeName };
 }
 
+/**
+ * Reads one file in the format of `.env`. Its references see its own lines first, and then the request's variables.
+ *
+ * @throws `compose-rejected` if the file is missing or invalid.
+ */
+export function loadVariableFile({ files, workingDirectory, variables }: ProjectRequest, path: string) {
+  const reader = new Reader(files, workingDirectory);
+  const file = reader.text(resolvePath(workingDirectory, path));
+  const values = parseDotenv(file, variables, () => undefined, reader.scope(workingDirectory, variables));
+  return { values, notes: reader.notes };
+}
+
 function openProject(request: ProjectRequest) {
-  const reader = new Reader(request.files, request.workingDirectory, request.keptVariableFiles);
+  const reader = new Reader(
+    request.files,
+    request.workingDirectory,
+    request.keptVariableFiles,
+    request.storedVariables,
+  );
   const { paths, directory, variables } = findInputs(reader, request);
   const name = projectName(reader, request, paths, reader.scope(directory, variables));
   const scope = reader.scope(directory, reader.observe([...variables, ['COMPOSE_PROJECT_NAME', name]]));
@@ -144,7 +164,7 @@ function findInputs(reader: Reader, request: ProjectRequest) {
   const [firstFile] = composeFiles;
   const start = firstFile === undefined ? resolve('.') : parentOf(resolve(firstFile));
   const given = reader.withEnvFiles(reader.observe(request.variables), namedEnvFiles.map(resolve), undefined, 'option');
-  const early = reader.withEnvFiles(given, defaultEnvFiles(start));
+  const early = reader.withEnvFiles(reader.withStoredVariables(given), defaultEnvFiles(start));
   const fromVariable = splitList(early.get('COMPOSE_FILE'), early.get('COMPOSE_PATH_SEPARATOR') || ':');
   const namedFiles = composeFiles.length > 0 ? composeFiles : fromVariable;
   const paths = namedFiles.length > 0 ? namedFiles.map(resolve) : findDefaultFiles(reader, start);

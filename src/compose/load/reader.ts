@@ -18,8 +18,19 @@ export class Reader {
   private readonly keptFiles: VariableFiles;
   private readonly variableFiles = new Map<string, VariableFile>();
   private readonly lookups = new Map<string, boolean>();
+  private readonly stored: ReadonlyMap<string, string>;
+  private readonly overridden = new Set<string>();
+  /** The names that files of variables refer to. */
+  private readonly references = new Set<string>();
+  private usesAllStored = false;
 
-  constructor(files: ProjectFiles, workingDirectory: string, keptFiles: VariableFiles = new Map()) {
+  constructor(
+    files: ProjectFiles,
+    workingDirectory: string,
+    keptFiles: VariableFiles = new Map(),
+    stored: ReadonlyMap<string, string> = new Map(),
+  ) {
+    this.stored = stored;
     this.keptFiles = keptFiles;
     this.files = files;
     this.workingDirectory = workingDirectory;
@@ -30,7 +41,28 @@ export class Reader {
   }
 
   get variableUsage(): VariableUsage {
-    return { files: this.variableFiles, lookups: this.lookups };
+    const isRead = (name: string) => this.lookups.has(name) || this.references.has(name);
+    const isUsed = (name: string) => this.usesAllStored || (isRead(name) && !this.overridden.has(name));
+    return {
+      files: this.variableFiles,
+      lookups: this.lookups,
+      stored: [...this.stored.keys()].filter(isUsed),
+      overridden: [...this.overridden].filter(isRead),
+    };
+  }
+
+  /** Returns the variables with the stored ones added. A variable that is set already keeps its value. */
+  withStoredVariables(variables: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+    for (const [name, value] of this.stored)
+      if ((ObservedVariables.peek(variables, name) ?? value) !== value) this.overridden.add(name);
+    return this.observe([...this.stored, ...variables]);
+  }
+
+  /** Returns all stored variables for the environment of a service. */
+  readStoredVariables(at: Location): ReadonlyMap<string, string> {
+    this.usesAllStored = true;
+    for (const [name, value] of this.stored) this.budget.spend('bytes', name.length + value.length, at);
+    return this.stored;
   }
 
   /** Returns variables whose lookups count as uses by the project. */
@@ -103,7 +135,10 @@ export class Reader {
     const added = new Map<string, string>();
     for (const path of paths) {
       this.budget.spend('values', variables.size, at ?? this.locationOf(path));
-      const lookup = (name: string) => ObservedVariables.peek(variables, name);
+      const lookup = (name: string) => {
+        this.references.add(name);
+        return ObservedVariables.peek(variables, name);
+      };
       const parse = (file: TextFile) => parseDotenv(file, added, lookup, this.scope('/', variables));
       for (const [name, value] of this.readVariables(path, kind, parse, at)) added.set(name, value);
     }

@@ -1,5 +1,6 @@
 import { routeSecretNames } from '../../model/index.ts';
 import { fail, type Location } from '../diagnostics.ts';
+import { resolvePath } from '../files.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
 import { parseDotenv, parseRawEnv, type TextFile } from './dotenv.ts';
 import type { Reader } from './reader.ts';
@@ -106,20 +107,33 @@ function withAbsoluteDevice(volume: ComposeVolume, at: Location, scope: Scope): 
   return { ...volume, driver_opts: { ...volume.driver_opts, device: path } };
 }
 
+function readEnvFiles(
+  service: ComposeService,
+  key: string,
+  { reader, scope, source }: Resolution,
+): Map<string, string> {
+  const variables = new Map<string, string>();
+  const lookup = (name: string) => scope.variables.get(name) ?? own(service.environment, name) ?? undefined;
+  for (const [index, { path, required = true, format }] of (service.env_file ?? []).entries()) {
+    const at = locate(source, ['services', key, 'env_file', index]);
+    const parse = (file: TextFile) =>
+      format === 'raw' ? parseRawEnv(file, lookup, scope) : parseDotenv(file, variables, lookup, scope);
+    // The stored variables stand for the project's `.env` in this role too, so that file need not exist.
+    const isDotenv = resolvePath('/', path) === resolvePath(scope.directory, '.env');
+    const stored = isDotenv ? [...reader.readStoredVariables(at)] : [];
+    const isRead = (required && stored.length === 0) || reader.hasVariableFile(path);
+    const written = isRead ? reader.readVariables(path, 'service', parse, at) : [];
+    for (const [name, value] of [...written, ...stored]) variables.set(name, value);
+  }
+  return variables;
+}
+
 function resolveService(service: ComposeService, key: string, resolution: Resolution): ComposeService {
-  const { env_file, label_file, deploy, scale, image } = service;
+  const { label_file, deploy, scale, image } = service;
   const { reader, scope, source } = resolution;
   const at = (...path: KeyPath) => locate(source, ['services', key, ...path]);
 
-  const fileVariables = new Map<string, string>();
-  for (const [index, { path, required = true, format }] of (env_file ?? []).entries()) {
-    if (!required && !reader.hasVariableFile(path)) continue;
-    const lookup = (name: string) => scope.variables.get(name) ?? own(service.environment, name) ?? undefined;
-    const parse = (file: TextFile) =>
-      format === 'raw' ? parseRawEnv(file, lookup, scope) : parseDotenv(file, fileVariables, lookup, scope);
-    for (const [name, value] of reader.readVariables(path, 'service', parse, at('env_file', index)))
-      fileVariables.set(name, value);
-  }
+  const fileVariables = readEnvFiles(service, key, resolution);
   const fileLabels = new Map<string, string>();
   for (const [index, path] of (label_file ?? []).entries()) {
     const labels = parseDotenv(reader.text(path, at('label_file', index)), fileLabels, () => undefined, scope);

@@ -13,6 +13,10 @@ export interface VariableUsage {
   readonly files: ReadonlyMap<string, VariableFile>;
   /** The names that the project has looked up, and whether they had a value other than the empty one. */
   readonly lookups: ReadonlyMap<string, boolean>;
+  /** The names of the stored variables whose values may have reached the project. */
+  readonly stored: readonly string[];
+  /** The names of the stored variables for which the shell or a named file has another value. */
+  readonly overridden: readonly string[];
 }
 
 /** Variables that report each lookup. */

@@ -145,3 +145,9 @@ export function describeRevisionDetails(revision: RevisionInfo): string {
 export function describeRevisionUser({ User, Origin }: RevisionInfo): string {
   return User ?? (Origin === 'adopted' ? '-' : '(socket)');
 }
+
+/** Returns a phrase such as `1a2b3c4 (main, uncommitted changes) "Fix the cart"`. */
+export function describeSource({ Commit = '', Branch, Subject, IsDirty }: NonNullable<RevisionInfo['Source']>): string {
+  const details = [Branch, IsDirty && 'uncommitted changes'].filter(Boolean).join(', ');
+  return [Commit.slice(0, 7), details && `(${details})`, Subject && `"${Subject}"`].filter(Boolean).join(' ');
+}

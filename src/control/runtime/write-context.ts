@@ -37,6 +37,7 @@ export interface Warning {
     | 'deployment-ended'
     | 'driver'
     | 'empty-variable'
+    | 'exposed-variable'
     | 'file-conflict'
     | 'file-untracked'
     | 'image'

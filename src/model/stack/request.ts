@@ -6,6 +6,7 @@ import { conflictResolutions } from '../project/directories.ts';
 import { serviceSpecSchema } from '../service/service-spec.ts';
 import { checkoutRecordSchema } from './checkout.ts';
 import { dependencyConditions } from './revision.ts';
+import { revisionSourceSchema } from './source.ts';
 
 /**
  * When a deployment looks up a tag in its registry: every time, only if the service does not have the tag yet, or never.
@@ -58,6 +59,13 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   Checkout: pointer(checkoutRecordSchema),
   /** The request fails unless this revision still runs. A secret or config without `Data` keeps the content that it has there. */
   BaseRevision: uint32(),
+  /** The paths of the variable files and the mounted directories that have content from `BaseRevision`. */
+  KeptPaths: list(string()),
+  /** The generation of the stack's variables that the client has read, and those that the project uses. It must still be current. */
+  Variables: pointer(struct('ruche.UsedVariables', { Generation: uint32(), Names: list(string()) })),
+  /** The users whose kept files and variables the caller accepts as their own. */
+  TrustedUsers: list(string()),
+  Source: pointer(revisionSourceSchema),
   TimeoutSeconds: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

@@ -1,3 +1,4 @@
+import type { Author } from '../access/grant.ts';
 import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -46,6 +47,14 @@ export interface RevisionPayload {
   readonly External?: true;
 }
 
+/** What the manager has recorded about the files and variables of a revision. See docs/design/checkouts.md. */
+export interface RevisionInputs {
+  /** The keys of the inputs, grouped by their authors. Administrators are not listed. */
+  readonly Groups: ReadonlyArray<{ readonly Authors: readonly Author[]; readonly Keys: readonly string[] }>;
+  /** The generation of the stack's variables with which all services were deployed, or 0. */
+  readonly VariablesGeneration: number;
+}
+
 /** Everything that a revision runs. It contains registry credentials and variables, so clients must not receive it as it is. */
 export interface RevisionContent {
   /** Each service follows the services that it depends on. */
@@ -54,6 +63,8 @@ export interface RevisionContent {
   readonly Payloads: readonly RevisionPayload[];
   /** It is stored from `LEVEL_0_5` on. */
   readonly Checkout?: CheckoutRecord;
+  /** It is stored from `LEVEL_0_5` on. */
+  readonly Inputs?: RevisionInputs;
 }
 
 /** The content of a revision is stored apart from its stack, because a deployment rewrites the stack at every step. */

@@ -3,6 +3,7 @@ import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { RevisionSource } from './source.ts';
 
 /** The number of revisions that a stack keeps. */
 export const KEPT_REVISIONS = 10;
@@ -56,6 +57,8 @@ export interface RevisionRecord {
   readonly Origin: RevisionOrigin;
   /** It is absent if the request came through a socket, which has no users. */
   readonly User?: string;
+  /** A rollback and an adopted revision have that of the revision that they derive from. It is stored from `LEVEL_0_5` on. */
+  readonly Source?: RevisionSource;
   readonly CreatedAt: Timestamp;
   readonly EndedAt?: Timestamp;
   readonly State: DeploymentState;

@@ -207,7 +207,8 @@ test('a stack filter hides nodes and other stacks, and a narrower filter ends no
 test('a failed deployment is sent once, but not to a destination that is added later', async () => {
   const world = setUp();
   world.deploy([service('web', 'web:1')]);
-  world.deploy([service('web', 'crash:1', { UpdateConfig: { FailureAction: 'rollback' } })]);
+  const Source = { Commit: 'a'.repeat(40), Branch: 'main', Subject: 'Break it' };
+  world.deploy([service('web', 'crash:1', { UpdateConfig: { FailureAction: 'rollback' } })], { Source });
   world.run(1);
   world.setDestination('late');
   await world.pass(10);
@@ -215,7 +216,11 @@ test('a failed deployment is sent once, but not to a destination that is added l
   await world.pass(10);
   expect(world.received).toHaveLength(1);
   expect(world.messages()).toEqual([
-    [expect.stringMatching(/^deployment-failed: revision 2 of stack shop failed, and was rolled back: shop_web: /)],
+    [
+      expect.stringMatching(
+        /^deployment-failed: revision 2 of stack shop from commit a{7} \(main\) "Break it" failed, and was rolled back: shop_web: /,
+      ),
+    ],
   ]);
 });
 

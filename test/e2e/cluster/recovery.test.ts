@@ -45,6 +45,7 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
       image: 'busybox',
       command: 'sleep 1d',
       stop_signal: 'SIGKILL',
+      environment: ['DB_PASSWORD'],
       volumes: ['data:/data'],
       deploy: { labels },
     };
@@ -80,6 +81,7 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
     await createFastRepository(join(directory, 'repository'), join(directory, 'password'));
     swarm = await LabSwarm.up('recovery', { managers: 3, workers: 0 });
     await ruche('backup repository set', source());
+    await ruche('-p shop env set --generate DB_PASSWORD');
     await deploy('shop', { ...DUMP, 'ruche.volume.nodes': 'node2' });
     await deploy('blog', { 'ruche.volume.nodes': 'node2' });
     await ruche('backup now');
@@ -172,6 +174,13 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
     expect(await ruche(restore())).toContain('all services are running');
     expect(await inTask('blog_db', 'cat /data/table')).toBe('blog');
     expect(await inTask('wiki_db', 'ls /data')).toBe('');
+  });
+
+  test('brings the variables back', async () => {
+    const Value = await inTask('shop_db', 'echo $DB_PASSWORD');
+    expect(Value).toHaveLength(64);
+    const variables = JSON.parse(await ruche('env ls -p shop --show-values --json'));
+    expect(variables).toMatchObject([{ Name: 'DB_PASSWORD', State: 'deployed', Value }]);
   });
 
   test('a rehearsal has no notifications, and never writes to the repository', async () => {

@@ -111,6 +111,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await link('Deploy a new revision').click();
     await button('Show the plan').click();
     await see('The stack is unchanged. Revision 1 is running.');
+    await ruche('env', 'set', '--socket', swarm.socketOf('node1'), '-p', 'shop', 'GREETING=stored');
     await plan({ version: 9 });
     await button('Deploy revision 2').waitFor();
     await page.getByLabel('Compose file').fill(composeFile({ version: 2 }));
@@ -124,7 +125,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await see('+ deploy.replicas: 2 (overwrites a manual change)');
     await button('Deploy revision 3').click();
     await see('Revision 3 was deployed.');
-    expect(await inside('echo $VERSION')).toBe('2');
+    expect(await inside('echo $VERSION $GREETING')).toBe('2 stored');
   });
 
   test('show why a deployment failed, with its log as text', async () => {

@@ -2,6 +2,7 @@ import { assert } from '../../../base/index.ts';
 import type { RotationResult } from '../../../contract/index.ts';
 import { decideRotation, type RotationStep, type Warning } from '../../../control/index.ts';
 import { isJob, type PayloadKind } from '../../../model/index.ts';
+import { authorOf } from '../../access/author-rules.ts';
 import { authorizeRotation } from '../../access/rotation-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
@@ -25,10 +26,8 @@ async function rotate(
   kind: PayloadKind,
   Data = '',
 ): Promise<RotationResult> {
-  const { identity } = exchange;
-  const permissions = identity?.permissions;
-  const isRestricted = identity !== undefined && !identity.permissions.isAdmin;
-  const author = isRestricted ? { Name: identity.user.Spec.Name, Grants: identity.permissions.grants } : undefined;
+  const permissions = exchange.identity?.permissions;
+  const author = authorOf(exchange);
   const warnings: Warning[] = [];
   const commitStep = async (reference: string): Promise<RotationStep> => {
     let step: RotationStep | undefined;

@@ -1,7 +1,14 @@
 /** Lets a checkout deploy without the files that Git does not track. See docs/design/checkouts.md. */
 import { formatBytes, formatList, messageOf, plural, RucheError, sanitizeLine } from '../../../base/index.ts';
 import type { DeployedCheckout } from '../../../contract/index.ts';
-import { baseRevision, controlError, seriesName } from '../../../control/index.ts';
+import {
+  baseRevision,
+  controlError,
+  seriesName,
+  sourceOf,
+  variableStatuses,
+  withoutVariables,
+} from '../../../control/index.ts';
 import {
   type ConfigSpec,
   coversPath,
@@ -14,12 +21,14 @@ import {
   type RevisionContent,
   type ServiceSpec,
   type StackRequest,
+  stackId,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Decision } from './plan.ts';
+import { storedVariables } from './variables.ts';
 
 /** Describes the files of the running revision. The result has the values of variables, but no content of any other file. */
 export async function describeCheckout(
@@ -29,8 +38,11 @@ export async function describeCheckout(
   signal: AbortSignal,
 ): Promise<DeployedCheckout> {
   const base = baseRevision(view, stack);
-  if (base === undefined) return { Revision: 0, Payloads: [], Directories: [] };
+  const Variables = storedVariables(view, stack);
+  if (base === undefined) return { Revision: 0, Variables, Payloads: [], Directories: [] };
   const { number, content } = base;
+  const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, stack));
+  const Source = sourceOf(view.get('stack', stackId(stack)), number);
   const mounted = content.Services.flatMap(({ Spec }) => payloadFiles(Spec.TaskTemplate?.ContainerSpec ?? {}));
   const Payloads = ownPayloads(view, content).map(({ Kind, Name, object }) => {
     const { uid = 0, gid = 0, mode = 0o444 } = mounted.find(({ id }) => id === object.ID) ?? {};
@@ -39,7 +51,7 @@ export async function describeCheckout(
   const Directories = await Array.fromAsync(directoriesOf(content), (each) =>
     listDirectory(ports, stack, each, signal),
   );
-  return { Revision: number, ...(content.Checkout && { Record: content.Checkout }), Payloads, Directories };
+  return { Revision: number, ...(Record && { Record }), ...(Source && { Source }), Variables, Payloads, Directories };
 }
 
 /** External objects are left out, because a user may have lost the privilege to use them. */
@@ -72,10 +84,11 @@ async function listDirectory(
   }
 }
 
-/** @throws {RucheError} `stack-plan-outdated` if the request could bring back files that a later revision has replaced. */
-export function checkBaseRevision(view: View, stack: string, { BaseRevision }: StackRequest): void {
-  if (BaseRevision && BaseRevision !== baseRevision(view, stack)?.number)
-    throw apiError('stack-plan-outdated', { name: stack });
+/** @throws {RucheError} `stack-plan-outdated` if the request could bring back files or variables that have been replaced. */
+export function checkBaseRevision(view: View, stack: string, { BaseRevision, Variables }: StackRequest): void {
+  const hasOldFiles = BaseRevision && BaseRevision !== baseRevision(view, stack)?.number;
+  const hasOldVariables = Variables && (Variables.Generation ?? 0) !== storedVariables(view, stack).Generation;
+  if (hasOldFiles || hasOldVariables) throw apiError('stack-plan-outdated', { name: stack });
 }
 
 /**

@@ -217,7 +217,7 @@ test("an operator's rotation does not replace the file of a service that gains p
   const rotate = '/ruche/v1/configs/shop_init/rotate';
   await deployAsRoot(project('original'));
   expect((await api.send(operator, 'POST', rotate, { Data: btoa('by olga') })).status).toBe(200);
-  await expect(plan(project('original', hostRoot))).rejects.toThrow(/olga rotated the config shop_init.v2.*bind:\//);
+  await expect(plan(project('original', hostRoot))).rejects.toThrow(/olga supplied the config shop_init.v2.*bind:\//);
 
   const kept = [expect.stringContaining('keeps the content of its rotation')];
   expect((await plan(project('original'))).Warnings).toEqual(kept);

@@ -11,6 +11,7 @@ import {
   proposeRollback,
   rollbackTarget,
   warningsAbout,
+  withAuthors,
   withComposeStartup,
   withExistingVolumes,
 } from '../../../control/index.ts';
@@ -23,8 +24,10 @@ import {
   STACK_NAME,
   type StoredStack,
   stackId,
+  stackVariablesId,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { authorOf } from '../../access/author-rules.ts';
 import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
@@ -45,6 +48,7 @@ import {
 } from './describe.ts';
 import { resolveTags } from './resolve-tags.ts';
 import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
+import { listVariables, updateVariables } from './variables.ts';
 
 export function stackHandlers(ports: ApiPorts) {
   const submit = submitter(ports);
@@ -69,6 +73,9 @@ export function stackHandlers(ports: ApiPorts) {
     },
     'GET /stacks/{name}/checkout': async (exchange) =>
       json(await describeCheckout(ports, await viewOf(exchange), exchange.param('name'), exchange.signal)),
+    'GET /stacks/{name}/variables': async (exchange) =>
+      json(listVariables(await viewOf(exchange), exchange.param('name'))),
+    'POST /stacks/{name}/variables': (exchange, body) => updateVariables(ports, exchange, body).then(json),
     'GET /stacks/{name}/deployment': (exchange) => watchDeployment(ports, exchange).then(json),
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
@@ -115,7 +122,8 @@ async function deploy(
       checkBaseRevision(view, name, body);
       authorizeNetworks(view, context.permissions, request.networks);
       const proposed = proposeRequest(view, data?.request ?? request, context);
-      return withComposeStartup(data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context));
+      const withData = data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context);
+      return withAuthors(withComposeStartup(withData), body, authorOf(exchange));
     },
   });
 }
@@ -160,8 +168,9 @@ async function remove(submit: Submit, exchange: Exchange<ParameterOf<'DELETE /st
       const hasObjects = (['service', 'network', 'secret', 'config'] as const).some(
         (table) => Array.from(view.find(table, 'stack', name)).length > 0,
       );
+      const hasVariables = view.get('stackVariables', stackVariablesId(name)) !== undefined;
       // A label can have any value, but only a valid name can be stored.
-      if (!hasObjects || !STACK_NAME.test(name)) findStack(view, exchange);
+      if (!(hasObjects || hasVariables) || !STACK_NAME.test(name)) findStack(view, exchange);
       return proposeRemoval(view, name);
     },
   });

@@ -18,6 +18,7 @@ import { emptiedVariables, untrackedRollbackDeletions } from './checkout.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { type Decision, describePlan, fingerprintOf, withWarnings } from './plan.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
+import { withoutStoredValues } from './variables.ts';
 
 export interface SubmitRequest {
   /** Resolves the request against a view. It is called again in the step that commits. */
@@ -91,7 +92,7 @@ async function submit(
   };
 
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
-  const described = describePlan(planned, showsValues);
+  const described = withoutStoredValues(planned.view, describePlan(planned, showsValues), showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
   const files =

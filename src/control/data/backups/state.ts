@@ -114,8 +114,8 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
 }
 
 /**
- * Returns the store time of the last change that a recovery must not miss: a deployment, or a new service spec, volume, certificate or
- * cluster setting. The changes of a deployment count when it ends. It scans those objects.
+ * Returns the store time of the last change that a recovery must not miss: a deployment, or a new service spec, volume, certificate,
+ * variable or cluster setting. The changes of a deployment count when it ends. It scans those objects.
  */
 function lastChangeAt(view: View): Instant {
   const stacks = [...view.list('stack')];
@@ -129,6 +129,7 @@ function lastChangeAt(view: View): Instant {
   for (const service of view.list('service')) consider(service, service.Spec.Labels?.[STACK_LABEL]);
   for (const volume of view.list('volumeRecord')) consider(volume, volume.Stack);
   for (const certificate of view.list('certificate')) consider(certificate);
+  for (const variables of view.list('stackVariables')) consider(variables);
   for (const cluster of view.list('cluster')) consider(cluster);
   const times = [newest?.UpdatedAt, ...stacks.map(({ History }) => History.at(-1)?.EndedAt)];
   return Math.max(...times.map((time = '') => parseInstant(time) ?? 0)) - clockOffsetMs(view);

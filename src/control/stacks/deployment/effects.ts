@@ -239,12 +239,13 @@ export interface ManualChange {
 }
 
 /**
- * Compares the live services with what the deployments have left. A failed one may have left parts of two revisions.
+ * Compares the live services with what the deployments have left. A failed or unfinished one may have left
+ * parts of two revisions.
  */
 export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
   const { Number: latest, State } = latestRecord(stack);
-  const hasFailed = State === 'failed' || State === 'rollback-failed';
-  const numbers = [stack.Current, hasFailed ? latest : undefined].filter((number) => number !== undefined);
+  const isComplete = State === 'succeeded' || State === 'rolled-back';
+  const numbers = [stack.Current, isComplete ? undefined : latest].filter((number) => number !== undefined);
   const revisions = numbers.map(
     (number) => new Map(contentOf(view, stack, number).Services.map((each) => [nameOfSpec(each.Spec), each])),
   );

@@ -2,6 +2,7 @@ import { assert, compareText } from '../../../base/index.ts';
 import {
   type RevisionContent,
   type RevisionRecord,
+  type RevisionSource,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
@@ -52,4 +53,9 @@ export function baseRevision(view: View, name: string): { number: number; conten
   if (stack === undefined) return undefined;
   const number = stack.Current ?? latestRecord(stack).Number;
   return { number, content: contentOf(view, stack, number) };
+}
+
+/** Returns the commit from which a revision was deployed, if it is known. */
+export function sourceOf(stack: StoredStack | undefined, number: number | undefined): RevisionSource | undefined {
+  return stack?.History.find((record) => record.Number === number)?.Source;
 }

@@ -7,6 +7,7 @@ import {
   type ServiceProgress,
   type StoredStack,
   stackRevisionId,
+  stackVariablesId,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
@@ -58,7 +59,10 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
   if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
   removePayloads(stack, kept, isRemoved, batch);
-  if (isRemoved && ForgetsVolumes) forgetVolumes(view, stack, batch);
+  if (isRemoved && ForgetsVolumes) {
+    forgetVolumes(view, stack, batch);
+    removeVariables(view, stack, batch);
+  }
   if (!batch.isEmpty) return stack;
 
   const ended = withDeployment(withLatestRecord(stack, { State: Result, EndedAt: timeOfDay(view, now) }), {
@@ -86,6 +90,13 @@ function forgetVolumes(view: View, stack: StoredStack, batch: Batch): void {
     const wasDeleted = !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0;
     if (wasDeleted && !batch.isFull) batch.add(recordRemoval(view, record));
   }
+}
+
+/** The variables stay for as long as the volumes, because they may have the only copy of a database's password. */
+function removeVariables(view: View, stack: StoredStack, batch: Batch): void {
+  const id = stackVariablesId(stack.Spec.Name);
+  if (view.get('stackVariables', id) !== undefined && !batch.isFull)
+    batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackVariables', id }] });
 }
 
 /** Returns the revision that runs after a deployment. After a failure without a complete rollback, none does. */

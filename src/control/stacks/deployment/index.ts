@@ -8,9 +8,11 @@
  * - `loop.ts` advances the deployment through `rollout.ts` and `finish.ts`. `failure.ts` decides whether it rolls back.
  * - `gates.ts` says why a service must wait, and `observe.ts` whether it has succeeded. Both read a `RolloutState`.
  * - `route-order.ts` and `route-transfer.ts` move host names and paths between services without a gap.
+ * - `variables.ts` keeps the variables of `ruche env`, and `authors.ts` records who has supplied each file and variable.
  * - `rotation.ts` rotates a secret or config, and `../rotated` applies past rotations to the revisions.
  */
 
+export { withAuthors } from './authors.ts';
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 export {
   asRevisionService,
@@ -23,7 +25,7 @@ export {
 export { type FoundVolume, type VolumeInventory, volumesToLookUp, withExistingVolumes } from './existing-data.ts';
 export { cancelDeployment, stopDeployment } from './failure.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './failure-log.ts';
-export { baseRevision, contentOf, latestRecord, servicesOfStack } from './find.ts';
+export { baseRevision, contentOf, latestRecord, servicesOfStack, sourceOf } from './find.ts';
 export { predictFit } from './fit.ts';
 export {
   type AnonymousData,
@@ -35,6 +37,7 @@ export { stackLoop } from './loop.ts';
 export { seriesName } from './payloads.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
 export {
+  type InheritedInput,
   type ProposedRevision,
   proposeRemoval,
   proposeRequest,
@@ -48,4 +51,5 @@ export { withComposeStartup } from './startup.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';
 export { untrackedDataWarnings } from './untracked-data.ts';
+export { containsValue, decideVariableChange, variableStatuses, withoutVariables } from './variables.ts';
 export { stackVolumeLocations } from './volumes.ts';

@@ -1,4 +1,5 @@
 import {
+  type Author,
   acceptContainerLabels,
   type CheckoutRecord,
   equalCanonical,
@@ -16,10 +17,12 @@ import {
   pinDigest,
   pinOf,
   type RevisionContent,
+  type RevisionInputs,
   type RevisionNetwork,
   type RevisionOrigin,
   type RevisionPayload,
   type RevisionService,
+  type RevisionSource,
   registryOf,
   routeSecretNames,
   type Service,
@@ -34,7 +37,7 @@ import type { WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, markClaims, networkCreation } from '../../services/writes/index.ts';
 import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
-import { baseRevision, contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
+import { baseRevision, contentOf, nameOfSpec, servicesOfStack, sourceOf, stackOfSpec } from './find.ts';
 import { describePartialHandover } from './handover.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
@@ -58,12 +61,25 @@ export interface ProposedRevision {
   readonly warnings: readonly string[];
   /** Why it cannot be deployed. It tells about data on the nodes, so it is shown only after the authorization. */
   readonly conflict?: string | undefined;
-  /**
-   * The IDs of the secrets and configs that keep the content to which a user has rotated them, although the request
-   * still has the earlier content.
-   */
-  readonly overriddenFiles: ReadonlySet<string>;
+  readonly source?: RevisionSource | undefined;
+  /** `withAuthors` adds this. */
+  readonly inherited?: readonly InheritedInput[];
 }
+
+/** Content that a deployment takes from the cluster, and not from its user. */
+export type InheritedInput = {
+  /** A phrase such as `the secret shop_key`. */
+  readonly name: string;
+  readonly authors: readonly Author[];
+} & (
+  | { readonly kind: 'variables' }
+  /** The readers are the services that mount the files in the request and in its base revision. */
+  | {
+      readonly kind: 'files';
+      readonly readers: readonly ServiceSpec[];
+      readonly earlierReaders: readonly ServiceSpec[];
+    }
+);
 
 export interface RevisionContext extends WriteContext {
   /** The permissions of the user, or undefined for full access. */
@@ -97,7 +113,9 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
     }),
   );
   const checkout = request.checkout ?? baseRevision(view, stack)?.content.Checkout;
-  const proposed = resolver.proposed('deploy', Services, hasFeatureLevel(view, LEVEL_0_5) ? checkout : undefined);
+  const proposed = hasFeatureLevel(view, LEVEL_0_5)
+    ? { ...resolver.proposed('deploy', Services, checkout), source: request.source }
+    : resolver.proposed('deploy', Services);
   return request.isPartial ? withOtherServices(proposed, request.unselected) : proposed;
 }
 
@@ -151,7 +169,7 @@ export function proposeRollback(
   number: number,
   context: RevisionContext,
 ): ProposedRevision {
-  const { Services, Networks, Payloads, Checkout } = contentOf(view, stack, number);
+  const { Services, Networks, Payloads, Checkout, Inputs } = contentOf(view, stack, number);
   const resolver = new Resolver(view, stack.Spec.Name, context);
   for (const { Spec } of Networks) if (Spec !== undefined) resolver.addNetwork(Spec);
   for (const payload of Payloads) resolver.keepPayload(payload, number);
@@ -173,7 +191,11 @@ export function proposeRollback(
       return { ...service, Spec, ...(Credentials && { Credentials }) };
     }),
   );
-  return { ...resolver.proposed('rollback', copies, Checkout), copyOf: number };
+  return {
+    ...resolver.proposed('rollback', copies, Checkout, Inputs),
+    copyOf: number,
+    source: sourceOf(stack, number),
+  };
 }
 
 function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
@@ -185,7 +207,7 @@ function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
 /** Returns the empty revision that removes a stack. */
 export function proposeRemoval(view: View, stack: string): ProposedRevision {
   const content = { Services: [], Networks: [], Payloads: [] };
-  return { stack, origin: 'removal', content, preparations: [], view, warnings: [], overriddenFiles: new Set() };
+  return { stack, origin: 'removal', content, preparations: [], view, warnings: [] };
 }
 
 /**
@@ -219,12 +241,13 @@ export function liveContent(
     }
     for (const payload of payloadsOf(view, Spec)) payloads.set(payload.ID, payload);
   }
-  const Checkout = previous?.Checkout;
+  const { Checkout, Inputs } = previous ?? {};
   return {
     Services,
     Networks: [...networks.values()],
     Payloads: [...payloads.values()],
     ...(Checkout && { Checkout }),
+    ...(Inputs && { Inputs }),
   };
 }
 
@@ -235,7 +258,6 @@ class Resolver {
   readonly #view: StagedView;
   readonly #preparations: Transaction[] = [];
   readonly #warnings: string[] = [];
-  readonly #overriddenFiles = new Set<string>();
   readonly #networks = new Map<string, RevisionNetwork>();
   /** The keys are the kind and the name in the stack. */
   readonly #payloads = new Map<`${PayloadKind} ${string}`, RevisionPayload>();
@@ -249,13 +271,15 @@ class Resolver {
   proposed(
     origin: ProposedRevision['origin'],
     Services: readonly RevisionService[],
-    Checkout: CheckoutRecord | undefined,
+    Checkout?: CheckoutRecord,
+    Inputs?: RevisionInputs,
   ): ProposedRevision {
     const content = {
       Services,
       Networks: [...this.#networks.values()],
       Payloads: [...this.#payloads.values()],
       ...(Checkout && { Checkout }),
+      ...(Inputs && { Inputs }),
     };
     return {
       stack: this.#stack,
@@ -264,7 +288,6 @@ class Resolver {
       preparations: this.#preparations,
       view: this.#view,
       warnings: this.#warnings,
-      overriddenFiles: this.#overriddenFiles,
     };
   }
 
@@ -289,7 +312,6 @@ class Resolver {
       const chosen = chooseVersion(this.#view, Kind, spec, versions.get(Name) ?? [], this.#context);
       const { object, transaction } = chosen;
       if (chosen.overridesFile) {
-        this.#overriddenFiles.add(object.ID);
         this.#warnings.push(
           `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one`,
         );

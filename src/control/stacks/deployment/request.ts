@@ -1,9 +1,10 @@
-import { plainMessageOf, RucheError } from '../../../base/index.ts';
+import { plainMessageOf, RucheError, sanitizeLine } from '../../../base/index.ts';
 import {
   acceptConfigSpec,
   acceptSecretSpec,
   acceptSpecBeforeImageVolumes,
   type CheckoutRecord,
+  COMMIT_ID,
   type ConfigSpec,
   conflictResolutions,
   dependencyConditions,
@@ -15,6 +16,7 @@ import {
   type PullPolicy,
   pullPolicies,
   type RevisionService,
+  type RevisionSource,
   type ServiceDependency,
   type ServiceSpec,
   STACK_LABEL,
@@ -33,6 +35,9 @@ const MAX_OBJECTS = { service: 500, network: 100, secret: 500, config: 500 } as 
  */
 const MAX_HOST_CLAIMS = 2_000;
 
+/** Limits the subject and the branch of a commit, because each step of a deployment writes the whole history. */
+const MAX_SOURCE_CHARACTERS = 100;
+
 /** A request that has passed the checks that need no other object. Its specs still refer to objects by name. */
 export interface AcceptedRequest {
   readonly stack: string;
@@ -47,6 +52,7 @@ export interface AcceptedRequest {
   /** The names of the project's services that a partial deployment leaves out. */
   readonly unselected: ReadonlySet<string>;
   readonly checkout: CheckoutRecord | undefined;
+  readonly source: RevisionSource | undefined;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
 }
@@ -111,8 +117,20 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     unselected: new Set(request.Unselected),
     pullPolicies: policies,
     checkout: request.Checkout,
+    source: request.Source && acceptSource(request.Source),
     networks: Networks,
     payloads,
+  };
+}
+
+function acceptSource({ Commit = '', Subject, Branch, IsDirty }: RevisionSource): RevisionSource {
+  if (!COMMIT_ID.test(Commit)) throw invalidStack('Source.Commit must be the full ID of a commit');
+  const shorten = (text: string) => sanitizeLine(text.slice(0, MAX_SOURCE_CHARACTERS)).toWellFormed();
+  return {
+    Commit,
+    ...(Subject && { Subject: shorten(Subject) }),
+    ...(Branch && { Branch: shorten(Branch) }),
+    ...(IsDirty && { IsDirty }),
   };
 }
 

@@ -10,6 +10,7 @@ import {
   type RevisionContent,
   type RevisionRecord,
   restartPolicy,
+  type ServiceProgress,
   type StackRevision,
   type StoredStack,
   serviceModeKind,
@@ -34,10 +35,11 @@ import { unchanged } from '../../runtime/writes.ts';
 import { keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
-import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
+import { compareStack, matches, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
+import { endFailingDeployment } from './failing.ts';
 import { describeJobs } from './failure.ts';
-import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, sourceOf } from './find.ts';
 import { plannedWaits } from './gates.ts';
 import { removedFirst } from './handover.ts';
 import { outageWarnings } from './outages.ts';
@@ -100,8 +102,7 @@ export interface Submission {
 export function decideSubmission(proposed: ProposedRevision, options: SubmitOptions): Submission {
   const { view, stack: name, content, origin } = proposed;
   const { now } = options;
-  const stored = view.get('stack', stackId(name));
-  const earlier = endBlockedDeployment(view, stored, now);
+  const { stored, ...earlier } = endEarlierDeployment(proposed, now);
   checkNoDumpRestore(view, name);
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
@@ -116,7 +117,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
   if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
     // Another record changes no service, but the next checkout depends on it.
-    const hasSameRecord = equalCanonical(fallback.content.Checkout ?? {}, content.Checkout ?? {});
+    const hasSameRecord = equalCanonical(recordOf(fallback.content), recordOf(content));
     const isUnchanged =
       changes.every(({ action }) => action === 'none') && hasSameRecord && hasSameOrder(fallback.content, content);
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
@@ -146,7 +147,10 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
     History: records.filter((kept) => !dropped.includes(kept)),
     Deployment: {
       Phase: 'rollout',
-      Services: changes.map((change) => initialProgress(change, baseline.get(change.name)?.failing)),
+      Services: changes.map((change) => ({
+        ...initialProgress(change, baseline.get(change.name)?.failing),
+        ...touchedData(stored, fallback, change),
+      })),
       TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
@@ -174,6 +178,39 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   return { changes, warnings, canaries, waits, revision, adopted, transaction };
 }
 
+/** Returns the stack as a new revision finds it, after the end of a deployment that it may replace. */
+function endEarlierDeployment({ view, stack, origin, kept }: ProposedRevision, now: number) {
+  const stored = view.get('stack', stackId(stack));
+  // A partial deployment would accept the failing versions of the services that it leaves out.
+  const leavesRemains = stored?.Deployment.Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
+  const ended = origin === 'deploy' && !leavesRemains ? endFailingDeployment(view, stored, now) : undefined;
+  if (ended === undefined) return { stored, ...endBlockedDeployment(view, stored, now) };
+  const { Number: number, Failure } = latestRecord(ended);
+  const cause = [Failure?.Service, Failure?.Message].filter(Boolean).join(': ');
+  return {
+    stored: ended,
+    history: ended.History,
+    warnings: [`this replaces revision ${number}, which is failing: ${cause}`],
+  };
+}
+
+/** If a failed deployment has run a new image with a service's data, the failure of its successor must not restore the old image either. */
+function touchedData(
+  stored: StoredStack | undefined,
+  fallback: Fallback | undefined,
+  { name, live, desired }: ServiceChange,
+): Pick<ServiceProgress, 'HasTouchedData'> {
+  if (stored === undefined || !hasFailed(stored) || fallback?.number === undefined) return {};
+  if (!stored.Deployment.Services.some(({ Name, HasTouchedData }) => Name === name && HasTouchedData)) return {};
+  const older = fallback.content.Services.find(({ Spec }) => Spec.Name === name);
+  const returnsAnyway = older !== undefined && (matches(live, older) || equalCanonical(desired, older));
+  return returnsAnyway ? {} : { HasTouchedData: true };
+}
+
+function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
+  return { Checkout, generation: Inputs?.VariablesGeneration ?? 0 };
+}
+
 /** What a failed deployment returns to. It has no number if the live services match no stored revision. */
 interface Fallback {
   readonly number: number | undefined;
@@ -190,7 +227,7 @@ interface NewRevision {
  * stored first, just before the proposed one. `runningRevision` is the number of that state in either case.
  */
 function newRevisions(
-  { view, content, origin, copyOf }: ProposedRevision,
+  { view, content, origin, copyOf, source }: ProposedRevision,
   stored: StoredStack | undefined,
   fallback: Fallback | undefined,
   changes: readonly ServiceChange[],
@@ -202,8 +239,9 @@ function newRevisions(
   let adopted: number | undefined;
   if (fallback !== undefined && fallback.number === undefined) {
     adopted = latest + 1;
+    const Source = sourceOf(stored, stored?.Current);
     added.push({
-      record: { Number: adopted, Origin: 'adopted', CreatedAt, State: 'succeeded' },
+      record: { Number: adopted, Origin: 'adopted', ...(Source && { Source }), CreatedAt, State: 'succeeded' },
       content: fallback.content,
     });
   }
@@ -214,6 +252,7 @@ function newRevisions(
     Number: revision,
     Origin: origin,
     ...(user !== undefined && { User: user }),
+    ...(source && { Source: source }),
     CreatedAt,
     State: 'deploying',
     ...(copyOf !== undefined && { CopyOf: copyOf }),

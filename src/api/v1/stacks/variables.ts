@@ -1,0 +1,77 @@
+import { assert, formatList } from '../../../base/index.ts';
+import type { DeployedCheckout, FieldChange, Plan, RequestOf } from '../../../contract/index.ts';
+import {
+  containsValue,
+  decideVariableChange,
+  variableStatuses,
+  type Warning,
+  warningsAbout,
+} from '../../../control/index.ts';
+import { stackVariablesId } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { authorOf } from '../../access/author-rules.ts';
+import { authorizeVariables } from '../../access/stack-rules.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { commit } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { warningFields } from '../warnings.ts';
+import { withWarnings } from './plan.ts';
+
+/** Viewers can read these fields, which often get a password as an argument. */
+const COMMAND_FIELD = /^(command|entrypoint|healthcheck\.test|deploy\.labels\..*command)$/;
+
+/** Copies an allowlist of fields, because viewers receive the result. */
+export function listVariables(view: View, stack: string) {
+  return variableStatuses(view, stack).map(({ Name, State, UpdatedAt }) => ({ Name, State, UpdatedAt }));
+}
+
+/** Returns the values, which only operators of the stack may receive. */
+export function storedVariables(view: View, stack: string): DeployedCheckout['Variables'] {
+  const stored = view.get('stackVariables', stackVariablesId(stack));
+  const entries = stored?.Internal.Variables.flatMap(({ Name, Value }) => (Value === undefined ? [] : [[Name, Value]]));
+  return { Generation: stored?.Spec.Generation ?? 0, Values: Object.fromEntries(entries ?? []) };
+}
+
+export async function updateVariables(
+  { swarm }: ApiPorts,
+  exchange: Exchange,
+  { Variables, KeepExisting = false }: RequestOf<'POST /stacks/{name}/variables'>,
+) {
+  const stack = exchange.param('name');
+  exchange.subject = { id: undefined, name: stack };
+  const values = new Map(Variables.map(({ Name, Value }) => [Name, Value]));
+  let update: ReturnType<typeof decideVariableChange> | undefined;
+  await commit(swarm, exchange.signal, 'the variables', (view, now) => {
+    authorizeVariables(view, exchange.identity?.permissions, stack);
+    update = decideVariableChange(
+      view,
+      stack,
+      { values, keepsExisting: KeepExisting, author: authorOf(exchange) },
+      now,
+    );
+    return update.transaction;
+  });
+  assert(update !== undefined, 'a commit decides its transaction');
+  const warnings = warningsAbout(stack, { setting: update.warnings });
+  return { Changed: update.changed, Imported: update.imported, ...warningFields(warnings) };
+}
+
+/** Hides the commands in a plan that contain the value of a stored variable, and warns that the service itself does not hide them. */
+export function withoutStoredValues(view: View, plan: Plan, showsValues: boolean): Plan {
+  const variables = Object.entries(storedVariables(view, plan.Stack).Values);
+  const namesIn = (text: string | undefined) =>
+    variables.flatMap(([name, value]) => (containsValue(text, value) ? name : []));
+  const hide = (change: FieldChange): FieldChange => {
+    const { Before, After, ...rest } = change;
+    const hasValue = COMMAND_FIELD.test(change.Field) && [Before, After].flatMap(namesIn).length > 0;
+    return hasValue && !showsValues ? { ...rest, Redacted: true } : change;
+  };
+  const warnings: Warning[] = plan.Changes.flatMap(({ Name, Fields }) => {
+    const names = new Set(Fields.flatMap(({ Field, After }) => (COMMAND_FIELD.test(Field) ? namesIn(After) : [])));
+    const message = `${Name}: viewers can read ${formatList([...names])} in a command; pass passwords in the environment or as secrets`;
+    return names.size === 0 ? [] : warningsAbout(Name, { 'exposed-variable': [message] });
+  });
+  const Changes = plan.Changes.map((change) => ({ ...change, Fields: change.Fields.map(hide) }));
+  const ManualChanges = plan.ManualChanges.map((change) => ({ ...change, Fields: change.Fields.map(hide) }));
+  return withWarnings({ ...plan, Changes, ManualChanges }, warnings, []);
+}

@@ -1,0 +1,151 @@
+import { randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { posix } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import { formatList, formatTimestamp } from '../base/index.ts';
+import { fetchApi } from '../client/index.ts';
+import { type RequestOf, v1 } from '../contract/index.ts';
+import { locatesProject } from '../model/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { type ListFlags, quietOption } from './options.ts';
+import { alignColumns, printNote, printPlain, printResult } from './output.ts';
+import { requireStack, type StackFlag } from './project.ts';
+import { prompt, readSecret } from './prompt.ts';
+
+/** A generated password is in hexadecimal, which needs no escaping in a URL or a shell. */
+const PASSWORD_BYTES = 32;
+
+const STATES = {
+  changed: 'not deployed',
+  removed: 'removal not deployed',
+  deployed: 'deployed',
+  unused: 'unused',
+} as const;
+
+type EnvFlags = ConnectionOptions & StackFlag;
+type Update = RequestOf<'POST /stacks/{name}/variables'>;
+
+export function registerEnv(program: Command): void {
+  const env = program.command('env').description("Keep the variables of a stack's Compose files in the cluster");
+  const subcommand = (name: string) =>
+    withConnection(env.command(name)).option(
+      '-p, --stack <name>',
+      'Name of the stack (default: the project in this directory)',
+    );
+
+  subcommand('ls')
+    .description('List the variables, and whether they are deployed')
+    .option('--show-values', 'Also print the values. This is only for operators of the stack')
+    .option('--json', 'Print the list as JSON')
+    .addOption(quietOption().conflicts('showValues'))
+    .action(list);
+
+  subcommand('set')
+    .description('Set variables for the next deployment')
+    .argument('<assignment...>', 'NAME=VALUE, or one NAME whose value comes from a prompt or the standard input')
+    .option('--generate', 'Give each NAME a random password, unless it already has a value')
+    .action(async (assignments: readonly string[], flags: EnvFlags & { readonly generate?: true }) => {
+      await update(
+        await stackOf(flags),
+        flags.generate ? generate(assignments) : await readAssignments(assignments),
+        flags,
+      );
+    });
+
+  subcommand('rm')
+    .description('Remove variables from the next deployment')
+    .argument('<name...>', 'Names of the variables')
+    .action(async (names: readonly string[], flags: EnvFlags) => {
+      if (names.some(hasValue)) throw cliError('env-value-unexpected');
+      await update(await stackOf(flags), { Variables: names.map((Name) => ({ Name, Value: null })) }, flags);
+    });
+
+  subcommand('import')
+    .description('Set all variables of a file, and keep the others')
+    .argument('<file>', 'File in the format of .env, or - for standard input')
+    .action(async (file: string, flags: EnvFlags) => update(await stackOf(flags), await readVariableFile(file), flags));
+}
+
+const stackOf = ({ stack }: EnvFlags) => requireStack(stack, 'a stack with --stack');
+const hasValue = (assignment: string) => assignment.includes('=');
+
+async function list(flags: EnvFlags & ListFlags & { readonly showValues?: true }): Promise<void> {
+  const name = await stackOf(flags);
+  const daemon = await resolveDaemon(flags);
+  const listed = await fetchApi(daemon, v1('GET /stacks/{name}/variables', { name }));
+  if (flags.quiet) return printPlain(...listed.filter(({ State }) => State !== 'removed').map(({ Name }) => Name));
+  const checkout = flags.showValues && (await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name })));
+  const values = new Map(Object.entries(checkout?.Variables.Values ?? {}));
+  const variables = listed.map((variable) => ({ ...variable, Value: values.get(variable.Name) }));
+  const rows = variables.map(({ Name, State, UpdatedAt, Value = '' }) => [
+    Name,
+    STATES[State],
+    formatTimestamp(UpdatedAt),
+    Value,
+  ]);
+  printResult(
+    flags,
+    variables,
+    ...alignColumns([['NAME', 'STATE', 'CHANGED', flags.showValues ? 'VALUE' : ''], ...rows]),
+  );
+}
+
+/** A script can repeat this without locking an application out of its database. */
+function generate(names: readonly string[]): Update {
+  if (names.some(hasValue)) throw cliError('env-value-unexpected');
+  const Variables = names.map((Name) => ({ Name, Value: randomBytes(PASSWORD_BYTES).toString('hex') }));
+  return { Variables, KeepExisting: true };
+}
+
+async function readAssignments(assignments: readonly string[]): Promise<Update> {
+  if (assignments.filter((assignment) => !hasValue(assignment)).length > 1) throw cliError('env-values-missing');
+  const Variables = await Array.fromAsync(assignments, async (assignment) => {
+    const [Name = ''] = assignment.split('=', 1);
+    return { Name, Value: hasValue(assignment) ? assignment.slice(Name.length + 1) : await readValue(Name) };
+  });
+  return { Variables };
+}
+
+async function readValue(name: string): Promise<string> {
+  const value = await (process.stdin.isTTY
+    ? prompt(`Value of ${name}: `, 'NAME=VALUE', { isHidden: true })
+    : readSecret('-'));
+  // A password manager that fails prints nothing into the pipe.
+  if (value === '') throw cliError('env-value-empty', { name });
+  return value;
+}
+
+async function readVariableFile(file: string): Promise<Update> {
+  // The Compose loader would slow down the start of every other command.
+  const { formatDiagnostic, loadVariableFile, memoryFiles } = await import('../compose/index.ts');
+  // The file may be a pipe, which the loader does not read.
+  const content = await (file === '-' ? buffer(process.stdin) : readFile(file));
+  const path = `/${posix.basename(file)}`;
+  const variables = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
+  const { values, notes } = loadVariableFile(
+    { files: memoryFiles([[path, { content }]]), variables, workingDirectory: '/' },
+    path,
+  );
+  for (const note of notes) printNote(`Warning: ${formatDiagnostic(note)}`);
+  const skipped = [...values.keys()].filter(locatesProject);
+  if (skipped.length > 0) printNote(`Skipped, because they are needed to find the stack: ${formatList(skipped)}`);
+  const Variables = [...values].flatMap(([Name, Value]) => (locatesProject(Name) ? [] : { Name, Value }));
+  if (Variables.length === 0) throw cliError('env-file-empty');
+  return { Variables };
+}
+
+async function update(name: string, body: Update, flags: EnvFlags): Promise<void> {
+  const request = v1('POST /stacks/{name}/variables', { name, body });
+  const { Changed, Imported, Warnings } = await fetchApi(await resolveDaemon(flags), request);
+  const unchanged = body.Variables.map(({ Name }) => Name).filter((each) => !Changed.includes(each));
+  const verb = body.Variables.some(({ Value }) => Value === null) ? 'Removed' : 'Set';
+  if (Imported.length > 0) printPlain(`Imported from the deployed .env: ${formatList(Imported)}`);
+  if (unchanged.length > 0) printPlain(`Already set, and not changed: ${formatList(unchanged)}`);
+  if (Changed.length > 0)
+    printPlain(
+      `${verb} ${formatList(Changed)} in stack ${name}. The change takes effect with the next "ruche deploy".`,
+    );
+  for (const warning of Warnings) printNote(`Warning: ${warning}`);
+}

@@ -1,0 +1,195 @@
+/** The variables of `ruche env`. A client substitutes them, so they take effect with its next deployment. */
+import { compareText, formatBytes, formatList, type Instant } from '../../../base/index.ts';
+import {
+  type Author,
+  type CheckoutRecord,
+  equalCanonical,
+  locatesProject,
+  MAX_VARIABLES_BYTES,
+  type RevisionContent,
+  STACK_NAME,
+  type StackVariable,
+  type StackVariables,
+  stackVariablesId,
+  type Timestamp,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
+import { unchanged } from '../../runtime/writes.ts';
+import { recordedAuthors, UNKNOWN_AUTHORS, variableFileKey, variableKey } from './authors.ts';
+import { baseRevision } from './find.ts';
+import { invalidStack } from './request.ts';
+
+const DOTENV = '.env';
+/** The names that a `.env` file can have. */
+const VARIABLE_NAME = /^[\p{L}\p{N}_.[\]-]{1,255}$/u;
+/** This limit also applies to the removals that are remembered. */
+const MAX_VARIABLES = 500;
+/** A shorter value appears in other text by chance. */
+const MIN_RECOGNIZED_CHARACTERS = 6;
+
+export interface VariableChange {
+  /** A `null` removes the variable. */
+  readonly values: ReadonlyMap<string, string | null>;
+  /** Leaves the variables alone that already have a value. */
+  readonly keepsExisting: boolean;
+  /** It is undefined for an administrator. */
+  readonly author: Author | undefined;
+}
+
+interface VariableUpdate {
+  readonly changed: string[];
+  /** The names that the first change has copied from the deployed `.env`. */
+  readonly imported: string[];
+  readonly warnings: string[];
+  readonly transaction: Transaction;
+}
+
+/** @throws {RucheError} `stack-invalid` for an invalid name or value, for the removal of an unknown variable, or beyond a limit. */
+export function decideVariableChange(view: View, stack: string, change: VariableChange, now: Instant): VariableUpdate {
+  if (!STACK_NAME.test(stack)) throw invalidStack('a stack name has up to 63 letters, digits, "_", "." and "-"');
+  const ID = stackVariablesId(stack);
+  const stored = view.get('stackVariables', ID);
+  const base = baseRevision(view, stack)?.content;
+  const UpdatedAt = timeOfDay(view, now);
+  const Generation = (stored?.Spec.Generation ?? 0) + 1;
+  const Authors = change.author === undefined ? [] : [change.author];
+
+  const ofDotenv = dotenvVariables(base, UpdatedAt);
+  const variables = new Map((stored?.Internal.Variables ?? ofDotenv).map((variable) => [variable.Name, variable]));
+  // A later `.env` can supply further variables, including some whose removal has been deployed.
+  const effective = [...ofDotenv, ...currentVariables(stored, base)];
+  const before = new Map(effective.map((variable) => [variable.Name, variable]));
+  const changed: string[] = [];
+  for (const [Name, Value] of change.values) {
+    const old = before.get(Name);
+    checkVariable(Name, Value, old);
+    if (change.keepsExisting && old?.Value) continue;
+    const isStored = stored !== undefined && variables.get(Name) === old;
+    if (isStored && old?.Value === Value && equalCanonical(old.Authors, Authors)) continue;
+    variables.set(Name, { Name, ...(Value !== null && { Value }), Generation, UpdatedAt, Authors });
+    changed.push(Name);
+  }
+  if (changed.length === 0)
+    return { changed, imported: [], warnings: [], transaction: { preconditions: [], changes: [] } };
+
+  const Variables = withinLimits([...variables.values()]);
+  const object: StackVariables = {
+    ...(stored ?? initialMeta(view, now)),
+    ID,
+    UpdatedAt,
+    Spec: { Stack: stack, Generation },
+    Internal: { Revision: 0, Variables },
+  };
+  const copied = stored === undefined ? Variables.filter((variable) => variable.Generation === 0) : [];
+  return {
+    changed,
+    imported: copied.map(({ Name }) => Name),
+    warnings: changed.flatMap((name) => staleCopyWarning(name, before.get(name)?.Value, variables, base) ?? []),
+    transaction: {
+      preconditions: [
+        stored ? unchanged('stackVariables', stored) : { kind: 'absent', table: 'stackVariables', id: ID },
+      ],
+      changes: [{ kind: 'put', table: 'stackVariables', object, newVersion: true }],
+    },
+  };
+}
+
+function checkVariable(name: string, value: string | null, old: StackVariable | undefined): void {
+  // An invalid name may be a misplaced password, so the message does not repeat it.
+  if (!VARIABLE_NAME.test(name))
+    throw invalidStack('the name of a variable has up to 255 letters, digits, "_", "." and "-"');
+  if (locatesProject(name))
+    throw invalidStack(
+      `${name} cannot be stored, because it is needed to find the stack; set it in the shell or in .env`,
+    );
+  if (value?.includes('\0')) throw invalidStack(`the value of ${name} has a null byte; use a secret for binary data`);
+  if (value === null && old?.Value === undefined)
+    throw invalidStack(`the stack has no variable ${name}; see "ruche env ls"`);
+}
+
+/** Sorts the variables, and forgets the oldest removals. */
+function withinLimits(variables: readonly StackVariable[]): StackVariable[] {
+  const present = variables.filter(({ Value }) => Value !== undefined);
+  const bytes = new TextEncoder().encode(JSON.stringify(present)).length;
+  if (present.length > MAX_VARIABLES || bytes > MAX_VARIABLES_BYTES)
+    throw invalidStack(
+      `a stack may have ${MAX_VARIABLES} variables with ${formatBytes(MAX_VARIABLES_BYTES)} in total; move large values into secrets`,
+    );
+  const removals = variables.filter(({ Value }) => Value === undefined).sort((a, b) => b.Generation - a.Generation);
+  const remembered = removals.slice(0, MAX_VARIABLES).map((removal) => ({ ...removal, Authors: [] }));
+  return [...present, ...remembered].sort((a, b) => compareText(a.Name, b.Name));
+}
+
+function deployedDotenv(base: RevisionContent | undefined): Map<string, string> {
+  return new Map(Object.entries(base?.Checkout?.VariableFiles?.[DOTENV] ?? {}));
+}
+
+function dotenvVariables(base: RevisionContent | undefined, UpdatedAt: Timestamp): StackVariable[] {
+  const Authors = recordedAuthors(base).get(variableFileKey(DOTENV)) ?? UNKNOWN_AUTHORS;
+  const storable = [...deployedDotenv(base)].filter(([name]) => VARIABLE_NAME.test(name) && !locatesProject(name));
+  return storable.map(([Name, Value]) => ({ Name, Value, Generation: 0, UpdatedAt, Authors }));
+}
+
+/** Values are stored without references, so a URL that was built from a password does not follow that password. */
+function staleCopyWarning(
+  name: string,
+  oldValue: string | undefined,
+  variables: ReadonlyMap<string, StackVariable>,
+  base: RevisionContent | undefined,
+): string | undefined {
+  if (oldValue === undefined || oldValue === variables.get(name)?.Value) return undefined;
+  const copies = [...variables.values()]
+    .filter(({ Name, Value }) => Name !== name && containsValue(Value, oldValue))
+    .map(({ Name }) => Name);
+  for (const [path, values] of Object.entries(base?.Checkout?.VariableFiles ?? {}))
+    for (const [other, value] of Object.entries(values)) {
+      const isOverridden = path === DOTENV && variables.has(other);
+      if (!isOverridden && containsValue(value, oldValue)) copies.push(`${other} in ${path}`);
+    }
+  return copies.length === 0 ? undefined : `the previous value of ${name} is still a part of ${formatList(copies)}`;
+}
+
+/** Reports whether the value of a variable has probably been substituted into a text. */
+export function containsValue(text: string | undefined, value: string): boolean {
+  return value.length >= MIN_RECOGNIZED_CHARACTERS && text !== undefined && text.includes(value);
+}
+
+function isNewerThan(base: RevisionContent | undefined, { Generation }: StackVariable): boolean {
+  return Generation > (base?.Inputs?.VariablesGeneration ?? 0);
+}
+
+/** Leaves out the removals that have been deployed. */
+function currentVariables(stored: StackVariables | undefined, base: RevisionContent | undefined): StackVariable[] {
+  return stored?.Internal.Variables.filter((each) => each.Value !== undefined || isNewerThan(base, each)) ?? [];
+}
+
+interface VariableStatus extends StackVariable {
+  /** The first two await a deployment. A variable is `unused` if the running revision does not need it, or has overridden it. */
+  readonly State: 'changed' | 'removed' | 'deployed' | 'unused';
+}
+
+/** Compares the variables of a stack with its running revision. They are sorted by name. */
+export function variableStatuses(view: View, stack: string): VariableStatus[] {
+  const stored = view.get('stackVariables', stackVariablesId(stack));
+  if (stored === undefined) return [];
+  const base = baseRevision(view, stack)?.content;
+  const used = recordedAuthors(base);
+  const dotenv = deployedDotenv(base);
+  const stateOf = (variable: StackVariable): VariableStatus['State'] => {
+    if (variable.Value === undefined) return 'removed';
+    if (dotenv.has(variable.Name)) return dotenv.get(variable.Name) === variable.Value ? 'deployed' : 'changed';
+    if (isNewerThan(base, variable)) return 'changed';
+    return used.has(variableKey(variable)) ? 'deployed' : 'unused';
+  };
+  return currentVariables(stored, base).map((variable) => ({ ...variable, State: stateOf(variable) }));
+}
+
+/** Takes some variables out of the deployed `.env`, which would otherwise bring back a value that has been removed. */
+export function withoutVariables(record: CheckoutRecord, variables: readonly StackVariable[]): CheckoutRecord {
+  const dotenv = record.VariableFiles?.[DOTENV];
+  if (dotenv === undefined) return record;
+  const names = new Set(variables.map(({ Name }) => Name));
+  const rest = Object.entries(dotenv).filter(([name]) => !names.has(name));
+  return { ...record, VariableFiles: { ...record.VariableFiles, [DOTENV]: Object.fromEntries(rest) } };
+}
