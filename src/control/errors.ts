@@ -104,6 +104,10 @@ export const controlError = defineErrors({
     message: ({ name, problem }: { name: string; problem: string }) =>
       `ruche.http.basic-auth cannot use the secret ${name}: ${problem}`,
   },
+  'forward-auth-unknown': {
+    kind: 'invalid',
+    message: ({ service, problem }: { service: string; problem: string }) => `service ${service}: ${problem}`,
+  },
   'wildcard-needs-dns': {
     kind: 'invalid',
     message: ({ host }: { host: string }) =>

@@ -131,6 +131,7 @@ export {
   acmeAccountUpdate,
   type CertificateIssuer,
   canPassChallenges,
+  missingAuthService,
   certificateRenewal,
   checkProxyPortsFree,
   type DesiredCertificate,

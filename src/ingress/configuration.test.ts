@@ -23,7 +23,7 @@ function plan(records: IngressRecords, previous?: ProxyPlan): ProxyPlan {
 
 test("does not use HAProxy's HTTP client, which verifies no certificates", () => {
   const records = new IngressRecords({});
-  records.putService('web', { host: 'a.test', port: 80 });
+  records.putService('web', { host: 'a.test', port: 80, 'forward-auth': 'http://web' });
   const lines = [...renderConfiguration(plan(records), host).values()].join('\n').split('\n');
   // OCSP updates and HAProxy's own ACME support use that client too.
   const uses = lines.filter((line) => /httpclient|ocsp-update|^\s*acme /.test(line));
@@ -52,6 +52,11 @@ test('HAProxy accepts every option at its limit', skipUnless(existsSync(HAPROXY)
     sticky: 'true',
     timeout: '1h',
     allow: ranges.join(),
+    compress: 'true',
+    headers: `A: ${'%'.repeat(4_093)}`,
+    'max-body': '7p',
+    'rate-limit': '1000000/h',
+    'forward-auth': `http://web/${'%'.repeat(500)}`,
   };
   const named = Object.entries(options).map(([name, value]) => [`${'n'.repeat(63)}.${name}`, value]);
   records.putService('web', { host: 'a.test', port: 80, tls: 'off', ...Object.fromEntries(named) });
@@ -105,6 +110,12 @@ test.each<Partial<Record<keyof HttpRoute, unknown>>>([
   { Redirect: { From: ['b.test'], To: '%[env(INJECTED)]' } },
   { StripPrefix: "/' INJECTED" },
   { BasicAuth: 'a) INJECTED' },
+  { Headers: [{ Name: 'A INJECTED', Value: '' }] },
+  { Headers: [{ Name: 'A', Value: 'b\r\nINJECTED: c' }] },
+  { MaxBodyBytes: '1 INJECTED' },
+  { RateLimit: { Requests: '1 INJECTED', Period: 's' } },
+  { RateLimit: { Requests: 1, Period: 'INJECTED' } },
+  { ForwardAuth: { Service: 'bad', Port: 80, Path: "/' INJECTED" } },
   { TimeoutMs: '1000 INJECTED' },
   { Allow: ['10.0.0.0/8 INJECTED'] },
 ])('skips a route with %j and keeps the others', (corruption) => {
@@ -131,6 +142,11 @@ test('every label of a route but the port, which belongs to the servers, changes
     'strip-path': 'true',
     'basic-auth': 'secret:users',
     maintenance: 'true',
+    compress: 'true',
+    headers: 'A: b',
+    'max-body': '1m',
+    'rate-limit': '1/s',
+    'forward-auth': 'http://web',
   };
   const labels = Object.keys(labelRegistry).filter((name) => name.startsWith('ruche.http.'));
   expect(Object.keys(routeLabels(changes)).sort()).toEqual(labels.sort());

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
+import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_RESPONSE_HEADER_BYTES, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
 import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS, PASSIVE_CHECK_OPTIONS } from './failed-requests.ts';
 import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
@@ -12,7 +12,8 @@ import {
   type Routing,
   serversOfBackend,
 } from './plan.ts';
-import { routeOptionLines, userLine } from './route-options.ts';
+import { authFrontendLines, authServiceLines, LUA_AUTHENTICATE } from './forward-auth.ts';
+import { rateTables, routeOptionLines, userLine } from './route-options.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
@@ -49,8 +50,10 @@ const MAX_OLD_WORKERS = 100;
 /** HAProxy derives its connection limit from this number. It allows about 100,000 clients. */
 const MAX_FILE_DESCRIPTORS = 200_000;
 
+/** The room for the headers that the proxy adds: those of a route, and an identity or two full cookies from forward authentication. */
+const RESERVED_BYTES = MAX_RESPONSE_HEADER_BYTES + 9 * 1024;
 /** A buffer must hold 32 KiB of headers, HAProxy's index of them, and the headers that the proxy adds. */
-const BUFFER_BYTES = 40 * 1024;
+const BUFFER_BYTES = 39 * 1024 + RESERVED_BYTES;
 const MAX_HEADERS = 256;
 
 /** An upload over HTTP/2 sends this much in each round trip. The default is 64 KiB. */
@@ -152,6 +155,8 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       ...healthLines,
       ...routingLines,
     ]),
+    section('frontend auth', authFrontendLines),
+    ...rateTables.map(({ name, line }) => section(`backend ${name}`, [line])),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
     section('backend no-route', [respondWithPage('no-route')]),
     section(`backend ${CLOSED_BACKEND}`, [respondWithPage('unavailable')]),
@@ -161,7 +166,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
   ];
   return new Map([
     [paths.configuration, sections.join('\n')],
-    [paths.luaActions, LUA_ACTIONS],
+    [paths.luaActions, LUA_ACTIONS + LUA_AUTHENTICATE],
     // The filter keeps the names in the default certificate from hiding other certificates.
     [paths.defaultCertificateList, `${paths.defaultCertificate} ${FALLBACK_HOST}\n`],
     ...renderErrorPages(settings.ErrorPage),
@@ -189,6 +194,7 @@ function globalLines(description: string): readonly string[] {
     `mworker-max-reloads ${MAX_OLD_WORKERS}`,
     `fd-hard-limit ${MAX_FILE_DESCRIPTORS}`,
     `tune.bufsize ${BUFFER_BYTES}`,
+    `tune.maxrewrite ${RESERVED_BYTES}`,
     `tune.http.maxhdr ${MAX_HEADERS}`,
     `tune.h2.initial-window-size ${HTTP2_WINDOW_BYTES}`,
     `lua-load-per-thread ${paths.luaActions}`,
@@ -387,9 +393,14 @@ const routingLines = [
   'default_backend no-route',
 ];
 
+/** Whether a client would gain anything if its request took another route to the same task. */
+function isRestricted({ route }: Backend): boolean {
+  const { Allow, BasicAuth, ForwardAuth, RateLimit, MaxBodyBytes } = route;
+  return Allow.length > 0 || [BasicAuth, ForwardAuth, RateLimit, MaxBodyBytes].some((option) => option !== undefined);
+}
+
 function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> {
   const { hosts, backends } = routing;
-  const isRestricted = ({ route }: Backend) => route.Allow.length > 0 || route.BasicAuth !== undefined;
   const restrictedBackends = new Set([CLOSED_BACKEND, ...backends.filter(isRestricted).map(({ name }) => name)]);
   const exact: string[] = [];
   const wildcards: string[] = [];
@@ -432,10 +443,11 @@ function backendLines(
     `source ${sourceAddress}`,
     `timeout server ${route.TimeoutMs}`,
     ...failedRequestLines(route),
+    ...(backend.isAuthService ? authServiceLines : []),
   ];
   const allowed = matchClients('is_allowed', 'var(txn.client)', route.Allow);
   if (route.Allow.length > 0) lines.push(...allowed.acls, `http-request deny unless ${allowed.condition()}`);
-  lines.push(...routeOptionLines(route, routing));
+  lines.push(...routeOptionLines(backend, routing));
   if (route.Sticky) {
     // The value is a hash of the key and the task's address, so all nodes agree on it.
     const cookie = `ruche-${hash('sha256', name).slice(0, 8)}`;

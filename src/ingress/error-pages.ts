@@ -32,6 +32,18 @@ const pages = {
   ...standardPages,
   'invalid-path': { status: 400, title: 'Bad request', message: 'The path is invalid.' },
   'no-route': { status: 404, title: 'Not found', message: 'No route matches this host name and path.' },
+  'length-required': {
+    status: 411,
+    title: 'Length required',
+    message: 'This site accepts a large upload only with a Content-Length header.',
+  },
+  'too-large': { status: 413, title: 'Upload too large', message: 'The request is larger than this site allows.' },
+  'too-many-requests': { status: 429, title: 'Too many requests', message: 'Wait a moment, and try again.' },
+  'auth-unavailable': {
+    status: 503,
+    title: 'Service unavailable',
+    message: 'The sign-in service is not available. Try again in a moment.',
+  },
   maintenance: {
     status: 503,
     title: 'Down for maintenance',

@@ -80,9 +80,12 @@ interface Installation {
 export class Haproxy {
   readonly #directory: string;
   readonly #clock: Clock;
+  readonly #programs: readonly string[];
   #installation: Installation | undefined;
 
-  constructor(directory: string, clock: Clock) {
+  /** @param programs The paths at which HAProxy may be installed. */
+  constructor(directory: string, clock: Clock, programs: readonly string[] = PROGRAMS) {
+    this.#programs = programs;
     this.#directory = directory;
     this.#clock = clock;
   }
@@ -276,13 +279,13 @@ export class Haproxy {
   }
 
   async #findInstallation(): Promise<Installation> {
-    this.#installation ??= await findInstallation();
+    this.#installation ??= await findInstallation(this.#programs);
     return this.#installation;
   }
 }
 
-async function findInstallation(): Promise<Installation> {
-  const program = PROGRAMS.find((path) => existsSync(path));
+async function findInstallation(programs: readonly string[]): Promise<Installation> {
+  const program = programs.find((path) => existsSync(path));
   if (program === undefined) throw ingressError('haproxy-missing');
   const { stdout: banner } = await exec(program, ['-v'], { timeoutMs: LOAD_TIMEOUT_MS });
   const version = /version (\d+\.\d+)/.exec(banner)?.[1];

@@ -6,6 +6,7 @@ import {
   type EndpointRecord,
   endpointRecordKey,
   errorPageType,
+  findAuthRoute,
   formatAddress,
   formatPrefix,
   type HostClaim,
@@ -31,6 +32,12 @@ export interface Backend {
   /** Empty for a service outside stacks. */
   readonly stack: string;
   readonly route: HttpRoute;
+  /** The backend that `route.ForwardAuth` names, if it exists. */
+  readonly authBackend?: string | undefined;
+  /** Whether this is the `authBackend` of any backend. */
+  readonly isAuthService?: boolean;
+  /** Whether any route of the service has forward authentication. Its tasks cannot tell which route a request took. */
+  readonly trustsIdentity?: boolean;
 }
 
 /** Takes the place of the routes that the proxy leaves out, and responds with status 503. */
@@ -73,7 +80,7 @@ export interface Routing {
   readonly users?: ReadonlyMap<string, readonly BasicAuthUser[]>;
 }
 
-/** What the proxy of a node should do. Every string in it, except for the names of stacks, is safe to write into HAProxy's configuration. */
+/** What the proxy of a node should do. Every string in it, except for the names of stacks and the values of headers, is safe to write into HAProxy's configuration. */
 export interface ProxyPlan {
   readonly routing: Routing;
   readonly servers: ReadonlyMap<ServiceId, readonly Server[]>;
@@ -190,7 +197,30 @@ function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPl
       }
     }
   }
-  return { routing: { settings: safeSettings(settings), backends, hosts }, skipped: [...skipped] };
+  const routing = { settings: safeSettings(settings), backends: withAuthBackends(backends, services), hosts };
+  return { routing, skipped: [...skipped] };
+}
+
+/** Connects the routes that have forward authentication to the backends of their authentication services. */
+function withAuthBackends(backends: readonly Backend[], services: readonly ServiceInNetwork[]): readonly Backend[] {
+  const serviceNames = new Map(services.map(({ ID, Names }) => [ID, Names[0]]));
+  // The name of a service has no space, so the key is unambiguous.
+  const byService = Map.groupBy(backends, ({ serviceId, stack }) => `${serviceNames.get(serviceId)} ${stack}`);
+  const authBackends = new Map<string, string | undefined>();
+  const protectedServices = new Set<ServiceId>();
+  for (const { name, serviceId, stack, route } of backends) {
+    if (route.ForwardAuth === undefined) continue;
+    const found = findAuthRoute(route.ForwardAuth, stack, (service) => byService.get(`${service} ${stack}`));
+    authBackends.set(name, found?.name);
+    protectedServices.add(serviceId);
+  }
+  const asked = new Set(authBackends.values());
+  return backends.map((backend) => ({
+    ...backend,
+    authBackend: authBackends.get(backend.name),
+    isAuthService: asked.has(backend.name),
+    trustsIdentity: protectedServices.has(backend.serviceId),
+  }));
 }
 
 function safeSettings({

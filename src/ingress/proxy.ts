@@ -56,6 +56,8 @@ const TOO_MANY_OMISSIONS = "it leaves out the routes of more stacks than it can 
 export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<FailoverOptions, 'takeoverCommand'> {
   /** The result of `proxyDirectory`. */
   readonly directory: string;
+  /** Replaces the usual paths of HAProxy. */
+  readonly programs?: readonly string[];
   readonly supportsOverlay: boolean;
   /** Returns the nodes that do not respond on the data path. Their tasks get no requests while others can serve them. */
   readonly unreachableNodes: () => readonly NodeId[];
@@ -113,7 +115,7 @@ export class IngressProxy {
     const { directory, clock, publishAddresses, sourceAddress } = options;
     this.#options = options;
     this.#host = { hasIpv6: existsSync('/proc/net/if_inet6'), publishAddresses, sourceAddress };
-    this.#haproxy = new Haproxy(directory, clock);
+    this.#haproxy = new Haproxy(directory, clock, options.programs);
     this.#failover = new Failover(options);
     this.#certificates = new CertificateStore(this.#haproxy);
     this.#passwordFiles = new PasswordFiles(this.#haproxy);

@@ -1,16 +1,85 @@
-// The rules of a backend that redirect, refuse or rewrite a request. See docs/decisions/96-route-options.md.
-import type { BasicAuthUser, HttpRoute, ProxySettings } from '../model/index.ts';
+// The rules of a backend that redirect, refuse or rewrite a request, or change its response. See docs/decisions/96-route-options.md.
+import { type BasicAuthUser, type HttpRoute, type ProxySettings, ratePeriods } from '../model/index.ts';
 import { respondWithPage } from './error-pages.ts';
-import type { Routing } from './plan.ts';
+import { forwardAuthLines } from './forward-auth.ts';
+import type { Backend, Routing } from './plan.ts';
 
 /** The cost of a hash grows with the length of the password. This fits the longest user name and password in base64. */
 const MAX_AUTHORIZATION_LENGTH = 300;
 
-/** Returns the rules in their order. Redirects come first, so that a browser never sends a password before it uses TLS. */
-export function routeOptionLines(route: HttpRoute, { settings, users }: Routing): readonly string[] {
+/** HAProxy can measure a body only while it is in the buffer. */
+const MEASURABLE_BYTES = 16 * 1024;
+
+/** A table forgets its oldest clients beyond this number. A full one takes about 50 MB. */
+const MAX_TRACKED_CLIENTS = 200_000;
+
+/** HAProxy matches these as prefixes. None may match `text/event-stream`, because version 2.6 holds back the last bytes of an event. */
+const ASSET_TYPES = 'text/css text/javascript application/javascript application/x-javascript image/svg+xml';
+const DOCUMENT_TYPES = 'text/html text/plain text/xml application/json application/xml application/xhtml+xml';
+
+/**
+ * Returns the rules in their order. Redirects come first, so that a browser never sends a password before it uses TLS. The rate limit
+ * precedes authentication, so that it also limits guesses.
+ */
+export function routeOptionLines(backend: Backend, { settings, users }: Routing): readonly string[] {
+  const { route } = backend;
   const redirects = redirectLines(route, settings);
-  if (route.Maintenance) return [...redirects, respondWithPage('maintenance')];
-  return [...redirects, ...basicAuthLines(route, users), ...stripPrefixLines(route)];
+  if (route.Maintenance) return [...redirects, respondWithPage('maintenance'), ...headerLines(route)];
+  return [...redirects, ...rateLimitLines(backend), ...basicAuthLines(route, users), ...forwardAuthLines(backend), ...maxBodyLines(route), ...stripPrefixLines(route), ...compressionLines(route), ...headerLines(route)];
+}
+
+/** The routes with the same period share a table, so that the memory does not grow with their number. */
+export const rateTables = Object.entries(ratePeriods).map(([period, seconds]) => ({
+  name: `rate-${period}`,
+  // The rate is estimated from the current period and the previous one.
+  line: `stick-table type binary len 20 size ${MAX_TRACKED_CLIENTS} expire ${2 * seconds}s store gpc0_rate(${seconds}s)`,
+}));
+
+function rateLimitLines({ name, route: { RateLimit } }: Backend): readonly string[] {
+  if (RateLimit === undefined) return [];
+  const { Requests, Period } = RateLimit;
+  const isLimited = '{ var(txn.is_limited) -m found }';
+  return [
+    // An IPv6 client can choose any address in its /64.
+    `http-request track-sc0 var(txn.client),ipmask(32,64),concat(@${name}),sha1 table rate-${Period}`,
+    `http-request set-var(txn.is_limited) bool(true) if { sc0_gpc0_rate ge ${Requests} }`,
+    `${respondWithPage('too-many-requests')} if ${isLimited}`,
+    // Only admitted requests count, so a client that keeps trying is not locked out.
+    'http-request sc-inc-gpc0(0)',
+    `http-after-response set-header Retry-After ${ratePeriods[Period]} if ${isLimited}`,
+  ];
+}
+
+function maxBodyLines({ MaxBodyBytes }: HttpRoute): readonly string[] {
+  if (MaxBodyBytes === undefined) return [];
+  const hasNoLength = '!{ req.hdr(content-length) -m found }';
+  return [
+    `${respondWithPage('too-large')} if { req.hdr_val(content-length) gt ${MaxBodyBytes} }`,
+    // The wait ends when the body is complete or has this size, or when the buffer is full.
+    `http-request wait-for-body time 10s at-least ${MEASURABLE_BYTES} if ${hasNoLength}`,
+    `${respondWithPage('too-large')} if { req.body_size gt ${MaxBodyBytes} }`,
+    // No stable sample tells whether the body is complete. A version without this one rejects the route, which the status shows.
+    `${respondWithPage('length-required')} if ${hasNoLength} !{ internal.htx.has_eom -m bool }`,
+  ];
+}
+
+function compressionLines({ Compress }: HttpRoute): readonly string[] {
+  if (Compress === false) return [];
+  return ['compression algo gzip', `compression type ${Compress ? `${ASSET_TYPES} ${DOCUMENT_TYPES}` : ASSET_TYPES}`];
+}
+
+/** These rules also apply to the proxy's own responses for the route. */
+function headerLines({ Headers = [] }: HttpRoute): readonly string[] {
+  return Headers.map(({ Name, Value }) => {
+    if (Value === '') return `http-after-response del-header ${Name}`;
+    // The value is a format, in which `%[...]` would be an expression.
+    return `http-after-response set-header ${Name} ${escapeBytes(Value.replaceAll('%', '%%'))}`;
+  });
+}
+
+/** Escapes every byte, so that none has a meaning for the parser of the configuration. */
+function escapeBytes(text: string): string {
+  return Buffer.from(text, 'latin1').toString('hex').replaceAll(/../g, '\\x$&');
 }
 
 function redirectLines({ Tls, Redirect }: HttpRoute, { HttpsPort }: ProxySettings): readonly string[] {
@@ -44,10 +113,9 @@ function basicAuthLines({ BasicAuth }: HttpRoute, users: Routing['users']): read
   ];
 }
 
-/** Returns a line of a `userlist` section. Every byte of the password is escaped, so none has a meaning for HAProxy. */
+/** Returns a line of a `userlist` section. */
 export function userLine({ name, password, isHashed }: BasicAuthUser): string {
-  const escaped = Buffer.from(password, 'latin1').toString('hex').replaceAll(/../g, '\\x$&');
-  return `user ${name} ${isHashed ? 'password' : 'insecure-password'} ${escaped}`;
+  return `user ${name} ${isHashed ? 'password' : 'insecure-password'} ${escapeBytes(password)}`;
 }
 
 function stripPrefixLines({ StripPrefix }: HttpRoute): readonly string[] {

@@ -184,6 +184,7 @@ export {
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
+export { describeMissingAuth, findAuthRoute, MAX_RESPONSE_HEADER_BYTES, type RateLimit, ratePeriods } from './ingress/option-types.ts';
 export {
   type BasicAuthUser,
   MAX_USERS_PER_FILE,

@@ -5,6 +5,7 @@ import {
   canPassChallenges,
   desiredCertificate,
   ingressNetwork,
+  missingAuthService,
   missingIngressAddress,
   stackOf,
   workingTasks,
@@ -229,11 +230,12 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
   const omissions = omissionsOf(view, service);
   return claimedRoutes(service).flatMap((route) => {
     const { Hosts, Path, Port, Tls, Redirect, BasicAuth, Maintenance } = route;
-    const Tasks = workingTasks(view, service, route).length;
+    const authProblem = missingAuthService(view, service, route);
+    const Tasks = authProblem === undefined ? workingTasks(view, service, route).length : 0;
     const omission = omissions.get(route.Name);
     const served =
       omission === undefined
-        ? { Tasks, ...(Tasks === 0 && { Problem: describeDeadRoute(view, service, route) }) }
+        ? { Tasks, ...(Tasks === 0 && { Problem: authProblem ?? describeDeadRoute(view, service, route) }) }
         : { Tasks: 0, Omitted: true, Problem: omission };
     return Hosts.map((Host) => {
       const Certificate = Tls === 'off' ? undefined : certificateOf(Host);

@@ -21,7 +21,7 @@ export async function startIdentityProvider(accounts: Readonly<Record<string, ob
       },
     ],
     jwks: { keys: [generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ format: 'jwk' })] },
-    claims: { profile: ['preferred_username', 'groups'] },
+    claims: { profile: ['preferred_username', 'groups'], email: ['email'] },
     ttl: { AccessToken: 600, AuthorizationCode: 600, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, ...accounts[sub] }) }),
   });

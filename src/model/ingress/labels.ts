@@ -1,4 +1,4 @@
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
   accessLogType,
@@ -18,6 +18,8 @@ import {
   secretType,
   tlsType,
 } from './label-types.ts';
+import { forwardAuthType, rateLimitType, responseHeadersType } from './option-types.ts';
+import { sizeType } from '../labels/option-types.ts';
 
 /** The protocols in which the proxy can talk to tasks. */
 export const routeProtocols = ['http', 'h2c'] as const;
@@ -108,6 +110,42 @@ export const ingressLabels = {
     type: booleanType,
     default: 'false',
     description: 'Responds with a maintenance page and status 503. The tasks keep running.',
+  },
+  'ruche.http.compress': {
+    ...routeOption,
+    level: LEVEL_0_5,
+    type: booleanType,
+    defaultText: 'only CSS, JavaScript and SVG',
+    description:
+      'With true, also compresses HTML, JSON, XML and plain text. The size of a compressed page can reveal a secret in it (BREACH). With false, the proxy compresses nothing.',
+  },
+  'ruche.http.headers': {
+    ...routeOption,
+    level: LEVEL_0_5,
+    type: responseHeadersType,
+    description: "Sets these headers in every response, in place of the task's. An empty value removes a header.",
+  },
+  'ruche.http.max-body': {
+    ...routeOption,
+    level: LEVEL_0_5,
+    type: sizeType,
+    defaultText: 'no limit',
+    description:
+      'Refuses a larger request body with status 413. A body of 16 KiB or more must then have a `Content-Length`.',
+  },
+  'ruche.http.rate-limit': {
+    ...routeOption,
+    level: LEVEL_0_5,
+    type: rateLimitType,
+    defaultText: 'no limit',
+    description: 'Limits the requests of each client address on each proxy. Further ones get status 429.',
+  },
+  'ruche.http.forward-auth': {
+    ...routeOption,
+    level: LEVEL_0_5,
+    type: forwardAuthType,
+    description:
+      'Admits a request only if this service of the same stack responds to its headers with a status of 2xx. That service needs a route to the port.',
   },
   'ruche.ingress.enabled': {
     ...setting,

@@ -19,6 +19,11 @@ const COST_MS = {
   route: 0.25,
   /** The two regular expressions of `strip-path`. */
   stripPath: 0.25,
+  /** Its rules, and a regular expression in each of up to 20 routes of the service. */
+  forwardAuth: 3,
+  /** The rules of a rate limit or of a limit on the body. */
+  limit: 0.1,
+  header: 0.025,
   /** The entries of a host name in the maps and in a redirect. */
   host: 0.025,
   certificate: 3,
@@ -53,13 +58,17 @@ export class ProxyLoad {
   }
 
   /** Returns what `total` would be with a further route, whose service has this number of tasks. */
-  totalWith({ Hosts, Tls, Allow, StripPrefix, BasicAuth, Sticky }: HttpRoute, tasks: number): LoadCost {
+  totalWith(route: HttpRoute, tasks: number): LoadCost {
+    const { Hosts, Tls, Allow, StripPrefix, BasicAuth, Sticky } = route;
     const certificates = Tls === 'off' ? [] : Hosts.filter((host) => !this.#certificates.has(host));
     const users = BasicAuth === undefined || this.#passwordFiles.has(BasicAuth) ? [] : this.#usersOf(BasicAuth);
     const hashes = users.filter(({ isHashed }) => isHashed).length;
     const counts: Record<keyof typeof COST_MS, number> = {
       route: 1,
       stripPath: StripPrefix === undefined ? 0 : 1,
+      forwardAuth: route.ForwardAuth === undefined ? 0 : 1,
+      limit: [route.RateLimit, route.MaxBodyBytes].filter((limit) => limit !== undefined).length,
+      header: route.Headers?.length ?? 0,
       host: Hosts.length,
       certificate: certificates.length,
       addressRange: Allow.length,

@@ -14,6 +14,7 @@ import {
   secretNameOf,
 } from './label-types.ts';
 import { routeProtocols } from './labels.ts';
+import { type ForwardAuth, isValidForwardAuth, isValidHeader, isValidRateLimit, type RateLimit, type ResponseHeader } from './option-types.ts';
 import { ACME_CHALLENGE_PATH } from './settings.ts';
 
 export const MAX_ROUTES_PER_SERVICE = 20;
@@ -41,6 +42,12 @@ export interface HttpRoute {
   /** The name of the secret with the password file. */
   readonly BasicAuth?: string;
   readonly Maintenance?: boolean;
+  /** If it is absent, only CSS, JavaScript and SVG are compressed. */
+  readonly Compress?: boolean;
+  readonly Headers?: readonly ResponseHeader[];
+  readonly MaxBodyBytes?: number;
+  readonly RateLimit?: RateLimit;
+  readonly ForwardAuth?: ForwardAuth;
 }
 
 const NO_ROUTES: readonly HttpRoute[] = [];
@@ -92,6 +99,11 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
   const Path = labelValue(spec, 'ruche.http.path', group);
   const redirected = labelValue(spec, 'ruche.http.redirect-from', group) ?? [];
   const BasicAuth = labelValue(spec, 'ruche.http.basic-auth', group);
+  const Compress = labelValue(spec, 'ruche.http.compress', group);
+  const Headers = labelValue(spec, 'ruche.http.headers', group);
+  const MaxBodyBytes = labelValue(spec, 'ruche.http.max-body', group);
+  const RateLimit = labelValue(spec, 'ruche.http.rate-limit', group);
+  const ForwardAuth = labelValue(spec, 'ruche.http.forward-auth', group);
   return {
     Name: group ?? '',
     Hosts: [...Hosts, ...redirected],
@@ -106,12 +118,18 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
     ...(labelValue(spec, 'ruche.http.strip-path', group) && { StripPrefix: Path }),
     ...(BasicAuth !== undefined && { BasicAuth }),
     ...(labelValue(spec, 'ruche.http.maintenance', group) && { Maintenance: true }),
+    ...(Compress !== undefined && { Compress }),
+    ...(Headers !== undefined && { Headers }),
+    ...(MaxBodyBytes !== undefined && { MaxBodyBytes }),
+    ...(RateLimit !== undefined && { RateLimit }),
+    ...(ForwardAuth !== undefined && { ForwardAuth }),
   };
 }
 
 /** Whether labels could have produced this route. A node checks this before it writes a route into a configuration. */
 export function isValidRoute(route: HttpRoute): boolean {
   const { Name, Hosts, Path, Port, Protocol, TimeoutMs, Allow, Redirect, StripPrefix, BasicAuth } = route;
+  const { Headers = [], MaxBodyBytes, RateLimit, ForwardAuth } = route;
   const redirectHosts = Redirect === undefined ? [] : [...Redirect.From, Redirect.To];
   return (
     (Name === '' || isDnsLabel(Name)) &&
@@ -120,6 +138,10 @@ export function isValidRoute(route: HttpRoute): boolean {
     redirectHosts.every((host) => exactHostListType.parse(host)?.[0] === host) &&
     (StripPrefix === undefined || pathPrefixType.parse(StripPrefix) === StripPrefix) &&
     (BasicAuth === undefined || secretNameOf(`secret:${BasicAuth}`) !== undefined) &&
+    Headers.every(isValidHeader) &&
+    (MaxBodyBytes === undefined || Number.isSafeInteger(MaxBodyBytes)) &&
+    (RateLimit === undefined || isValidRateLimit(RateLimit)) &&
+    (ForwardAuth === undefined || isValidForwardAuth(ForwardAuth)) &&
     portType.parse(String(Port)) === Port &&
     routeProtocols.includes(Protocol) &&
     routeTimeoutType.parse(`${TimeoutMs}ms`) === TimeoutMs &&
@@ -143,7 +165,7 @@ export function checkHttpRoutes(spec: ServiceSpec): void {
     if (seen.has(key)) throw modelError('route-duplicate', { host, path });
     seen.add(key);
   }
-  for (const { Name, Path, Redirect, StripPrefix } of httpRoutes(spec.Labels)) {
+  for (const { Name, Path, Protocol, Redirect, StripPrefix, MaxBodyBytes } of httpRoutes(spec.Labels)) {
     const group = Name || undefined;
     if (Redirect?.To.startsWith('*.'))
       throw modelError('spec-unusable', {
@@ -152,6 +174,10 @@ export function checkHttpRoutes(spec: ServiceSpec): void {
     if (StripPrefix === '/')
       throw modelError('spec-unusable', {
         reason: `${labelInGroup('ruche.http.strip-path', group)} has no path to remove: set ${labelInGroup('ruche.http.path', group)}`,
+      });
+    if (MaxBodyBytes !== undefined && Protocol === 'h2c')
+      throw modelError('spec-unusable', {
+        reason: `${labelInGroup('ruche.http.max-body', group)} would block the streams of gRPC: remove it, or use the protocol http`,
       });
     if (`${Path}/`.startsWith(ACME_CHALLENGE_PATH))
       throw modelError('spec-unusable', {

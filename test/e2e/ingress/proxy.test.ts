@@ -24,6 +24,7 @@ import { systemClock } from '../../../src/os/index.ts';
 import { run, succeed } from '../../support/command.ts';
 import { createApp } from '../../support/ingress/app.ts';
 import { openWebSocket, send, startLoad, statusOf, type Target } from '../../support/ingress/client.ts';
+import { freePorts } from '../../support/ingress/ports.ts';
 import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
 
 let ca: KeyedCertificate;
@@ -51,18 +52,6 @@ const waitForStatus = (target: Target, status = 200) => expect.poll(() => status
 async function listen<T extends Server>(server: T, at: number, address: string): Promise<T> {
   await once(server.listen(at, address), 'listening');
   return server;
-}
-
-/** Returns ports below the range of outgoing connections, which could otherwise take them. */
-async function freePorts(count: number): Promise<number[]> {
-  const found: number[] = [];
-  for (let candidate = 20_000 + (process.pid % 500) * 10; found.length < count; candidate++) {
-    const server = await listen(createServer(), candidate, '::').catch(() => undefined);
-    if (server === undefined) continue;
-    found.push((server.address() as AddressInfo).port);
-    await once(server.close(), 'close');
-  }
-  return found;
 }
 
 function newProxy(publishAddresses: readonly string[] = []): IngressProxy {

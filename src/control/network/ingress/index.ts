@@ -16,3 +16,4 @@ export { checkProxyPortsFree, findProxyPortConflict, proxyPortPreconditions, rou
 export { hasSubstitute } from './substitute.ts';
 export { failureReports, workingTasks } from './task-routes.ts';
 export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';
+export { checkAuthServices, missingAuthService } from './forward-auth.ts';

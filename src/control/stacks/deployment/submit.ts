@@ -50,6 +50,7 @@ import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
 import { readRolloutState } from './rollout-state.ts';
+import { checkAuthServices } from '../../network/ingress/index.ts';
 import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData } from './volumes.ts';
@@ -124,6 +125,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }
   checkDistinctRoutes(content.Services);
+  if (origin === 'deploy') checkAuthServices(name, content.Services.map(({ Spec }) => Spec));
   checkDataIsUsable(proposed, changes);
   const dryRun = dryRunWrites(proposed, changes, options);
   const { canaries } = dryRun;

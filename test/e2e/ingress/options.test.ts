@@ -1,0 +1,358 @@
+// The options of routes, on the machine's HAProxy and on that of Debian 13. Servers on loopback stand in for the tasks.
+
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmod, mkdtemp, rm } from 'node:fs/promises';
+import http from 'node:http';
+import http2 from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { IngressProxy } from '../../../src/ingress/index.ts';
+import { systemClock } from '../../../src/os/index.ts';
+import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
+import { signIn, startIdentityProvider } from '../../support/identity-provider.ts';
+import { createApp } from '../../support/ingress/app.ts';
+import { openWebSocket, send, statusOf, type Target } from '../../support/ingress/client.ts';
+import { INSTALL_TIMEOUT_MS, installHaproxy3, requiresMmdebstrap } from '../../support/ingress/debian-haproxy.ts';
+import { freePorts } from '../../support/ingress/ports.ts';
+import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
+
+const TEXT = 'Some text that repeats. '.repeat(10_000);
+
+let parent: string;
+let program: string;
+let ports: { HttpPort: number; HttpsPort: number };
+let records: IngressRecords;
+let proxy: IngressProxy;
+
+function at(path: string, headers: http.OutgoingHttpHeaders = {}, name = 'web.test'): Target {
+  return { name, host: '127.0.0.1', port: ports.HttpPort, path, headers };
+}
+
+function newProxy(): IngressProxy {
+  return new IngressProxy({
+    directory: join(parent, 'proxy'),
+    programs: [program],
+    publishAddresses: [],
+    sourceAddress: '127.0.0.1',
+    supportsOverlay: true,
+    unreachableNodes: () => [],
+    clock: systemClock(),
+    log: { info: () => undefined, warn: (fields, message) => console.error(message, fields) },
+    onReport: () => undefined,
+  });
+}
+
+function apply(): Promise<void> {
+  proxy.update(records.map, NODE_ID);
+  return proxy.applied();
+}
+
+/** Starts a task, and returns its port. By default, it echoes the request. */
+async function listen(listener?: http.RequestListener): Promise<number> {
+  const server = listener === undefined ? createApp('app') : http.createServer({ maxHeaderSize: 65_536 }, listener);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  return (server.address() as AddressInfo).port;
+}
+
+/** Adds a service with one task and the host name `NAME.test`. */
+function route(name: string, port: number, labels: Record<string, string | number> = {}, stack = 'shop'): void {
+  records.putService(name, { host: `${name}.test`, port, tls: 'off', ...labels }, stack);
+  records.putTask(`${name}1`, name, '127.0.0.1');
+}
+
+/** Resolves when the headers of the response have arrived. */
+async function open({ name, headers, ...options }: Target, body?: string): Promise<http.IncomingMessage> {
+  const method = body === undefined ? 'GET' : 'POST';
+  const request = http.request({ ...options, method, agent: false, headers: { host: name, ...headers } });
+  // The proxy may close the connection while a refused body is still being sent.
+  request.on('error', () => request.destroy());
+  const [response] = await once(request.end(body), 'response');
+  onTestFinished(() => void request.destroy());
+  return response;
+}
+
+/** Returns the status of a request over HTTP/2. A body has no declared length. */
+async function statusOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string): Promise<number> {
+  const session = http2.connect(`http://127.0.0.1:${ports.HttpPort}`);
+  const stream = session.request({ ':authority': 'web.test', ':method': body ? 'POST' : 'GET', ...headers });
+  stream.on('error', () => session.destroy());
+  const [response] = await once(body ? stream.end(body) : stream, 'response');
+  session.destroy();
+  return response[':status'];
+}
+
+function testResponses(): void {
+  test('compresses assets by default, and documents only with the label', async () => {
+    const port = await listen(({ url = '' }, response) => response.setHeader('content-type', url.slice(1)).end(TEXT));
+    route('web', port);
+    route('all', port, { compress: 'true' });
+    route('none', port, { compress: 'false' });
+    await apply();
+    const assets = ['text/css', 'text/javascript;charset=utf-8', 'application/javascript', 'image/svg+xml'];
+    const documents = ['text/html', 'application/json'];
+    const compressedTypes = async (host: string, encodings = 'gzip, br') => {
+      const compressed: string[] = [];
+      for (const type of [...assets, ...documents, 'image/png', 'text/event-stream']) {
+        const response = await open(at(`/${type}`, { 'accept-encoding': encodings, cookie: 'a=b' }, host));
+        const body = await buffer(response);
+        const isCompressed = response.headers['content-encoding'] === 'gzip';
+        expect(String(isCompressed ? gunzipSync(body) : body)).toBe(TEXT);
+        if (isCompressed) compressed.push(type);
+      }
+      return compressed;
+    };
+    expect(await compressedTypes('web.test')).toEqual(assets);
+    expect(await compressedTypes('all.test')).toEqual([...assets, ...documents]);
+    expect(await compressedTypes('all.test', 'identity')).toEqual([]);
+    expect(await compressedTypes('none.test')).toEqual([]);
+  });
+
+  test("leaves events, streams, ranges and the application's own compression as they are", async () => {
+    const event = Buffer.from('data: 1\n\n');
+    const cases = [
+      { host: 'all.test', headers: { 'content-type': 'text/event-stream' } },
+      { host: 'all.test', headers: { 'content-type': 'application/x-ndjson' } },
+      { host: 'all.test', headers: { 'content-type': 'text/html', 'cache-control': 'no-transform' } },
+      { headers: { 'content-type': 'application/json' } },
+      { headers: { 'content-type': 'text/css', 'content-range': 'bytes 0-8/99' }, status: 206 },
+      { headers: { 'content-type': 'text/css', 'content-encoding': 'gzip' }, body: gzipSync(event) },
+    ];
+    // No response ends, so the client gets only what the proxy passes on at once.
+    const port = await listen(({ url = '' }, response) => {
+      const { status = 200, headers, body = event } = cases[Number(url.slice(1))] ?? {};
+      response.writeHead(status, headers).write(body);
+    });
+    route('web', port);
+    route('all', port, { compress: 'true' });
+    await apply();
+    for (const [index, { host, body = event }] of cases.entries())
+      expect(await once(await open(at(`/${index}`, { 'accept-encoding': 'gzip' }, host)), 'data')).toEqual([body]);
+  });
+
+  test("sets headers literally, also in a large response and in the proxy's own", async () => {
+    const expected = {
+      'strict-transport-security': 'max-age=31536000; includeSubDomains',
+      'x-literal': String.raw`%[env(PATH)] %ci %% "$PATH" 'self' \x0a \ # if { TRUE } 100%`,
+      'x-long': 'x'.repeat(3_900),
+    };
+    const headers = [...Object.entries(expected).map((pair) => pair.join(': ')), 'X-Powered-By:'].join('\n');
+    const port = await listen((_, response) => response.writeHead(200, { 'x-powered-by': 'a', 'x-long': 'b' }).end(TEXT));
+    route('web', port, { headers });
+    route('closed', port, { headers, maintenance: 'true' });
+    await apply();
+    const reply = await send(at('/'));
+    expect(reply).toMatchObject({ status: 200, headers: expected });
+    expect(reply.headers).not.toHaveProperty('x-powered-by');
+    expect(await send(at('/', {}, 'closed.test'))).toMatchObject({ status: 503, headers: expected });
+  });
+}
+
+function testLimits(): void {
+  test('no body above the limit reaches the task, with or without a declared length', async () => {
+    let requests = 0;
+    const port = await listen((request, response) => {
+      requests++;
+      request.resume().on('end', () => response.end());
+    });
+    route('web', port, { 'max-body': '100k' });
+    route('small', port, { 'max-body': '1k' });
+    route('socket', await listen(), { 'max-body': '1k' });
+    await apply();
+    const upload = async (bytes: number, headers = {}, host?: string) =>
+      (await open(at('/', headers, host), 'x'.repeat(bytes))).statusCode;
+    const chunked = { 'transfer-encoding': 'chunked' };
+    expect(await upload(1, { 'content-length': 102_401 })).toBe(413);
+    expect(await upload(1, { 'content-length': String(2n ** 63n + 5n) })).toBeOneOf([400, 413]);
+    expect(await upload(1_025, chunked, 'small.test')).toBe(413);
+    expect(await upload(102_401, chunked)).toBeOneOf([411, 413]);
+    expect(await statusOverHttp2({}, TEXT)).toBe(411);
+    expect(await statusOverHttp2({ padding: 'a'.repeat(38_000) }, TEXT)).toBe(411);
+    expect(requests).toBe(0);
+    expect(await upload(102_400)).toBe(200);
+    expect(await upload(16_000, chunked)).toBe(200);
+    expect(await statusOverHttp2({}, 'small')).toBe(200);
+    expect(await statusOverHttp2({})).toBe(200);
+    expect(await statusOf(at('/'))).toBe(200);
+    const socket = await openWebSocket(at('/', {}, 'socket.test'));
+    expect(await socket.echo('hello')).toBe('hello');
+    socket.close();
+  });
+
+  test('limits the rate for each client and route, and admits a client again that keeps trying', async () => {
+    records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32'] });
+    const port = await listen();
+    route('web', port);
+    route('login', port, { host: 'web.test', path: '/login', 'rate-limit': '2/h' });
+    route('other', port, { 'rate-limit': '2/h' });
+    route('fast', port, { 'rate-limit': '2/s' });
+    await apply();
+    const statuses = async (localAddress: string, claimedAddresses: string[]) => {
+      const found: number[] = [];
+      for (const address of claimedAddresses)
+        found.push(await statusOf({ ...at('/login', { 'x-forwarded-for': address }), localAddress }));
+      return found;
+    };
+    const clients = ['192.0.2.1', '192.0.2.2', '192.0.2.3'];
+    expect(await statuses('127.0.0.1', clients)).toEqual([200, 200, 429]);
+    expect(await statuses('127.0.0.9', clients)).toEqual([200, 200, 200]);
+    const ipv6 = ['2001:db8::1', '2001:db8::2', '2001:db8::3', '2001:db8:1::1'];
+    expect(await statuses('127.0.0.9', ipv6)).toEqual([200, 200, 429, 200]);
+    expect(await send(at('/LOGIN'))).toMatchObject({ status: 429, headers: { 'retry-after': '3600' } });
+    expect(await statusOf(at('/', {}, 'other.test'))).toBe(200);
+    for (const status of [429, 200])
+      await expect.poll(() => statusOf(at('/', {}, 'fast.test')), { interval: 10 }).toBe(status);
+  });
+}
+
+function testForwardAuth(): void {
+  const forged = { 'remote-user': 'forged', remote_groups: 'forged', 'x-auth-request-email': 'forged' };
+
+  test('passes the identity from the authentication service, and never one from the client', async () => {
+    const checks: http.IncomingMessage[] = [];
+    const authPort = await listen((request, response) => {
+      checks.push(request);
+      response.writeHead(200, { 'Remote-User': 'alice', 'X-Other': 'a', 'Set-Cookie': ['a=1', 'b=2'] }).end('OK');
+    });
+    // These options would refuse a visitor.
+    route('auth', authPort, { tls: 'internal', allow: '192.0.2.1', 'forward-auth': `http://auth:${authPort}` });
+    const port = await listen();
+    const label = { 'forward-auth': `http://auth:${authPort}/check?group=a%20b` };
+    route('web', port, { path: '/admin', ...label, 'open.host': 'web.test', 'open.port': port, 'open.tls': 'off' });
+    route('upload', await listen((request, response) => request.pipe(response)), label);
+    await apply();
+    const reply = await send({ ...at('/Admin?a=b', { ...forged, cookie: 'c=d', 'ruche-auth-backend': 'web.open' }), method: 'DELETE' });
+    expect(reply.echo?.headers['remote-user']).toBe('alice');
+    expect(reply.body).not.toMatch(/forged|x-other/);
+    expect(reply.headers['set-cookie']).toEqual(['a=1', 'b=2']);
+    expect(checks.map(({ method, url }) => `${method} ${url}`)).toEqual(['GET /check?group=a%20b']);
+    expect(checks[0]?.headers).toMatchObject({
+      cookie: 'c=d',
+      'x-forwarded-method': 'DELETE',
+      'x-forwarded-uri': '/Admin?a=b',
+      'x-forwarded-host': 'web.test',
+      'x-forwarded-for': '127.0.0.1',
+    });
+    expect(checks[0]?.rawHeaders).not.toContain('forged');
+    expect(await send(at('/', forged))).toMatchObject({ status: 200, body: expect.not.stringContaining('forged') });
+    expect(String(await buffer(await open(at('/', {}, 'upload.test'), TEXT)))).toBe(TEXT);
+    expect(await statusOverHttp2({ ':authority': 'upload.test' }, TEXT)).toBe(200);
+    const socket = await openWebSocket(at('/admin'));
+    expect(await socket.echo('hello')).toBe('hello');
+    socket.close();
+    const concurrent = await Promise.all(Array.from({ length: 200 }, () => statusOf(at('/admin'))));
+    expect(new Set(concurrent)).toEqual(new Set([200]));
+  });
+
+  test('sends a refusal to the client, and admits nobody if the authentication service fails', async () => {
+    const behaviors: Record<string, (response: http.ServerResponse) => unknown> = {
+      '/': (response) => response.end(),
+      '/redirect': (response) => response.writeHead(302, { location: '/in', 'set-cookie': ['a=1', 'b=2'] }).end(),
+      '/chunks': (response) => response.writeHead(401).write('Sign\r\n', () => response.end('in')),
+      '/large': (response) => response.writeHead(403).end(TEXT),
+      '/error': (response) => response.writeHead(500).end(),
+      '/reset': (response) => response.destroy(),
+      '/invalid': (response) => response.socket?.end('200 OK\r\n\r\n'),
+      '/silent': () => undefined,
+    };
+    const authPort = await listen(({ headers }, response) => behaviors[String(headers['x-forwarded-uri'])]?.(response));
+    let requests = 0;
+    const port = await listen((_, response) => response.end(String(++requests)));
+    route('auth', authPort);
+    route('web', port, { 'forward-auth': `http://auth:${authPort}` });
+    route('foreign', port, { 'forward-auth': `http://auth:${authPort}` }, 'blog');
+    route('typo', port, { 'forward-auth': 'http://auth:1' });
+    await apply();
+    const redirect = { status: 302, headers: { location: '/in', 'set-cookie': ['a=1', 'b=2'] } };
+    expect(await send(at('/redirect'))).toMatchObject(redirect);
+    expect(await send(at('/chunks'))).toMatchObject({ status: 401, body: 'Sign\r\nin' });
+    expect(await send(at('/large'))).toMatchObject({ status: 403, body: '' });
+    expect(await statusOverHttp2({ ':path': '/chunks' })).toBe(401);
+    for (const path of ['/error', '/reset', '/invalid', '/silent']) expect(await statusOf(at(path)), path).toBe(503);
+    for (const host of ['foreign.test', 'typo.test']) expect(await statusOf(at('/', {}, host)), host).toBe(503);
+    expect((await send(at('/'))).body).toBe('1');
+    records.putTask('auth1', 'auth', '127.0.0.1', false);
+    await apply();
+    expect(await send(at('/'))).toMatchObject({ status: 503, body: expect.stringContaining('sign-in service') });
+  });
+
+  test('signs a user in through oauth2-proxy', { ...requiresMicromamba, timeout: INSTALL_TIMEOUT_MS }, async () => {
+    const callback = 'http://web.test/oauth2/callback';
+    const provider = await startIdentityProvider({ alice: { email: 'alice@example.com' } }, callback);
+    onTestFinished(provider.stop);
+    const [, , authPort = 0] = await freePorts(3);
+    // Apart from the addresses and the cookie without TLS, these are the settings in docs/guides/ingress.md.
+    const settings = {
+      PROVIDER: 'oidc',
+      OIDC_ISSUER_URL: provider.issuer,
+      CLIENT_ID: 'ruche',
+      CLIENT_SECRET: 'client-secret',
+      COOKIE_SECRET: 'x'.repeat(32),
+      COOKIE_SECURE: 'false',
+      EMAIL_DOMAINS: 'example.com',
+      HTTP_ADDRESS: `127.0.0.1:${authPort}`,
+      UPSTREAMS: 'static://202',
+      REVERSE_PROXY: 'true',
+      SET_XAUTHREQUEST: 'true',
+      SKIP_PROVIDER_BUTTON: 'true',
+    };
+    const env = Object.fromEntries(Object.entries(settings).map(([name, value]) => [`OAUTH2_PROXY_${name}`, value]));
+    const prefix = await installFromConda('oauth2-proxy=7');
+    const child = spawn(join(prefix, 'bin/oauth2-proxy'), { env, stdio: ['ignore', 'ignore', 'inherit'] });
+    onTestFinished(() => void child.kill());
+    await expect.poll(() => statusOf({ ...at('/ping'), port: authPort })).toBe(200);
+    route('auth', authPort, { host: 'web.test', path: '/oauth2' });
+    route('web', await listen(), { 'forward-auth': `http://auth:${authPort}/` });
+    await apply();
+
+    const cookiesOf = (headers: http.IncomingHttpHeaders) => ({
+      cookie: (headers['set-cookie'] ?? []).map((cookie) => cookie.split(';')[0]).join('; '),
+    });
+    const refused = await send(at('/orders?page=2', forged));
+    expect(refused.status).toBe(302);
+    // oauth2-proxy responds to its own health checks with status 200.
+    expect(await statusOf(at('/ping', { 'user-agent': 'GoogleHC/1.0' }))).toBe(302);
+    const { pathname, search } = new URL(await signIn(refused.headers.location ?? '', 'alice', callback));
+    const signedIn = await send(at(pathname + search, cookiesOf(refused.headers)));
+    expect(signedIn.headers.location).toBe('/orders?page=2');
+    const withSession = at('/orders?page=2', { ...forged, ...cookiesOf(signedIn.headers) });
+    expect((await send(withSession)).echo?.headers['x-auth-request-email']).toBe('alice@example.com');
+    child.kill();
+    await once(child, 'exit');
+    expect(await statusOf(withSession)).toBe(503);
+  });
+}
+
+const versions = [
+  { name: "the machine's HAProxy", options: {}, install: async () => '/usr/sbin/haproxy' },
+  { name: 'HAProxy 3.0', options: requiresMmdebstrap, install: installHaproxy3 },
+];
+
+for (const { name, options, install } of versions)
+  describe(name, options, () => {
+    beforeAll(async () => {
+      parent = await mkdtemp(join(tmpdir(), 'ruche-options-'));
+      await chmod(parent, 0o755);
+      program = await install(join(parent, 'program'));
+    }, INSTALL_TIMEOUT_MS);
+    afterAll(() => rm(parent, { recursive: true }));
+    beforeEach(async () => {
+      const [HttpPort = 0, HttpsPort = 0] = await freePorts(2);
+      ports = { HttpPort, HttpsPort };
+      records = new IngressRecords(ports);
+      proxy = newProxy();
+    });
+    afterEach(async () => {
+      await proxy.leave();
+      proxy.close();
+    });
+
+    testResponses();
+    testLimits();
+    testForwardAuth();
+  });
