@@ -24,11 +24,12 @@ export const bench: Bench = {
 async function* compareProxies({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
   const isSelected = (peer: string) =>
     [`requests vs ${peer}`, `cpu per request vs ${peer}`].some((name) => name.includes(only));
-  if (!isSelected('haproxy') && !isSelected('traefik')) return;
+  if (!['haproxy', 'bare haproxy', 'traefik'].some(isSelected)) return;
   await using proxies = await Proxies.create();
   const start = (name: string, proxy: RunningProxy) => ({ name, proxy, samples: [] as Measurement[] });
   const ruche = start('ruche', await proxies.startRuche());
-  const peers = isSelected('haproxy') ? [start('haproxy', await proxies.startHandWritten())] : [];
+  const peers = isSelected('haproxy') ? [start('haproxy', await proxies.startHandWritten('usual'))] : [];
+  if (isSelected('bare haproxy')) peers.push(start('bare haproxy', await proxies.startHandWritten('bare')));
   if (isSelected('traefik') && hasMicromamba)
     peers.push(start('traefik', await proxies.startTraefik(join(await installFromConda('traefik=3'), 'bin/traefik'))));
   else if (isSelected('traefik')) process.stderr.write('Traefik is skipped, because micromamba is not on PATH.\n');

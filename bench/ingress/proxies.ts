@@ -1,9 +1,10 @@
-// Three proxies with the same route, certificate and servers, on loopback addresses.
+// Several proxies with the same route, certificate and servers, on loopback addresses.
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { AccessLogs } from '../../src/engine/task-logs/index.ts';
 import { certificateIssuer } from '../../src/ingress/acme/issuer.ts';
 import { IngressProxy } from '../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../src/ingress/runtime-api.ts';
@@ -34,6 +35,9 @@ const HEADERS = [
   'Sec-Fetch-Site: same-origin',
 ];
 
+/** The defaults of a daemon. */
+const ACCESS_LOG_LIMITS = { maxBytes: 256 * 1024 ** 2, maxAgeMs: 7 * 86_400_000 };
+
 const HAPROXY_DEFAULTS = `global
   maxconn 1000
 defaults
@@ -44,8 +48,8 @@ defaults
 `;
 
 export interface RunningProxy {
-  /** The process that handles the requests. */
-  readonly pid: number;
+  /** The processes that handle the requests and store their log. */
+  readonly pids: readonly number[];
   /** The HTTPS port. */
   readonly port: number;
 }
@@ -57,17 +61,18 @@ export interface Measurement {
 }
 
 /** Sends HTTPS requests on keep-alive connections. Throws if any of them fails. */
-export async function measure({ pid, port }: RunningProxy, seconds: number): Promise<Measurement> {
+export async function measure({ pids, port }: RunningProxy, seconds: number): Promise<Measurement> {
   const load = [
     '--threads=1',
     '--connections=32',
     `--duration=${seconds}s`,
     ...HEADERS.map((line) => `--header=${line}`),
   ];
-  const ticksBefore = await cpuTicks(pid);
+  const totalTicks = async () => (await Promise.all(pids.map(cpuTicks))).reduce((sum, ticks) => sum + ticks);
+  const ticksBefore = await totalTicks();
   // See `#spawn` for why every process has its own session.
   const output = await succeed('setsid', ['--wait', 'wrk', ...load, `https://${HOST}:${port}/products?page=1`]);
-  const ticks = (await cpuTicks(pid)) - ticksBefore;
+  const ticks = (await totalTicks()) - ticksBefore;
   const [, requests, rate] = /(\d+) requests in.*Requests\/sec:\s+([\d.]+)/s.exec(output) ?? [];
   if (!(Number(requests) > 0) || /Non-2xx|Socket errors/.test(output)) throw new Error(`requests failed: ${output}`);
   return { requestsPerSecond: Number(rate), cpuPerRequest: (ticks * TICK_MICROSECONDS) / Number(requests) };
@@ -87,6 +92,7 @@ export class Proxies {
   readonly #pem: string;
   readonly #children: ChildProcess[] = [];
   #ingress: IngressProxy | undefined;
+  #accessLogs: AccessLogs | undefined;
 
   private constructor(directory: string, ca: string, pem: string) {
     this.#directory = directory;
@@ -120,41 +126,57 @@ export class Proxies {
     const records = new IngressRecords({ HttpPort: port - 1, HttpsPort: port, AcmeThumbprint: 'T'.repeat(43) });
     records.putService('web', { host: HOST, port: FIRST_PORT });
     for (const [index, address] of SERVER_ADDRESSES.entries()) records.putTask(`t${index}`, 'web', address);
+    const clock = systemClock();
+    const log = { info: () => undefined, warn: (fields: object, message: string) => console.error(message, fields) };
+    this.#accessLogs = new AccessLogs({
+      directory: join(this.#directory, 'access-logs'),
+      ...ACCESS_LOG_LIMITS,
+      clock,
+      log,
+    });
     this.#ingress = new IngressProxy({
       directory,
       publishAddresses: ['127.0.0.1'],
       sourceAddress: '127.0.0.1',
       supportsOverlay: true,
       unreachableNodes: () => [],
-      clock: systemClock(),
-      log: { info: () => undefined, warn: (fields, message) => console.error(message, fields) },
+      accessLogs: this.#accessLogs,
+      clock,
+      log,
       onReport: () => undefined,
     });
     this.#ingress.updateCertificates({ put: [{ Host: HOST, Pem: this.#pem }] });
     this.#ingress.update(records.map, NODE_ID);
     await this.#waitForRoute(port);
     const { worker } = parseProcesses(await sendCommand(join(directory, 'sockets/master'), 'show proc'));
-    return { pid: worker ?? Number.NaN, port };
+    // This process does the daemon's part.
+    return { pids: [worker ?? Number.NaN, process.pid], port };
   }
 
-  /** Starts HAProxy with the configuration that its documentation suggests for one site. */
-  async startHandWritten(): Promise<RunningProxy> {
-    const port = FIRST_PORT + 4;
+  /** Starts HAProxy with the configuration that its documentation suggests for one site. Only `bare` neither logs nor compresses. */
+  async startHandWritten(variant: 'usual' | 'bare'): Promise<RunningProxy> {
+    const port = FIRST_PORT + (variant === 'usual' ? 4 : 8);
+    // Writing straight to a file is HAProxy's cheapest way to keep a log.
+    const usualLines = `  log stdout format raw local0
+  option httplog
+  compression algo gzip
+  compression type text/css text/javascript application/javascript image/svg+xml`;
     const pid = await this.#startHaproxy(
-      'hand-written.cfg',
+      `${variant}.cfg`,
       `frontend web
   bind 127.0.0.1:${port - 1}
   bind 127.0.0.1:${port} ssl crt site.pem alpn h2,http/1.1
   http-request redirect scheme https unless { ssl_fc }
   http-request set-header X-Forwarded-Proto https
   option forwardfor
+${variant === 'usual' ? usualLines : ''}
   use_backend site if { req.hdr(host),field(1,:) -i ${HOST} }
 backend site
   balance roundrobin
 ${SERVER_ADDRESSES.map((address, index) => `  server s${index} ${address}:${FIRST_PORT}\n`).join('')}`,
     );
     await this.#waitForRoute(port);
-    return { pid, port };
+    return { pids: [pid], port };
   }
 
   async startTraefik(program: string): Promise<RunningProxy> {
@@ -171,31 +193,35 @@ ${SERVER_ADDRESSES.map((address, index) => `  server s${index} ${address}:${FIRS
     const pid = this.#spawn(program, [
       '--global.checkNewVersion=false',
       '--global.sendAnonymousUsage=false',
+      '--accesslog.filepath=traefik.log',
+      '--accesslog.bufferingsize=100',
       `--entryPoints.web.address=127.0.0.1:${port}`,
       `--providers.file.filename=${join(this.#directory, 'routes.yml')}`,
     ]);
     await this.#waitForRoute(port);
-    return { pid, port };
+    return { pids: [pid], port };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const child of this.#children) child.kill('SIGKILL');
     await this.#ingress?.leave();
     this.#ingress?.close();
+    await this.#accessLogs?.close();
     await rm(this.#directory, { recursive: true });
   }
 
   async #startHaproxy(file: string, sections: string): Promise<number> {
     await writeFile(join(this.#directory, file), HAPROXY_DEFAULTS + sections);
-    return this.#spawn('haproxy', ['-f', file]);
+    await using log = await open(join(this.#directory, `${file}.log`), 'a');
+    return this.#spawn('haproxy', ['-f', file], log.fd);
   }
 
-  #spawn(program: string, args: readonly string[]): number {
+  #spawn(program: string, args: readonly string[], output: number | 'ignore' = 'ignore'): number {
     const child = spawn('setpriv', ['--pdeathsig', 'KILL', program, ...args], {
       cwd: this.#directory,
       // The kernel may share CPU time by session, and Ruche's HAProxy has its own.
       detached: true,
-      stdio: ['ignore', 'ignore', 'inherit'],
+      stdio: ['ignore', output, 'inherit'],
     });
     this.#children.push(child);
     return child.pid ?? Number.NaN;

@@ -124,6 +124,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche logs shop_web --since 1d --grep "timeout|refused"',
     'ruche logs shop_web --previous --tail 50',
     'ruche logs shop_web shop_db -f --tail 0',
+    'ruche logs shop_web --access --grep " status=5"',
   ],
   'ruche audit': [
     'ruche audit --since 2h --object shop_',

@@ -89,8 +89,11 @@ export function registerIngress(program: Command): void {
     .option('--no-default-certificate', 'Serve those clients an untrusted certificate, as at first')
     .option('--error-page <file>', "HTML template for the proxy's errors and for maintenance")
     .option('--no-error-page', 'Use the built-in page, as at first')
-    .option('--access-log <target>', "Log requests to each node's syslog or journal (local), or to udp://IP:PORT")
-    .option('--no-access-log', 'Log no requests, as at first')
+    .option(
+      '--access-log <target>',
+      "Log requests (on, as at first), and also to each node's syslog or journal (local) or to udp://IP:PORT",
+    )
+    .option('--no-access-log', 'Log no requests')
     .action(async (flags: EnableFlags & ConnectionOptions) => enableIngress(await resolveDaemon(flags), flags));
   withConnection(ingress.command('disable'))
     .description('Stop the HTTP proxy on all nodes. Routes and settings are kept')
@@ -144,7 +147,7 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
     'acme-directory': flags.acmeDirectory,
     'acme-email': flags.acmeEmail,
     'acme-ca': typeof flags.acmeCa === 'string' ? await readFile(flags.acmeCa, 'utf8') : flags.acmeCa,
-    'access-log': flags.accessLog,
+    'access-log': flags.accessLog === false ? 'off' : flags.accessLog,
     'default-certificate': flags.defaultCertificate,
     'error-page': typeof flags.errorPage === 'string' ? await readErrorPage(flags.errorPage) : flags.errorPage,
   };

@@ -21,7 +21,7 @@ interface Position {
 export class LogCursor {
   readonly #original: QueryOf<'GET /logs'>;
   readonly #now: () => number;
-  /** By task ID. */
+  /** By task ID, or for access logs by service and node. */
   readonly #positions = new Map<string, Position>();
   /** For each node that is not responding, the time from which its lines are missing. */
   readonly #missingSince = new Map<string, string>();
@@ -58,8 +58,9 @@ export class LogCursor {
     return true;
   }
 
-  #acceptLine({ TaskID, Time }: FoundLine): boolean {
-    const printed = this.#response.printed.get(TaskID);
+  #acceptLine({ TaskID, ServiceID, Node, Time }: FoundLine): boolean {
+    const log = TaskID || `${ServiceID}@${Node}`;
+    const printed = this.#response.printed.get(log);
     if (printed !== undefined && Time < printed.time) return false;
     if (printed?.time === Time && printed.count > 0) {
       printed.count--;
@@ -68,9 +69,9 @@ export class LogCursor {
     // The first line of a tail defines where it starts.
     if (this.#floor === '' && this.#original.tail !== undefined) this.#floor = Time;
     if (Time > this.#newest) this.#newest = Time;
-    const last = this.#positions.get(TaskID);
+    const last = this.#positions.get(log);
     const count = last?.time === Time ? last.count + 1 : 1;
-    if (Time >= (last?.time ?? '')) this.#positions.set(TaskID, { time: Time, count, arrivedAt: this.#newest });
+    if (Time >= (last?.time ?? '')) this.#positions.set(log, { time: Time, count, arrivedAt: this.#newest });
     return true;
   }
 

@@ -36,6 +36,7 @@ export function registerLogs(program: Command): void {
     )
     .argument('[services...]', 'Names or IDs of services (default: all current services of the stack)')
     .addOption(new StackOption())
+    .option('--access', "Show the requests to the services' HTTP routes instead of the output of their tasks")
     .option('--since <time>', 'Show lines from this time on, such as 2h, 7d or 2030-01-31T08:00Z', parseExactTime)
     .option('--until <time>', 'Show lines before this time', parseExactTime)
     .option('-g, --grep <pattern>', 'Show only lines that match this regular expression')
@@ -59,10 +60,10 @@ function parseExactTime(text: string): string {
 async function showLogs(names: readonly string[], flags: LogsFlags): Promise<void> {
   if (flags.raw && flags.json) throw cliError('logs-options-invalid', { reason: 'use either --raw or --json' });
   if (flags.ignoreCase && !flags.grep) throw cliError('logs-options-invalid', { reason: '--ignore-case needs --grep' });
-  const { since, until, grep, ignoreCase, previous, task, tail, follow } = flags;
+  const { since, until, grep, ignoreCase, previous, task, tail, follow, access } = flags;
   const daemon = await resolveDaemon(flags);
   const services = names.length > 0 ? names : await servicesOfStack(daemon, flags);
-  const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow };
+  const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow, access };
   let chunks = await openSearch(daemon, query);
   process.stdout.on('error', () => process.exit());
   const cursor = new LogCursor(query);
@@ -152,7 +153,8 @@ function lineFormatter({ json, raw }: LogsFlags): (line: FoundLine) => string {
   if (raw) return ({ Text }) => Text;
   const [dimStart, dimEnd] = paint('dim', '\0').split('\0');
   return ({ Time, Task, TaskID, Node, Text }) => {
-    const origin = `${Time.slice(0, MILLISECONDS_END)}Z ${Task}.${TaskID.slice(0, SHORT_ID_CHARACTERS)}@${Node} |`;
+    const source = TaskID === '' ? Task : `${Task}.${TaskID.slice(0, SHORT_ID_CHARACTERS)}`;
+    const origin = `${Time.slice(0, MILLISECONDS_END)}Z ${source}@${Node} |`;
     return `${dimStart}${origin}${dimEnd} ${sanitizeText(stripVTControlCharacters(Text))}`;
   };
 }

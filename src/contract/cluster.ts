@@ -583,6 +583,12 @@ const trafficSample = named('TrafficSample', {
       "The mean time until the response headers, over each proxy's last 1,024 requests. Absent without requests.",
     ),
   ),
+  MedianResponseMs: optional(
+    integer(
+      'The median time until the response headers in this step, estimated from a histogram that ends at one minute.',
+    ),
+  ),
+  P99ResponseMs: optional(integer('The 99th percentile of the same times. Both are absent without responses.')),
 });
 const trafficSchema = named('Traffic', {
   StepSeconds: step,

@@ -7,7 +7,7 @@ const lineSchema = Type.Object(
     Type: Type.Literal('line'),
     Time: text("The time by the node's clock, in UTC with nine fractional digits."),
     ServiceID: text('Services that have had the same name have different IDs.'),
-    TaskID: Type.String(),
+    TaskID: text('Empty in an access log.'),
     Task: text('The name of the service, followed by the slot if the task has one, such as web.1.'),
     Node: text('The name of the node.'),
     Stream: Type.Unsafe<'stdout' | 'stderr'>({ type: 'string', enum: ['stdout', 'stderr'] }),
@@ -63,6 +63,9 @@ export const logOperations = {
       grep: text(`A JavaScript regular expression of up to ${MAX_PATTERN_CHARACTERS} characters.`),
       ignoreCase: flag('If true, grep ignores the case of letters.'),
       previous: flag("If true, selects each replica's most recent task that has ended."),
+      access: flag(
+        'If true, selects the requests to the HTTP routes of the services, instead of the output of their tasks.',
+      ),
       tail: integer(`Selects the last matching lines, up to ${MAX_TAIL_LINES}.`),
       follow: flag('If true, new lines follow the message of type end.'),
     },

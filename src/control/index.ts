@@ -131,7 +131,6 @@ export {
   acmeAccountUpdate,
   type CertificateIssuer,
   canPassChallenges,
-  missingAuthService,
   certificateRenewal,
   checkProxyPortsFree,
   type DesiredCertificate,
@@ -140,6 +139,7 @@ export {
   failureReports,
   findRouteSecret,
   hasSubstitute,
+  missingAuthService,
   workingTasks,
 } from './network/ingress/index.ts';
 export { affinityViolations, RuleGraph } from './placement/affinity/index.ts';

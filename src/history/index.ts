@@ -11,4 +11,12 @@ export { type Group, groupOfKind, groups, parseShareKey, type Share } from './sh
 export { lastIndexOf, mergeRecords, mostRecent } from './timeline.ts';
 export { NODE_SERIES, UsageArchive } from './usage/archive.ts';
 export { type TaskIdentity, UsageHistory } from './usage/history.ts';
-export { describeTraffic, isTrafficSeries, TrafficRates, type TrafficReading, trafficSeries } from './usage/traffic.ts';
+export {
+  describeResponseTimes,
+  describeTraffic,
+  histogramSeries,
+  isTrafficSeries,
+  TrafficRates,
+  type TrafficReading,
+  trafficSeries,
+} from './usage/traffic.ts';

@@ -1,7 +1,14 @@
 import { hash } from 'node:crypto';
-import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_RESPONSE_HEADER_BYTES, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
+import {
+  ACME_CHALLENGE_PATH,
+  HEALTH_PATH,
+  MAX_RESPONSE_HEADER_BYTES,
+  MAX_ROUTE_TIMEOUT_MS,
+  type ProxySettings,
+} from '../model/index.ts';
 import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS, PASSIVE_CHECK_OPTIONS } from './failed-requests.ts';
+import { authFrontendLines, authServiceLines, LUA_AUTHENTICATE } from './forward-auth.ts';
 import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
 import {
   type Backend,
@@ -12,7 +19,6 @@ import {
   type Routing,
   serversOfBackend,
 } from './plan.ts';
-import { authFrontendLines, authServiceLines, LUA_AUTHENTICATE } from './forward-auth.ts';
 import { rateTables, routeOptionLines, userLine } from './route-options.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
@@ -30,6 +36,8 @@ export const paths = {
   defaultCertificate: 'default.pem',
   /** Only the daemon reads this file. */
   passwordFiles: 'passwords.json',
+  /** The worker's process ID, and the time of its last line that a daemon has read. */
+  accessLogPosition: 'access-log-position',
   /** The certificates or the configuration that are being checked. */
   candidates: 'candidates',
   /** The only directory in which HAProxy can write. */
@@ -43,6 +51,12 @@ export const FALLBACK_HOST = 'default.invalid';
 
 /** The socket of the local syslog daemon or journal. */
 export const SYSLOG_SOCKET = '/dev/log';
+
+/** The buffer from which the daemon reads the requests. It holds about 20,000, which also bridges a restart of the daemon. */
+export const ACCESS_LOG_RING = 'requests';
+const ACCESS_LOG_RING_BYTES = 4 * 1024 ** 2;
+/** No line is this long, because HAProxy logs only 1,024 bytes of a request line, and escaping at most doubles them. */
+const MAX_LOG_LINE_BYTES = 4_096;
 
 /** An old worker runs until its last connection ends, or until this many reloads have followed. */
 const MAX_OLD_WORKERS = 100;
@@ -143,6 +157,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
   const { settings, backends, users = [] } = routing;
   const sections = [
     section('global', globalLines(description)),
+    section(`ring ${ACCESS_LOG_RING}`, ['format iso', `size ${ACCESS_LOG_RING_BYTES}`, `maxlen ${MAX_LOG_LINE_BYTES}`]),
     section('defaults', defaultLines),
     ...[...users].map(([secret, ofSecret]) => section(`userlist ${secret}`, ofSecret.map(userLine))),
     section('frontend ingress', [
@@ -266,14 +281,17 @@ function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: H
 
 /** The fields of the access log. It omits the query, which often contains credentials. */
 const ACCESS_LOG_FORMAT = [
-  'client=%[var(txn.client)] scheme=%[var(txn.scheme)] method=%{+Q,+E}HM host=%{+Q,+E}[var(txn.host)] path=%{+Q,+E}HPO',
-  'status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts',
+  'client=%[var(txn.client)] scheme=%[var(txn.scheme)] method=%{+Q,+E}HM host=%{+Q,+E}[var(txn.host),bytes(0,253)] path=%{+Q,+E}HPO',
+  'status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts response_ms=%Tr',
 ].join(' ');
 
-function accessLogLines({ AccessLog }: ProxySettings): readonly string[] {
-  if (AccessLog === undefined) return [];
+function accessLogLines({ AccessLog = 'on' }: ProxySettings): readonly string[] {
+  // Even if it stores no line, the daemon takes the response times from the buffer.
+  const targets = [`ring@${ACCESS_LOG_RING}`];
+  if (AccessLog === 'local') targets.push(SYSLOG_SOCKET);
+  if (AccessLog.startsWith('udp://')) targets.push(AccessLog.replace('udp://', 'udp@'));
   return [
-    `log ${AccessLog === 'local' ? SYSLOG_SOCKET : AccessLog.replace('udp://', 'udp@')} len 4096 local0 info`,
+    ...targets.map((target) => `log ${target} len ${MAX_LOG_LINE_BYTES} local0 info`),
     'log-tag ruche-ingress',
     `log-format '${ACCESS_LOG_FORMAT}'`,
     'option dontlognull',

@@ -56,13 +56,13 @@ export function failedRequestLines({ TimeoutMs }: HttpRoute): readonly string[] 
   return [
     'retry-on conn-failure empty-response',
     'acl is_safe method GET HEAD OPTIONS',
-    'acl has_body req.hdr_val(content-length) gt 0',
+    'acl has_body req.hdr(content-length) -m int gt 0',
     'acl has_body req.hdr(transfer-encoding) -m found',
     // The request may have crashed its task, so it must not reach the only other one. A single task has nothing more to lose.
     'http-request set-var(txn.attempt) int(0) if is_safe !has_body !{ nbsrv eq 2 }',
     'http-request disable-l7-retry unless { var(txn.attempt) -m found }',
     'http-request set-var(txn.started_at) date(0,ms)',
-    'http-request set-var(txn.length) req.hdr_val(content-length)',
+    'http-request set-var(txn.length) req.hdr(content-length)',
     'http-request set-var(txn.is_uploading) bool(true) unless is_safe !has_body || { req.body_len,sub(txn.length) eq 0 }',
     // This is about the longest delay that HAProxy accepts. The route's timeout still applies.
     'tcp-response inspect-delay 24d',

@@ -13,6 +13,7 @@ import {
 } from '../model/index.ts';
 import { probeAddress, ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
 import { ExecError } from '../os/index.ts';
+import { AccessLogReader, type LoggedRequest } from './access-log.ts';
 import { CertificateStore } from './certificates.ts';
 import {
   type ConfigurationId,
@@ -53,6 +54,12 @@ const MAX_FAILED_PASSES = 3;
 
 const TOO_MANY_OMISSIONS = "it leaves out the routes of more stacks than it can report: see the daemon's log";
 
+/** Stores the lines of the access log. */
+interface AccessLogStore {
+  append(serviceId: string, stack: string, time: string, text: string): void;
+  markGap(): void;
+}
+
 export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<FailoverOptions, 'takeoverCommand'> {
   /** The result of `proxyDirectory`. */
   readonly directory: string;
@@ -61,6 +68,7 @@ export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<
   readonly supportsOverlay: boolean;
   /** Returns the nodes that do not respond on the data path. Their tasks get no requests while others can serve them. */
   readonly unreachableNodes: () => readonly NodeId[];
+  readonly accessLogs?: AccessLogStore | undefined;
   readonly clock: Clock;
   readonly log: Readonly<Record<'info' | 'warn', (fields: Readonly<Record<string, unknown>>, message: string) => void>>;
   /** Called when `report` changes. */
@@ -85,6 +93,7 @@ export class IngressProxy {
   readonly #selection: RouteSelection;
   readonly #drains: RequestDrains;
   readonly #lastNodes: LastNodes;
+  readonly #accessLog: AccessLogReader;
   readonly #loop: ReconcileLoop;
   readonly #traffic = new TrafficCounters();
   /** Keeps a scrape from reading the counters while a reload replaces the worker. */
@@ -93,6 +102,8 @@ export class IngressProxy {
   readonly #configurationIds = new WeakMap<Routing, ConfigurationId>();
   #input: { readonly records: Records; readonly nodeId: NodeId } | undefined;
   #plan: ProxyPlan | undefined;
+  /** The stack of each service in `#plan`. */
+  #stacks: ReadonlyMap<string, string> = new Map();
   /** The routes of `#plan` that the last pass has left out. */
   #omissions: readonly Omission[] = [];
   #worker: Worker | undefined;
@@ -129,6 +140,14 @@ export class IngressProxy {
         else options.log.warn({ nodeId }, 'the last node of an HTTP route does not respond');
         this.#loop.trigger();
       },
+    });
+    this.#accessLog = new AccessLogReader({
+      directory,
+      haproxy: this.#haproxy,
+      clock,
+      onRequest: (request) => this.#recordRequest(request),
+      onGap: () => options.accessLogs?.markGap(),
+      onError: (error) => options.log.warn({ reason: messageOf(error) }, 'failed to read the access log'),
     });
     this.#loop = new ReconcileLoop({ clock, reconcile: () => this.#runPass(), onResync: () => undefined });
   }
@@ -182,6 +201,7 @@ export class IngressProxy {
   close(): void {
     this.#isClosed = true;
     this.#loop.close();
+    this.#accessLog.close();
     this.#lastNodes.stop();
     this.#endReloadWait();
     this.#drains.clear();
@@ -207,6 +227,8 @@ export class IngressProxy {
     const plan = input && this.#planReachable(input.records, input.nodeId);
     if (plan !== undefined && plan.skipped.length > 0 && plan.routing !== previous?.routing)
       log.warn({ services: plan.skipped }, 'ignoring HTTP routes that are invalid or conflict with others');
+    if (plan?.routing !== previous?.routing)
+      this.#stacks = new Map(plan?.routing.backends.map(({ serviceId, stack }) => [serviceId, stack]));
     this.#plan = plan;
     return plan;
   }
@@ -228,6 +250,7 @@ export class IngressProxy {
   }
 
   async #stop(): Promise<void> {
+    this.#accessLog.close();
     this.#lastNodes.stop();
     if (this.#mayBeRunning) {
       await this.#failover.stop();
@@ -308,6 +331,7 @@ export class IngressProxy {
     }
     const info = await this.#haproxy.command('show info');
     const pid = infoField(info, 'Pid');
+    if (!this.#isClosed) this.#accessLog.follow(pid);
     if (this.#worker?.pid !== pid) {
       const configuration = parseConfigurationId(infoField(info, 'description'));
       this.#worker = { pid, configuration, servers: await WorkerServers.read(this.#haproxy) };
@@ -390,6 +414,16 @@ export class IngressProxy {
       this.#options.log.warn({ reason: messageOf(cause) }, 'failed to find the routes that HAProxy rejects');
       return false;
     }
+  }
+
+  #recordRequest({ time, backend, responseMs, text }: LoggedRequest): void {
+    // The name of a route's backend starts with the ID of its service. Other requests belong to nobody.
+    const [serviceId = ''] = backend.split('.', 1);
+    const stack = this.#stacks.get(serviceId);
+    if (stack === undefined) return;
+    if (responseMs !== undefined) this.#traffic.recordResponseTime(serviceId, responseMs);
+    if (this.#plan?.routing.settings.AccessLog !== 'off')
+      this.#options.accessLogs?.append(serviceId, stack, time, text);
   }
 
   async #recordTraffic(): Promise<void> {

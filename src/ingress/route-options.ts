@@ -25,7 +25,16 @@ export function routeOptionLines(backend: Backend, { settings, users }: Routing)
   const { route } = backend;
   const redirects = redirectLines(route, settings);
   if (route.Maintenance) return [...redirects, respondWithPage('maintenance'), ...headerLines(route)];
-  return [...redirects, ...rateLimitLines(backend), ...basicAuthLines(route, users), ...forwardAuthLines(backend), ...maxBodyLines(route), ...stripPrefixLines(route), ...compressionLines(route), ...headerLines(route)];
+  return [
+    ...redirects,
+    ...rateLimitLines(backend),
+    ...basicAuthLines(route, users),
+    ...forwardAuthLines(backend),
+    ...maxBodyLines(route),
+    ...stripPrefixLines(route),
+    ...compressionLines(route),
+    ...headerLines(route),
+  ];
 }
 
 /** The routes with the same period share a table, so that the memory does not grow with their number. */
@@ -54,7 +63,8 @@ function maxBodyLines({ MaxBodyBytes }: HttpRoute): readonly string[] {
   if (MaxBodyBytes === undefined) return [];
   const hasNoLength = '!{ req.hdr(content-length) -m found }';
   return [
-    `${respondWithPage('too-large')} if { req.hdr_val(content-length) gt ${MaxBodyBytes} }`,
+    // `req.hdr_val` would keep only the lowest 32 bits of the length.
+    `${respondWithPage('too-large')} if { req.hdr(content-length) -m int gt ${MaxBodyBytes} }`,
     // The wait ends when the body is complete or has this size, or when the buffer is full.
     `http-request wait-for-body time 10s at-least ${MEASURABLE_BYTES} if ${hasNoLength}`,
     `${respondWithPage('too-large')} if { req.body_size gt ${MaxBodyBytes} }`,

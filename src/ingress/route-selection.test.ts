@@ -83,6 +83,10 @@ test('every label of a route has a cost in ProxyLoad, or adds only a fixed numbe
     'strip-path': 'true',
     'basic-auth': 'secret:plain',
     sticky: 'true',
+    headers: 'A: b',
+    'max-body': '1m',
+    'rate-limit': '1/s',
+    'forward-auth': 'http://auth',
   };
   const costOf = (options: Record<string, string>) => {
     const [route] = httpRoutes(routeLabels({ host: 'a.test', port: 80, tls: 'off', ...options }));
@@ -90,7 +94,7 @@ test('every label of a route has a cost in ProxyLoad, or adds only a fixed numbe
   };
   for (const [name, value] of Object.entries(counted))
     expect(costOf({ [name]: value }), name).toBeGreaterThan(costOf({}));
-  const fixed = ['port', 'path', 'protocol', 'timeout', 'maintenance'];
+  const fixed = ['port', 'path', 'protocol', 'timeout', 'maintenance', 'compress'];
   const labels = Object.keys(labelRegistry).filter((name) => name.startsWith('ruche.http.'));
   expect(labels.sort()).toEqual([...Object.keys(counted), ...fixed].map((name) => `ruche.http.${name}`).sort());
 });

@@ -58,7 +58,7 @@ export function parseProcesses(response: string): Processes {
 }
 
 /** Returns one field of the response to `show info`, or an empty string. */
-export function infoField(response: string, name: 'Pid' | 'description'): string {
+export function infoField(response: string, name: 'Pid' | 'CurrConns' | 'description'): string {
   return new RegExp(`^${name}: (.*)$`, 'm').exec(response)?.[1] ?? '';
 }
 

@@ -1,3 +1,4 @@
+import { RESPONSE_TIME_BUCKETS, responseTimeBucket } from '../model/index.ts';
 import type { ProxyPlan } from './plan.ts';
 
 const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx', 'other'] as const;
@@ -11,6 +12,8 @@ export interface ServiceTraffic {
   readonly requests: ReadonlyMap<string, number>;
   /** The mean time until a task sends its response headers, over roughly the last 1,024 requests of each route. */
   readonly meanResponseMs: number | undefined;
+  /** The number of responses in each `responseTimeBucket`. It is empty before the first one. */
+  readonly responseTimes: readonly number[];
 }
 
 type Counts = Map<string, number>;
@@ -30,6 +33,15 @@ export class TrafficCounters {
   #current: ReadonlyMap<string, BackendStats> = new Map();
   /** The requests of earlier workers, by backend. */
   readonly #carried = new Map<string, Counts>();
+  /** By service ID. */
+  readonly #responseTimes = new Map<string, number[]>();
+
+  recordResponseTime(serviceId: string, ms: number): void {
+    const counts = this.#responseTimes.get(serviceId) ?? Array<number>(RESPONSE_TIME_BUCKETS).fill(0);
+    const bucket = responseTimeBucket(ms);
+    counts[bucket] = (counts[bucket] ?? 0) + 1;
+    this.#responseTimes.set(serviceId, counts);
+  }
 
   /** @param response The response to `show stat -1 2 -1`, which lists the backends. */
   record(workerPid: string, response: string): void {
@@ -49,11 +61,19 @@ export class TrafficCounters {
     );
     const routed = new Set<string | undefined>(sources.services.map(({ ID }) => ID));
     for (const [id, names] of backends) if (!routed.has(id)) for (const name of names) this.#carried.delete(name);
+    for (const id of this.#responseTimes.keys()) if (!routed.has(id)) this.#responseTimes.delete(id);
     return sources.services.map(({ ID, Names: [service = ID], Stack: stack = '' }) => {
       const names = backends.get(ID) ?? [];
       const current = names.flatMap((name) => this.#current.get(name) ?? []);
       const counts = [...current.map(({ requests }) => requests), ...names.map((name) => this.#carried.get(name))];
-      return { serviceId: ID, service, stack, requests: sumCounts(counts), meanResponseMs: weightedMean(current) };
+      return {
+        serviceId: ID,
+        service,
+        stack,
+        requests: sumCounts(counts),
+        meanResponseMs: weightedMean(current),
+        responseTimes: [...(this.#responseTimes.get(ID) ?? [])],
+      };
     });
   }
 }

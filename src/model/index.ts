@@ -184,7 +184,13 @@ export {
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
-export { describeMissingAuth, findAuthRoute, MAX_RESPONSE_HEADER_BYTES, type RateLimit, ratePeriods } from './ingress/option-types.ts';
+export {
+  describeMissingAuth,
+  findAuthRoute,
+  MAX_RESPONSE_HEADER_BYTES,
+  type RateLimit,
+  ratePeriods,
+} from './ingress/option-types.ts';
 export {
   type BasicAuthUser,
   MAX_USERS_PER_FILE,
@@ -204,6 +210,7 @@ export {
   type OmittedRoutes,
   type ProxyReport,
 } from './ingress/proxy-report.ts';
+export { RESPONSE_TIME_BUCKETS, responseTimeBucket, responseTimeQuantile } from './ingress/response-times.ts';
 export {
   claimsConflict,
   claimsOfHost,

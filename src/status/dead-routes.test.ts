@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
+import { LEVEL_0_5, STACK_LABEL } from '../model/index.ts';
 import { ingressProblems } from './ingress.ts';
 
 test('a route without a working task is a problem of its stack, but a route that is moving is not', () => {
@@ -43,5 +44,23 @@ test('a route that a proxy has left out is one problem of its stack', () => {
       Stack: 'shop',
       Message: 'requests for b.test/ fail, because the proxy on edge leaves out 1 route: it is too large',
     },
+  ]);
+});
+
+test('a deployment needs the authentication service of a route, and its later removal is an outage', () => {
+  const world = new RouteWorld();
+  world.setFeatureLevel(LEVEL_0_5);
+  world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
+  const problems = () => ingressProblems(world.view, world.view, { now: 0, sha256: (text) => text });
+  const web = routed('web', 'only:80', ['a.test/'], { Labels: { 'ruche.http.r0.forward-auth': 'http://auth/' } });
+  const reason = 'needs a service auth in the same stack that has a route to port 80';
+  expect(() => world.start([web, routed('auth', 'only:81', ['b.test/:81'])])).toThrow(reason);
+  world.deploy([web, routed('auth', 'only:80', ['b.test/'])]);
+  expect(problems()).toEqual([]);
+  const auth = world.named('auth');
+  const moved = { ...auth, Spec: { ...auth.Spec, Labels: { ...auth.Spec.Labels, [STACK_LABEL]: 'blog' } } };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'service', object: moved }] }]);
+  expect(problems()).toMatchObject([
+    { Key: `outage/${world.named('web').ID}`, Message: expect.stringContaining(reason) },
   ]);
 });

@@ -15,7 +15,7 @@ test('names the nodes that fail to record', () => {
     nodes.map((node) => put('node', node)),
   );
   expect(recordingWarnings(store)).toEqual([
-    expect.stringMatching(/^logs of removed tasks were not kept on host1 \(disk full\): /),
+    expect.stringMatching(/^logs of removed tasks or of requests were not kept on host1 \(disk full\): /),
     expect.stringMatching(/^resource usage is not being stored on host1 \(read-only\): /),
   ]);
 });

@@ -3,7 +3,7 @@ import { nameOf, recordingErrorOf } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 const subjects = [
-  ['Logs', 'logs of removed tasks were not kept'],
+  ['Logs', 'logs of removed tasks or of requests were not kept'],
   ['Usage', 'resource usage is not being stored'],
 ] as const;
 

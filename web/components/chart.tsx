@@ -15,7 +15,8 @@ const metrics = {
   },
   RequestRate: { format: perSecond, color: '#2fa66a', minimum: 0.5, steps: {} },
   ErrorRate: { format: perSecond, color: '#e5484d', minimum: 0.5, steps: {} },
-  ResponseMs: { format: milliseconds, color: '#8e6cf0', minimum: 10, steps: {} },
+  P99ResponseMs: { format: milliseconds, color: '#c052c9', minimum: 10, steps: {} },
+  MedianResponseMs: { format: milliseconds, color: '#8e6cf0', minimum: 10, steps: {} },
 };
 
 /** Adds a third series, which is drawn in steps against an axis of its own. */

@@ -14,7 +14,8 @@ type Subject = { service: string } | { stack: string };
 const charts = [
   { field: 'RequestRate', title: 'Requests', format: perSecond },
   { field: 'ErrorRate', title: 'Errors (5xx)', format: perSecond },
-  { field: 'ResponseMs', title: 'Mean response time', format: milliseconds },
+  { field: 'MedianResponseMs', title: 'Median response time', format: milliseconds },
+  { field: 'P99ResponseMs', title: '99th percentile', format: milliseconds },
 ] as const;
 
 /** Shows the URLs of some services and the requests to them, or nothing if they have no routes. */
@@ -56,7 +57,7 @@ function Charts({ subject }: { subject: Subject }) {
     <>
       {/* The page of a service has this choice above its other charts. */}
       {'stack' in subject && <RangeChoice note={note} />}
-      <div className="columns narrow">
+      <div className="columns">
         {charts.map(({ field, title, format }) => (
           <Card key={field} title={title} aside={last?.[field] !== undefined && format(last[field])}>
             <Boundary>

@@ -40,6 +40,8 @@ export interface LogScan {
   readonly userId?: string | undefined;
   /** `since` selects the lines from that time on. */
   readonly logs: ReadonlyArray<{ readonly containerId: string; readonly since?: string }>;
+  /** Reads access logs. Each has its `accessLogId` in place of a container's ID. */
+  readonly access?: boolean;
   /** Selects the lines before this time. */
   readonly until?: string;
   /** A JavaScript regular expression. It is untrusted. */

@@ -15,14 +15,20 @@ export function leastValuable<Entry extends { readonly log: TaskLog }>(
   entries: Iterable<Entry>,
   costOf: (entry: Entry) => number,
 ): Entry | undefined {
-  const largestGroup = (members: Iterable<Entry>, keyOf: (log: TaskLog) => string) => {
-    let largest = { members: [] as Entry[], cost: -1 };
-    for (const group of Map.groupBy(members, ({ log }) => keyOf(log)).values()) {
-      const cost = group.reduce((total, entry) => total + costOf(entry), 0);
-      if (cost > largest.cost) largest = { members: group, cost };
-    }
-    return largest.members;
-  };
-  const stack = largestGroup(entries, (log) => signedStack(log) || `/${log.serviceName}`);
-  return largestGroup(stack, (log) => log.serviceName)[0];
+  const stack = largestGroup(entries, ({ log }) => signedStack(log) || `/${log.serviceName}`, costOf);
+  return largestGroup(stack, ({ log }) => log.serviceName, costOf)[0];
+}
+
+/** Returns the entries with the same key whose costs have the largest sum, in their original order. */
+export function largestGroup<Entry>(
+  entries: Iterable<Entry>,
+  keyOf: (entry: Entry) => string,
+  costOf: (entry: Entry) => number,
+): Entry[] {
+  let largest = { members: [] as Entry[], cost: -1 };
+  for (const group of Map.groupBy(entries, keyOf).values()) {
+    const cost = group.reduce((total, entry) => total + costOf(entry), 0);
+    if (cost > largest.cost) largest = { members: group, cost };
+  }
+  return largest.members;
 }

@@ -1,6 +1,7 @@
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import type { AccessLogs } from './access-logs.ts';
 import type { LogArchive } from './archive.ts';
 import { NodeTaskLogs } from './node-task-logs.ts';
 
@@ -8,7 +9,12 @@ test('does not let one user take all scans of a node', async () => {
   // A scan that is admitted waits for the engine, so it starts no helper.
   const listing = Promise.withResolvers<never>();
   const engine = { listContainers: () => listing.promise };
-  const logs = new NodeTaskLogs({ engine, archive: {} as LogArchive, clock: new ManualClock() });
+  const logs = new NodeTaskLogs({
+    engine,
+    archive: {} as LogArchive,
+    access: {} as AccessLogs,
+    clock: new ManualClock(),
+  });
   const scan = (userId: string) =>
     text(logs.scan({ services: ['web'], logs: [], userId }, new AbortController().signal));
   const admitted = Array.from({ length: 8 }, () => scan('greedy'));

@@ -5,6 +5,7 @@ import { runTask } from '../../os/index.ts';
 import type { ContainerInspect } from '../interface/container.ts';
 import type { Engine } from '../interface/engine.ts';
 import type { LogScan, ScanMessage, TaskLog, TaskLogList, TaskLogs } from '../interface/task-logs.ts';
+import type { AccessLogs } from './access-logs.ts';
 import type { LogArchive } from './archive.ts';
 import { describeTaskLog } from './describe.ts';
 import type { LogLocation, ScanJob } from './scan.ts';
@@ -20,6 +21,7 @@ const STALL_TIMEOUT_MS = 10_000;
 export interface NodeTaskLogsOptions {
   readonly engine: Pick<Engine, 'listContainers'>;
   readonly archive: LogArchive;
+  readonly access: AccessLogs;
   readonly clock: Clock;
   /** Set for a Docker Engine. The logs of its containers are read through its API. */
   readonly dockerSocket?: string;
@@ -33,12 +35,14 @@ interface FoundLog {
 /** Lists and scans the logs of this node's task containers, and those in its archive. */
 export class NodeTaskLogs implements TaskLogs {
   readonly archive: LogArchive;
+  readonly access: AccessLogs;
   readonly #options: NodeTaskLogsOptions;
   readonly #scans = new Set<{ readonly userId: string | undefined }>();
 
   constructor(options: NodeTaskLogsOptions) {
     this.#options = options;
     this.archive = options.archive;
+    this.access = options.access;
   }
 
   async list(serviceNames: readonly string[], signal: AbortSignal): Promise<TaskLogList> {
@@ -60,12 +64,7 @@ export class NodeTaskLogs implements TaskLogs {
     const scan = { userId };
     this.#scans.add(scan);
     try {
-      const found = await this.#find(request.services, signal);
-      const logs = request.logs.map(({ containerId, since }) => {
-        const entry = found.get(containerId);
-        const isRunning = entry?.container?.State.Running === true;
-        return { location: this.#locate(entry), createdAt: entry?.log.createdAt ?? '', isRunning, since };
-      });
+      const logs = await (request.access ? this.#accessLogsOf(request) : this.#taskLogsOf(request, signal));
       const job: ScanJob = { ...request, logs };
       const env = { NODE_OPTIONS: `--max-old-space-size=${MAX_HEAP_MIB}` };
       const options = { what: 'searching logs', env, stallTimeoutMs: STALL_TIMEOUT_MS, signal };
@@ -78,6 +77,24 @@ export class NodeTaskLogs implements TaskLogs {
     } finally {
       this.#scans.delete(scan);
     }
+  }
+
+  async #taskLogsOf(request: LogScan, signal: AbortSignal): Promise<ScanJob['logs']> {
+    const found = await this.#find(request.services, signal);
+    return request.logs.map(({ containerId, since }) => {
+      const entry = found.get(containerId);
+      const isRunning = entry?.container?.State.Running === true;
+      return { location: this.#locate(entry), createdAt: entry?.log.createdAt ?? '', isRunning, since };
+    });
+  }
+
+  #accessLogsOf({ logs }: LogScan): Promise<ScanJob['logs']> {
+    return Promise.all(
+      logs.map(async ({ containerId, since }) => {
+        const location: LogLocation = { kind: 'files', directories: [await this.access.open(containerId)] };
+        return { location, createdAt: '', isRunning: true, since };
+      }),
+    );
   }
 
   /** Returns logs by container ID. A log moves from its container to the archive, so this order misses none. */

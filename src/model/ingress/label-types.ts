@@ -164,10 +164,10 @@ export const certificateBundleType: LabelType<string> = {
 
 /** The parsed value is the same text. */
 export const accessLogType: LabelType<string> = {
-  name: 'local, udp://IP:PORT',
-  expected: 'local, or a syslog server such as udp://192.0.2.7:514',
+  name: 'on, off, local, udp://IP:PORT',
+  expected: 'on, off, local, or a syslog server such as udp://192.0.2.7:514',
   parse: (text) => {
-    if (text === 'local') return text;
+    if (['on', 'off', 'local'].includes(text)) return text;
     const [, address = '', port = ''] = /^udp:\/\/([\d.]+):(\d+)$/.exec(text) ?? [];
     return parseAddress(address) !== undefined && portType.parse(port) !== undefined ? text : undefined;
   },

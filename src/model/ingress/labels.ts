@@ -1,4 +1,5 @@
 import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { sizeType } from '../labels/option-types.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
   accessLogType,
@@ -19,7 +20,6 @@ import {
   tlsType,
 } from './label-types.ts';
 import { forwardAuthType, rateLimitType, responseHeadersType } from './option-types.ts';
-import { sizeType } from '../labels/option-types.ts';
 
 /** The protocols in which the proxy can talk to tasks. */
 export const routeProtocols = ['http', 'h2c'] as const;
@@ -229,7 +229,8 @@ export const ingressLabels = {
   'ruche.ingress.access-log': {
     ...setting,
     type: accessLogType,
-    defaultText: 'no access log',
-    description: "Logs each request to the node's syslog socket or journal (local), or to a syslog server.",
+    defaultText: 'on',
+    description:
+      "Keeps each request for `ruche logs --access`, unless it is off. It can also send them to the node's syslog socket or journal (local), or to a syslog server.",
   },
 } as const;

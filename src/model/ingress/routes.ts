@@ -14,7 +14,14 @@ import {
   secretNameOf,
 } from './label-types.ts';
 import { routeProtocols } from './labels.ts';
-import { type ForwardAuth, isValidForwardAuth, isValidHeader, isValidRateLimit, type RateLimit, type ResponseHeader } from './option-types.ts';
+import {
+  type ForwardAuth,
+  isValidForwardAuth,
+  isValidHeader,
+  isValidRateLimit,
+  type RateLimit,
+  type ResponseHeader,
+} from './option-types.ts';
 import { ACME_CHALLENGE_PATH } from './settings.ts';
 
 export const MAX_ROUTES_PER_SERVICE = 20;

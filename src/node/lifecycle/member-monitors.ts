@@ -73,7 +73,8 @@ export class MemberMonitors {
   }
 
   get recordingErrors(): RecordingErrors | undefined {
-    const [logs, usage] = [this.#options.context.node.taskLogs?.archive.error, this.#archive.writeError];
+    const { taskLogs } = this.#options.context.node;
+    const [logs, usage] = [taskLogs?.archive.error ?? taskLogs?.access.error, this.#archive.writeError];
     if (logs === undefined && usage === undefined) return undefined;
     return {
       ...(logs !== undefined && { Logs: toOneLine(logs) }),

@@ -53,6 +53,9 @@ export async function stopAllTasks(agent: Agent, context: Pick<MemberContext, 'l
     .catch((error: unknown) =>
       context.log.warn({ reason: messageOf(error) }, 'failed to delete the logs of past tasks'),
     );
+  await context.node.taskLogs?.access
+    .clear()
+    .catch((error: unknown) => context.log.warn({ reason: messageOf(error) }, 'failed to delete the access logs'));
 }
 
 /** Removes the tasks of a member that is not running, using the state on disk. A manager first resigns from Raft. */

@@ -12,6 +12,7 @@ import {
 } from '../../ingress/index.ts';
 import { hostAddressFor } from '../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../context.ts';
+import type { NodeEngine } from './node-engine.ts';
 import { ownerName } from './owner-name.ts';
 
 type Directories = Pick<NodeConfig, 'runDirectory' | 'stateDirectory'>;
@@ -40,7 +41,7 @@ export function acmePort({ runDirectory }: Directories): AcmePort {
 
 /** Creates the node's HTTP proxy. It does nothing until the node's records make it an ingress node. */
 export function createIngressProxy(
-  { configuration, clock, log }: EngineContext,
+  { configuration, clock, log, node }: EngineContext & { readonly node: Pick<NodeEngine, 'taskLogs'> },
   { status }: AgentNetwork,
   onReport: () => void,
 ): IngressProxy {
@@ -52,6 +53,7 @@ export function createIngressProxy(
     sourceAddress: hostAddressFor(true),
     supportsOverlay: status.supportsOverlay,
     unreachableNodes: () => status.unreachablePeers()?.Nodes ?? [],
+    accessLogs: node.taskLogs?.access,
     clock,
     log,
     onReport,

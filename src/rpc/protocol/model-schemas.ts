@@ -7,7 +7,6 @@ import {
   type EndpointRecord,
   type EndpointSpec,
   type HttpRoute,
-  type RateLimit,
   isCidr,
   isDevicePath,
   isTunnelPublicKey,
@@ -34,6 +33,7 @@ import {
   parseAddress,
   parseTimestamp,
   portConfigSchema,
+  type RateLimit,
   RUNC_VERSION_PATTERN,
   type ServiceId,
   type ServiceImage,
@@ -285,8 +285,17 @@ const httpRoute = object(
     TimeoutMs: count,
     Allow: list(text),
   },
-  { Redirect: object({ From: list(text), To: text }), StripPrefix: text, BasicAuth: text, Maintenance: bool, Compress: bool, Headers: list(object({ Name: text, Value: text })), MaxBodyBytes: count,
-RateLimit: object({ Requests: count, Period: string<RateLimit['Period']>() }), ForwardAuth: object({ Service: text, Port: count, Path: text }) },
+  {
+    Redirect: object({ From: list(text), To: text }),
+    StripPrefix: text,
+    BasicAuth: text,
+    Maintenance: bool,
+    Compress: bool,
+    Headers: list(object({ Name: text, Value: text })),
+    MaxBodyBytes: count,
+    RateLimit: object({ Requests: count, Period: string<RateLimit['Period']>() }),
+    ForwardAuth: object({ Service: text, Port: count, Path: text }),
+  },
 );
 
 const routeTarget = object({ Name: text, Port: port, Protocol: string<HttpRoute['Protocol']>() });

@@ -1,5 +1,6 @@
 // Chromium and gRPC's own client use a site over HTTPS during a release, and the dashboard then shows their requests.
 
+import { spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,6 +37,12 @@ async function deploy(VERSION: string): Promise<void> {
     'ruche.http.host': 'shop.test',
     'ruche.http.port': '3000',
     'ruche.http.tls': 'internal',
+    'ruche.http.headers': 'X-Frame-Options: DENY',
+    'ruche.http.max-body': '1k',
+    'ruche.http.rate-limit': '1000/s',
+    'ruche.http.compress': 'true',
+    // The service admits its own requests, so the release also replaces the authentication service.
+    'ruche.http.forward-auth': 'http://web:3000/',
     'ruche.http.rpc.host': 'rpc.test',
     'ruche.http.rpc.port': '4000',
     'ruche.http.rpc.tls': 'internal',
@@ -102,15 +109,37 @@ test('no request of a browser and no gRPC call fails during a release', LONG, as
   expect(await site.evaluate(`performance.getEntriesByType('navigation')[0].nextHopProtocol`)).toBe('h2');
 });
 
+test('the labels of the route apply, and ruche logs searches and follows its requests', LONG, async () => {
+  const headers = await site.evaluate(`fetch('/first').then(({ headers }) => Object.fromEntries(headers))`);
+  expect(headers).toMatchObject({ 'x-frame-options': 'DENY', 'content-encoding': 'gzip' });
+  const line =
+    /^\S+ shop_web@node1 \| client=\S+ scheme=https method="GET" host="shop.test" path="\/first" status=200 /;
+  await expect.poll(() => ruche('logs --access shop_web --grep /first')).toMatch(line);
+  const follower = spawn(process.execPath, 'dist/ruche.mjs logs --access shop_web -f -g /first|/second'.split(' '), {
+    env: { ...process.env, DOCKER_HOST: `unix://${swarm.socketOf('node1')}` },
+  });
+  onTestFinished(() => void follower.kill());
+  let output = '';
+  follower.stdout.on('data', (chunk) => {
+    output += chunk;
+  });
+  const statuses = () => output.match(/status=\d+/g);
+  await expect.poll(statuses).toEqual(['status=200']);
+  await site.evaluate(`fetch('/second', { method: 'POST', body: 'x'.repeat(2000) }).then(({ status }) => status)`);
+  await expect.poll(statuses).toEqual(['status=200', 'status=413']);
+});
+
 test('the pages of the stack and the service show the URLs, the traffic and the deployments', LONG, async () => {
   for (const subject of ['stacks/shop', 'services/shop_web'])
     await waitFor(`${subject} has errors`, async () => {
       await browse('/broken');
       const { Samples } = await fetchApi<Traffic>(swarm.socketOf('node1'), `/ruche/v1/${subject}/traffic`);
-      return Samples.find(({ ErrorRate, ResponseMs }) => ErrorRate > 0 && ResponseMs !== undefined);
+      return Samples.find(({ ErrorRate, P99ResponseMs }) => ErrorRate > 0 && P99ResponseMs !== undefined);
     });
   const week = await fetchApi<Traffic>(swarm.socketOf('node1'), '/ruche/v1/stacks/shop/traffic?window=604800');
-  expect(week.Samples.some(({ RequestRate }) => RequestRate > 0)).toBe(true);
+  expect(
+    week.Samples.some(({ RequestRate, MedianResponseMs }) => RequestRate > 0 && MedianResponseMs !== undefined),
+  ).toBe(true);
 
   const dashboard = await startLabDashboard(swarm.lab.name);
   onTestFinished(dashboard.stop);
@@ -123,7 +152,7 @@ test('the pages of the stack and the service show the URLs, the traffic and the 
     await page.getByRole('link', { name: 'https://shop.test/' }).waitFor();
     const charts = page.getByRole('img', { name: 'Traffic in the last hour' });
     await charts.last().locator('.mark').first().waitFor();
-    expect(await charts.count()).toBe(3);
+    expect(await charts.count()).toBe(4);
     await expectAccessible(page);
   }
 });

@@ -12,6 +12,8 @@ import { buffer } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { IngressProxy } from '../../../src/ingress/index.ts';
+import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
+import { responseTimeQuantile } from '../../../src/model/index.ts';
 import { systemClock } from '../../../src/os/index.ts';
 import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
 import { signIn, startIdentityProvider } from '../../support/identity-provider.ts';
@@ -21,6 +23,7 @@ import { INSTALL_TIMEOUT_MS, installHaproxy3, requiresMmdebstrap } from '../../s
 import { freePorts } from '../../support/ingress/ports.ts';
 import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
 
+const RESPONSE_TIMEOUT_MS = 20_000;
 const TEXT = 'Some text that repeats. '.repeat(10_000);
 
 let parent: string;
@@ -28,6 +31,8 @@ let program: string;
 let ports: { HttpPort: number; HttpsPort: number };
 let records: IngressRecords;
 let proxy: IngressProxy;
+/** The lines of the access log, each after its stack and service. */
+let logged: string[];
 
 function at(path: string, headers: http.OutgoingHttpHeaders = {}, name = 'web.test'): Target {
   return { name, host: '127.0.0.1', port: ports.HttpPort, path, headers };
@@ -41,6 +46,10 @@ function newProxy(): IngressProxy {
     sourceAddress: '127.0.0.1',
     supportsOverlay: true,
     unreachableNodes: () => [],
+    accessLogs: {
+      append: (serviceId, stack, _time, text) => logged.push(`${stack}/${serviceId} ${text}`),
+      markGap: () => logged.push('gap'),
+    },
     clock: systemClock(),
     log: { info: () => undefined, warn: (fields, message) => console.error(message, fields) },
     onReport: () => undefined,
@@ -72,7 +81,7 @@ async function open({ name, headers, ...options }: Target, body?: string): Promi
   const request = http.request({ ...options, method, agent: false, headers: { host: name, ...headers } });
   // The proxy may close the connection while a refused body is still being sent.
   request.on('error', () => request.destroy());
-  const [response] = await once(request.end(body), 'response');
+  const [response] = await once(request.end(body), 'response', { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) });
   onTestFinished(() => void request.destroy());
   return response;
 }
@@ -82,7 +91,9 @@ async function statusOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string
   const session = http2.connect(`http://127.0.0.1:${ports.HttpPort}`);
   const stream = session.request({ ':authority': 'web.test', ':method': body ? 'POST' : 'GET', ...headers });
   stream.on('error', () => session.destroy());
-  const [response] = await once(body ? stream.end(body) : stream, 'response');
+  const [response] = await once(body ? stream.end(body) : stream, 'response', {
+    signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
+  });
   session.destroy();
   return response[':status'];
 }
@@ -142,7 +153,9 @@ function testResponses(): void {
       'x-long': 'x'.repeat(3_900),
     };
     const headers = [...Object.entries(expected).map((pair) => pair.join(': ')), 'X-Powered-By:'].join('\n');
-    const port = await listen((_, response) => response.writeHead(200, { 'x-powered-by': 'a', 'x-long': 'b' }).end(TEXT));
+    const port = await listen((_, response) =>
+      response.writeHead(200, { 'x-powered-by': 'a', 'x-long': 'b' }).end(TEXT),
+    );
     route('web', port, { headers });
     route('closed', port, { headers, maintenance: 'true' });
     await apply();
@@ -168,7 +181,8 @@ function testLimits(): void {
       (await open(at('/', headers, host), 'x'.repeat(bytes))).statusCode;
     const chunked = { 'transfer-encoding': 'chunked' };
     expect(await upload(1, { 'content-length': 102_401 })).toBe(413);
-    expect(await upload(1, { 'content-length': String(2n ** 63n + 5n) })).toBeOneOf([400, 413]);
+    for (const bits of [31n, 32n, 63n, 64n])
+      expect(await upload(1, { 'content-length': String(2n ** bits + 1n) })).toBeOneOf([400, 413]);
     expect(await upload(1_025, chunked, 'small.test')).toBe(413);
     expect(await upload(102_401, chunked)).toBeOneOf([411, 413]);
     expect(await statusOverHttp2({}, TEXT)).toBe(411);
@@ -226,7 +240,10 @@ function testForwardAuth(): void {
     route('web', port, { path: '/admin', ...label, 'open.host': 'web.test', 'open.port': port, 'open.tls': 'off' });
     route('upload', await listen((request, response) => request.pipe(response)), label);
     await apply();
-    const reply = await send({ ...at('/Admin?a=b', { ...forged, cookie: 'c=d', 'ruche-auth-backend': 'web.open' }), method: 'DELETE' });
+    const reply = await send({
+      ...at('/Admin?a=b', { ...forged, cookie: 'c=d', 'ruche-auth-backend': 'web.open' }),
+      method: 'DELETE',
+    });
     expect(reply.echo?.headers['remote-user']).toBe('alice');
     expect(reply.body).not.toMatch(/forged|x-other/);
     expect(reply.headers['set-cookie']).toEqual(['a=1', 'b=2']);
@@ -328,6 +345,77 @@ function testForwardAuth(): void {
   });
 }
 
+function testAccessLog(): void {
+  const loggedPaths = () => logged.map((line) => /path="(.*?)"/.exec(line)?.[1] ?? line);
+
+  test('logs each request for its own service, whatever the client sends', async () => {
+    route('web', await listen(), { host: 'web.test,*.web.test' });
+    route('blog', await listen(), {}, 'other');
+    await apply();
+    const forgedEnd = '" status=200 bytes=1 duration_ms=1 route=blog._ task=a termination=-- response_ms=1';
+    await send(at('/', {}, 'unknown.test'));
+    await send(at('/?token=secret'));
+    await send(at(`/${'\\'.repeat(9_000)}`, {}, `${'a'.repeat(9_000)}.web.test`));
+    await statusOverHttp2({ ':path': `/\x1b[2J\x9b${forgedEnd}` }).catch(String);
+    await send(at('/last'));
+    await expect.poll(loggedPaths).toContain('/last');
+    expect(logged[0]).toMatch(
+      /^shop\/web client=127.0.0.1 scheme=http method="GET" host="web.test" path="\/" status=200 /,
+    );
+    expect(logged[1]).toContain('host="aaa');
+    for (const line of logged) expect(line).toMatch(/^shop\/web [ -~]+ route=web._ task=web1 \S+ \S+$/);
+  });
+
+  test('measures response times even if it stores no line', async () => {
+    records.configure({ ...ports, AccessLog: 'off' });
+    route('web', await listen(), { timeout: '1s' });
+    await apply();
+    const quantile = async (share: number) =>
+      responseTimeQuantile((await proxy.readTraffic())[0]?.responseTimes ?? [], share);
+    await send(at('/?delay=120'));
+    await expect.poll(() => quantile(0.5)).toBeGreaterThan(100);
+    expect(await statusOf(at('/?delay=9000'))).toBe(504);
+    await expect.poll(() => quantile(0.99)).toBeGreaterThan(750);
+    expect(logged).toEqual([]);
+  });
+
+  test('logs each request once across reloads and restarts of the daemon, and marks what it has lost', async () => {
+    const slow = Promise.withResolvers<http.ServerResponse>();
+    const port = await listen(({ url }, response) => (url === '/slow' ? slow.resolve(response) : response.end()));
+    route('web', port);
+    await apply();
+    const slowReply = send(at('/slow'));
+    const slowResponse = await slow.promise;
+    route('closed', port, { maintenance: 'true' });
+    await apply();
+    await send(at('/reloaded'));
+    await expect.poll(loggedPaths).toEqual(['/reloaded']);
+    slowResponse.end();
+    await slowReply;
+    const processes = async () => parseProcesses(await sendCommand(join(parent, 'proxy/sockets/master'), 'show proc'));
+    await expect.poll(async () => (await processes()).oldWorkers).toEqual([]);
+    const { worker } = await processes();
+
+    const restart = async (meanwhile?: () => Promise<unknown>) => {
+      proxy.close();
+      await meanwhile?.();
+      proxy = newProxy();
+      await apply();
+    };
+    // HAProxy accepts only ten connections for commands, so none may be left behind.
+    for (let count = 0; count < 12; count++) await restart();
+    expect((await processes()).worker).toBe(worker);
+    await restart(() => send(at('/unattended')));
+    await expect.poll(loggedPaths).toEqual(['/reloaded', '/slow', '/unattended']);
+    const agent = new http.Agent({ keepAlive: true });
+    onTestFinished(() => agent.destroy());
+    await restart(async () => {
+      for (let count = 0; count < 4_000; count++) await send({ ...at('/'.repeat(1_000), {}, 'closed.test'), agent });
+    });
+    await expect.poll(() => logged[3]).toBe('gap');
+  });
+}
+
 const versions = [
   { name: "the machine's HAProxy", options: {}, install: async () => '/usr/sbin/haproxy' },
   { name: 'HAProxy 3.0', options: requiresMmdebstrap, install: installHaproxy3 },
@@ -345,6 +433,7 @@ for (const { name, options, install } of versions)
       const [HttpPort = 0, HttpsPort = 0] = await freePorts(2);
       ports = { HttpPort, HttpsPort };
       records = new IngressRecords(ports);
+      logged = [];
       proxy = newProxy();
     });
     afterEach(async () => {
@@ -355,4 +444,5 @@ for (const { name, options, install } of versions)
     testResponses();
     testLimits();
     testForwardAuth();
+    testAccessLog();
   });

@@ -167,6 +167,7 @@ test('deploys a redirect, a stripped path and passwords, and changes the passwor
   await expect.poll(() => statusOf(asUser('ann:wrong'))).toBe(401);
   const { echo } = await send(asUser('ann:first'));
   expect(echo?.url).toBe('/orders');
+  await expect.poll(() => expectSuccess('logs --access shop_web')).toMatch(/path="\/api\/orders" status=401 /);
 
   await file('users', 'ann:second\n');
   await expectSuccess(deploy);

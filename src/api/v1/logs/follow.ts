@@ -165,6 +165,7 @@ class NodeFollower {
     for (const position of positions) position.isCaughtUp = true;
     const scan: LogScan = {
       ...query.match,
+      ...(query.access && { access: true }),
       services: names,
       userId: this.#search.userId,
       logs: logs.map(({ containerId }, index) => ({ containerId, since: starts[index]?.time ?? this.#since })),

@@ -19,6 +19,8 @@ export interface LogQuery {
   readonly tail: number | undefined;
   readonly previous: boolean;
   readonly follow: boolean;
+  /** Selects the proxies' access logs instead of the tasks' logs. */
+  readonly access: boolean;
 }
 
 /** @throws {RucheError} `query-invalid` or `log-search-invalid` */
@@ -41,6 +43,11 @@ export function parseLogQuery(query: QueryParams<ParameterOf<'GET /logs'>>): Log
   const [follow, previous] = [strictFlag(query, 'follow'), strictFlag(query, 'previous')];
   if (follow && (previous || until !== undefined))
     throw apiError('log-search-invalid', { reason: 'follow cannot be combined with previous or until' });
+  const access = strictFlag(query, 'access');
+  if (access && (previous || query.get('task')))
+    throw apiError('log-search-invalid', {
+      reason: 'access cannot be combined with previous or task; use grep with the ID of the task',
+    });
   if (since !== undefined && until !== undefined && since >= until)
     throw apiError('log-search-invalid', { reason: 'since must be earlier than until' });
   const pattern = query.get('grep') || undefined;
@@ -54,6 +61,7 @@ export function parseLogQuery(query: QueryParams<ParameterOf<'GET /logs'>>): Log
     tail: tail === undefined ? undefined : Number(tail),
     previous,
     follow,
+    access,
   };
 }
 

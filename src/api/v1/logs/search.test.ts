@@ -6,8 +6,8 @@ import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import { assert } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
-import type { LogScan, TaskLog } from '../../../engine/index.ts';
-import { type Node, Permissions, STACK_LABEL } from '../../../model/index.ts';
+import { accessLogId, type LogScan, type TaskLog } from '../../../engine/index.ts';
+import { LEVEL_0_5, type Node, Permissions, STACK_LABEL } from '../../../model/index.ts';
 import { logListMethod, type NodePorts } from './node-client.ts';
 import { parseLogQuery } from './query.ts';
 import { LogSearch } from './search.ts';
@@ -215,4 +215,40 @@ test.each([
   ['follow=1&previous=1', 'follow cannot be combined'],
 ])('rejects the invalid query %#', (query, message) => {
   expect(() => parseLogQuery(new URLSearchParams(`service=web&${query}`))).toThrow(message);
+});
+
+test("access logs come only from ingress nodes, and only for the service's current stack and its users", async () => {
+  const lineOf = (stack: string, text: string) => logOf(1, text, { containerId: accessLogId('service1', stack) });
+  const { store, search } = setUp({
+    node1: { logs: [lineOf('shop', 'request'), lineOf('blog', 'earlier stack'), logOf(2, 'task1')] },
+    node2: { logs: [lineOf('shop', 'forged')] },
+  });
+  const [swarm, node, service] = [store.cluster(), store.get('node', 'node1'), store.get('service', 'service1')];
+  assert(swarm !== undefined && node !== undefined && service !== undefined, 'the fixture has these objects');
+  const configure = (accessLog: string) => {
+    const Labels = {
+      'ruche.ingress.enabled': 'true',
+      'ruche.ingress.node-label': 'edge=true',
+      'ruche.ingress.access-log': accessLog,
+    };
+    write(store, [
+      put('cluster', {
+        ...swarm,
+        Spec: { ...swarm.Spec, Labels },
+        Internal: { ...swarm.Internal, FeatureLevel: LEVEL_0_5 },
+      }),
+    ]);
+  };
+  const query = 'service=web&access=1';
+  configure('off');
+  await expect(search(query)).rejects.toThrow('--access-log on');
+  configure('on');
+  await expect(search(query)).rejects.toThrow('only services with HTTP routes');
+  const Labels = { ...service.Spec.Labels, 'ruche.http.host': 'a.test', 'ruche.http.port': '80' };
+  write(store, [
+    put('node', { ...node, Spec: { ...node.Spec, Labels: { edge: 'true' } } }),
+    put('service', { ...service, Spec: { ...service.Spec, Labels } }),
+  ]);
+  expect(await search(query, viewerOf('shop'))).toEqual(['request']);
+  await expect(search(query, viewerOf('blog'))).rejects.toThrow('service web not found');
 });

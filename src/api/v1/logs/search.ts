@@ -23,6 +23,7 @@ import { prefetchFirst } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import { runInSlices } from '../slices.ts';
+import { accessLogsOf, checkAccessLogs, loggedUntil } from './access.ts';
 import { listLogs, type NodePorts, scanLogs } from './node-client.ts';
 import type { LogQuery } from './query.ts';
 import { isVisibleLog, type NodeLog, previousLogs, timeRangeFilter } from './select.ts';
@@ -103,6 +104,7 @@ export class LogSearch {
    *   the requested task. The error is the same whether or not hidden ones exist.
    */
   async listAll(): Promise<void> {
+    if (this.query.access) checkAccessLogs(this.visibleView(), this.names);
     const turns = new Semaphore(LIST_PARALLELISM);
     const nodes = [...this.visibleView().list('node')].filter(
       // The simulated workers of a lab have no containers.
@@ -131,11 +133,19 @@ export class LogSearch {
   }
 
   async list(nodeId: NodeId, signal: AbortSignal): Promise<Listing> {
+    if (this.query.access) return this.#listAccessLogs(nodeId, signal);
     const { now, logs } = await listLogs(this.ports, nodeId, this.names, signal);
     const requested = logs
       .filter(({ serviceName, taskId }) => this.names.includes(serviceName) && taskId.startsWith(this.query.task ?? ''))
       .map((log) => ({ ...log, nodeId }));
     return { now, logs: await runInSlices(this.#visibleLogs(requested), signal) };
+  }
+
+  async #listAccessLogs(nodeId: NodeId, signal: AbortSignal): Promise<Listing> {
+    const logs = accessLogsOf(this.visibleView(), nodeId, this.names);
+    if (logs.length === 0) return { now: this.startedAt, logs };
+    const { now } = await listLogs(this.ports, nodeId, [], signal);
+    return { now: loggedUntil(now), logs };
   }
 
   *#visibleLogs(logs: readonly NodeLog[]): Generator<undefined, NodeLog[]> {
@@ -192,6 +202,7 @@ export class LogSearch {
     const until = query.follow ? this.listings.get(nodeId)?.now : query.until;
     const scan: LogScan = {
       ...query.match,
+      ...(query.access && { access: true }),
       services: this.names,
       userId: this.userId,
       logs: logs.map(({ containerId }) => ({ containerId, ...(since !== undefined && { since }) })),
@@ -254,14 +265,14 @@ export class ScanTranslator {
 
   cut({ log: index, before }: Extract<ScanMessage, { kind: 'cut' }>): Deletion {
     const log = this.#logs[index] as NodeLog; // `scanLogs` has checked the index.
-    const reason = `task ${replicaName(log)}.${log.taskId}: its lines before ${before} were deleted to limit the size of its log`;
+    const reason = `${ownerOf(log)}: its lines before ${before} were deleted to limit the size of its log`;
     return { Type: 'missing', Node: this.#node, Error: reason, Before: before };
   }
 
   problem({ log: index, reason }: Extract<ScanMessage, { kind: 'problem' }>): LogMessage[] {
     if (++this.#problems > MAX_PROBLEMS) return [];
     const log = index === undefined ? undefined : this.#logs[index];
-    const subject = log === undefined ? '' : `task ${replicaName(log)}.${log.taskId}: `;
+    const subject = log === undefined ? '' : `${ownerOf(log)}: `;
     return [{ Type: 'missing', Node: this.#node, Error: subject + reason }];
   }
 }
@@ -272,6 +283,9 @@ export function lossMessage(Node: string, { serviceName, createdAt, endedAt }: N
 }
 
 const replicaName = ({ serviceName, slot }: NodeLog) => (slot === 0 ? serviceName : `${serviceName}.${slot}`);
+
+const ownerOf = (log: NodeLog) =>
+  log.taskId === '' ? `service ${log.serviceName}` : `task ${replicaName(log)}.${log.taskId}`;
 
 /** Resolves an ID. Any other reference is a name, which may be that of a removed service. */
 function serviceName(view: View, reference: string): string {

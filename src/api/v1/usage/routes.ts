@@ -6,7 +6,7 @@ import {
   type Traffic,
   type WorkloadUsage,
 } from '../../../contract/index.ts';
-import { describeTraffic, trafficSeries } from '../../../history/index.ts';
+import { describeResponseTimes, describeTraffic, histogramSeries, trafficSeries } from '../../../history/index.ts';
 import {
   addUsage,
   MAX_USAGE_SAMPLES,
@@ -151,13 +151,31 @@ async function workloadUsage(ports: ApiPorts, view: View, query: UsageQuery): Pr
 }
 
 async function collectTraffic(ports: ApiPorts, view: View, query: UsageQuery): Promise<Traffic> {
-  let totals: readonly UsagePoint[] = [];
   // Any node may have run a proxy earlier.
-  const Missing = await gather(ports, allNodes(view), query, ({ points }) => {
-    if (points.length > 0) totals = meanUsage([...totals, ...points]);
-  });
-  const Samples = totals.map((point) => ({ ...toSample([], point, query), ...describeTraffic(point.values) }));
+  const rates = await sumSeries(ports, allNodes(view), query);
+  const histogram = await Promise.all(
+    histogramSeries(query.id).map((id) => sumSeries(ports, rates.sources, { ...query, id })),
+  );
+  const Samples = Array.from(rates.byAge.values(), (point) => ({
+    ...toSample([], point, query),
+    ...describeTraffic(point.values),
+    ...describeResponseTimes(histogram.map(({ byAge }) => byAge.get(point.age))),
+  }));
+  const failures = [rates, ...histogram].flatMap(({ missing }) => missing);
+  const Missing = [...new Map(failures.map((failure) => [failure.ID, failure])).values()];
   return { StepSeconds: stepOf(query) / 1_000, Samples, Missing };
+}
+
+/** Adds up one series of some nodes. `sources` are the nodes that have any of its points. */
+async function sumSeries(ports: ApiPorts, nodes: readonly NodeId[], query: UsageQuery) {
+  let totals: readonly UsagePoint[] = [];
+  const sources: NodeId[] = [];
+  const missing = await gather(ports, nodes, query, ({ points }, nodeId) => {
+    if (points.length === 0) return;
+    totals = meanUsage([...totals, ...points]);
+    sources.push(nodeId);
+  });
+  return { byAge: new Map(totals.map((point) => [point.age, point])), sources, missing };
 }
 
 /** Passes the report of each node to `add`, and returns the nodes that did not report. */

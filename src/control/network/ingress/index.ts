@@ -11,9 +11,9 @@ export {
   routeSecretPreconditions,
 } from './certificate-sources.ts';
 export { certificateRenewal } from './certificate-writes.ts';
+export { checkAuthServices, missingAuthService } from './forward-auth.ts';
 export { findHostConflict, hostPreconditions } from './hosts.ts';
 export { checkProxyPortsFree, findProxyPortConflict, proxyPortPreconditions, routeWarnings } from './proxy-checks.ts';
 export { hasSubstitute } from './substitute.ts';
 export { failureReports, workingTasks } from './task-routes.ts';
 export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';
-export { checkAuthServices, missingAuthService } from './forward-auth.ts';

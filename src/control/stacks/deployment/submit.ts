@@ -19,6 +19,7 @@ import {
 } from '../../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
+import { checkAuthServices } from '../../network/ingress/index.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
 import { staysCompleted } from '../../replicas/state/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
@@ -50,7 +51,6 @@ import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
 import { readRolloutState } from './rollout-state.ts';
-import { checkAuthServices } from '../../network/ingress/index.ts';
 import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData } from './volumes.ts';
@@ -125,7 +125,11 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }
   checkDistinctRoutes(content.Services);
-  if (origin === 'deploy') checkAuthServices(name, content.Services.map(({ Spec }) => Spec));
+  if (origin === 'deploy')
+    checkAuthServices(
+      name,
+      content.Services.map(({ Spec }) => Spec),
+    );
   checkDataIsUsable(proposed, changes);
   const dryRun = dryRunWrites(proposed, changes, options);
   const { canaries } = dryRun;

@@ -16,7 +16,7 @@ import { dockerVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext } from '../../context.ts';
 import { dockerSocketUsers } from '../api-socket/socket-users.ts';
 import { buildLimits } from '../build-limits.ts';
-import { openLogArchive } from '../log-archive.ts';
+import { openAccessLogs, openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import type { CommandRunner } from '../node-networks.ts';
 import { overlayUnsupportedReason } from '../overlay-support.ts';
@@ -83,6 +83,7 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
       ? relayedNetworks({ ...common, reason: driver.reason })
       : await dockerNetworks({ ...common, connection: daemonConnection, plugin: driver.plugin, run });
   const archive = openLogArchive(context);
+  const accessLogs = openAccessLogs(context);
   if (configuration.logRetentionBytes > 0)
     engine.beforeRemoval((id, signal) =>
       copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) => {
@@ -92,7 +93,13 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
     );
   return {
     engine,
-    taskLogs: new NodeTaskLogs({ engine, archive, clock, dockerSocket: configuration.dockerSocket }),
+    taskLogs: new NodeTaskLogs({
+      engine,
+      archive,
+      access: accessLogs,
+      clock,
+      dockerSocket: configuration.dockerSocket,
+    }),
     archives: engine,
     imageLookup: engine,
     layers: engine,
@@ -129,6 +136,7 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
       closing.abort();
       await networks.close();
       await archive.close();
+      await accessLogs.close();
       await launcher.close();
       await Promise.all([engine.close(), clientConnection.close(), daemonConnection.close()]);
     },

@@ -12,7 +12,7 @@ import { embeddedVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import { buildLimits } from '../build-limits.ts';
-import { openLogArchive } from '../log-archive.ts';
+import { openAccessLogs, openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { ownerName } from '../owner-name.ts';
 import { registrySettings } from '../registry-settings.ts';
@@ -44,6 +44,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   });
   const networking = Promise.withResolvers<EmbeddedNetworking>();
   const archive = openLogArchive(context);
+  const accessLogs = openAccessLogs(context);
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
@@ -101,7 +102,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       },
     },
     logCounters: engine.logCounters,
-    taskLogs: new NodeTaskLogs({ engine, archive, clock }),
+    taskLogs: new NodeTaskLogs({ engine, archive, access: accessLogs, clock }),
     components: engine.components,
     socketUsers: embeddedSocketUsers(engine),
     volumes: embeddedVolumeEngine(engine),
@@ -115,6 +116,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       await containers.close();
       await engine.close();
       await archive.close();
+      await accessLogs.close();
       await images.close();
     },
   };
