@@ -19,7 +19,8 @@ const OLD_WORKER_BACKOFF = { initialMs: 1_000, maxMs: 10_000 };
 /** Clients control only earlier fields, and no line is long enough to be cut, so they cannot forge this end of a line. */
 const LINE_END =
   / status=(-?\d+) bytes=\d+ duration_ms=(\d+) route=(\S+) task=\S+ termination=\S+ response_ms=(-?\d+)$/;
-const DROPPED = /^\S+ \d+ events? dropped$/;
+/** Version 3.0 ends this message with a further byte. */
+const DROPPED = /^\S+ \d+ events? dropped/;
 
 export interface LoggedRequest {
   /** In UTC with nine fractional digits. */

@@ -6,6 +6,13 @@ import {
   MAX_ROUTE_TIMEOUT_MS,
   type ProxySettings,
 } from '../model/index.ts';
+import {
+  COMPRESSION_MAP,
+  compressedFrontendLines,
+  compressingBackends,
+  compressionLines,
+  renderCompressionMap,
+} from './compression.ts';
 import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS, PASSIVE_CHECK_OPTIONS } from './failed-requests.ts';
 import { authFrontendLines, authServiceLines, LUA_AUTHENTICATE } from './forward-auth.ts';
@@ -170,6 +177,8 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       ...healthLines,
       ...routingLines,
     ]),
+    section('frontend compressed', [...compressedFrontendLines, ...accessLogLines(settings)]),
+    ...compressingBackends.map(({ name, lines }) => section(`backend ${name}`, lines)),
     section('frontend auth', authFrontendLines),
     ...rateTables.map(({ name, line }) => section(`backend ${name}`, [line])),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
@@ -405,6 +414,7 @@ const routingLines = [
   String.raw`${INVALID_PATH} if has_restriction { path -m reg '^//|\\|%00' }`,
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
   `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
+  ...compressionLines,
   'use_backend handover-https if is_handover over_tls',
   'use_backend handover-http if is_handover',
   'use_backend %[var(txn.route)]',
@@ -441,6 +451,7 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
   }
   return [
     [NODE_LIST, renderNodeList(routing)],
+    [COMPRESSION_MAP, renderCompressionMap(backends)],
     [paths.health, 'state ok\n'],
     [paths.hosts, exact.join('')],
     [paths.wildcards, wildcards.join('')],

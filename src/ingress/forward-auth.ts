@@ -104,7 +104,7 @@ local function read_page(socket, headers)
   end
 end
 
-local function ask(socket, txn, backend, path)
+local function send_check(socket, txn, backend, path)
   socket:settimeout(${TIMEOUT_SECONDS + 1})
   assert(socket:connect('${SOCKET}'))
   assert(socket:send(format_request(txn, backend, path)))
@@ -130,7 +130,7 @@ end
 core.register_action('authenticate', { 'http-req' }, function(txn, backend, path)
   local socket = core.tcp()
   -- An uncaught error would add a line to HAProxy's log, which is in memory, for each request.
-  local has_response, response = pcall(ask, socket, txn, backend, path)
+  local has_response, response = pcall(send_check, socket, txn, backend, path)
   socket:close()
   if not has_response then return end
   if response.status < 300 then return admit(txn, response.headers) end

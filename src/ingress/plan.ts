@@ -214,11 +214,11 @@ function withAuthBackends(backends: readonly Backend[], services: readonly Servi
     authBackends.set(name, found?.name);
     protectedServices.add(serviceId);
   }
-  const asked = new Set(authBackends.values());
+  const authTargets = new Set(authBackends.values());
   return backends.map((backend) => ({
     ...backend,
     authBackend: authBackends.get(backend.name),
-    isAuthService: asked.has(backend.name),
+    isAuthService: authTargets.has(backend.name),
     trustsIdentity: protectedServices.has(backend.serviceId),
   }));
 }

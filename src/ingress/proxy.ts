@@ -417,7 +417,7 @@ export class IngressProxy {
   }
 
   #recordRequest({ time, backend, responseMs, text }: LoggedRequest): void {
-    // The name of a route's backend starts with the ID of its service. Other requests belong to nobody.
+    // The name of a route's backend starts with the ID of its service. Requests without a route are not recorded.
     const [serviceId = ''] = backend.split('.', 1);
     const stack = this.#stacks.get(serviceId);
     if (stack === undefined) return;

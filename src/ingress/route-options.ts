@@ -13,10 +13,6 @@ const MEASURABLE_BYTES = 16 * 1024;
 /** A table forgets its oldest clients beyond this number. A full one takes about 50 MB. */
 const MAX_TRACKED_CLIENTS = 200_000;
 
-/** HAProxy matches these as prefixes. None may match `text/event-stream`, because version 2.6 holds back the last bytes of an event. */
-const ASSET_TYPES = 'text/css text/javascript application/javascript application/x-javascript image/svg+xml';
-const DOCUMENT_TYPES = 'text/html text/plain text/xml application/json application/xml application/xhtml+xml';
-
 /**
  * Returns the rules in their order. Redirects come first, so that a browser never sends a password before it uses TLS. The rate limit
  * precedes authentication, so that it also limits guesses.
@@ -32,7 +28,6 @@ export function routeOptionLines(backend: Backend, { settings, users }: Routing)
     ...forwardAuthLines(backend),
     ...maxBodyLines(route),
     ...stripPrefixLines(route),
-    ...compressionLines(route),
     ...headerLines(route),
   ];
 }
@@ -71,11 +66,6 @@ function maxBodyLines({ MaxBodyBytes }: HttpRoute): readonly string[] {
     // No stable sample tells whether the body is complete. A version without this one rejects the route, which the status shows.
     `${respondWithPage('length-required')} if ${hasNoLength} !{ internal.htx.has_eom -m bool }`,
   ];
-}
-
-function compressionLines({ Compress }: HttpRoute): readonly string[] {
-  if (Compress === false) return [];
-  return ['compression algo gzip', `compression type ${Compress ? `${ASSET_TYPES} ${DOCUMENT_TYPES}` : ASSET_TYPES}`];
 }
 
 /** These rules also apply to the proxy's own responses for the route. */

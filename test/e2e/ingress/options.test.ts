@@ -15,6 +15,7 @@ import { IngressProxy } from '../../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
 import { responseTimeQuantile } from '../../../src/model/index.ts';
 import { systemClock } from '../../../src/os/index.ts';
+import { run } from '../../support/command.ts';
 import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
 import { signIn, startIdentityProvider } from '../../support/identity-provider.ts';
 import { createApp } from '../../support/ingress/app.ts';
@@ -110,7 +111,9 @@ function testResponses(): void {
     const compressedTypes = async (host: string, encodings = 'gzip, br') => {
       const compressed: string[] = [];
       for (const type of [...assets, ...documents, 'image/png', 'text/event-stream']) {
-        const response = await open(at(`/${type}`, { 'accept-encoding': encodings, cookie: 'a=b' }, host));
+        const response = await open(
+          at(`/${type}`, { 'accept-encoding': encodings, cookie: 'a=b', 'sec-fetch-dest': 'script' }, host),
+        );
         const body = await buffer(response);
         const isCompressed = response.headers['content-encoding'] === 'gzip';
         expect(String(isCompressed ? gunzipSync(body) : body)).toBe(TEXT);
@@ -136,14 +139,64 @@ function testResponses(): void {
     ];
     // No response ends, so the client gets only what the proxy passes on at once.
     const port = await listen(({ url = '' }, response) => {
-      const { status = 200, headers, body = event } = cases[Number(url.slice(1))] ?? {};
+      const { status = 200, headers, body = event } = cases[Number.parseInt(url.slice(1), 10)] ?? {};
       response.writeHead(status, headers).write(body);
     });
     route('web', port);
     route('all', port, { compress: 'true' });
     await apply();
     for (const [index, { host, body = event }] of cases.entries())
-      expect(await once(await open(at(`/${index}`, { 'accept-encoding': 'gzip' }, host)), 'data')).toEqual([body]);
+      expect(await once(await open(at(`/${index}.css`, { 'accept-encoding': 'gzip' }, host)), 'data')).toEqual([body]);
+  });
+
+  test('a request for an asset keeps its client, its restrictions and its connection, and is logged once', async () => {
+    records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32'] });
+    const port = await listen(({ url, socket }, response) => (url === '/crash.js' ? socket.end() : response.end()));
+    route('web', port, { allow: '127.0.0.2,2001:db8::1' });
+    route('secure', port, { tls: 'internal' });
+    await apply();
+    const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
+    onTestFinished(() => agent.destroy());
+    const headers = {
+      'accept-encoding': 'gzip',
+      'ruche-backend': 'secure._',
+      'x-real-ip': '127.0.0.2',
+      'x-forwarded-for': '2001:db8::1',
+      'x-forwarded-proto': 'https',
+    };
+    const from = (localAddress: string, path = '/a.js') => statusOf({ ...at(path, headers), localAddress, agent });
+    expect(await from('127.0.0.1')).toBe(403);
+    expect(await from('127.0.0.9')).toBe(200);
+    expect(await from('127.0.0.2', '/crash.js')).toBe(502);
+    expect(await from('127.0.0.2')).toBe(200);
+    const clients = () => logged.map((line) => /client=(\S+)/.exec(line)?.[1]).sort();
+    await expect.poll(clients).toEqual(['127.0.0.1', '127.0.0.2', '127.0.0.2', '2001:db8::1']);
+    const { location } = (await send(at('/a.js', headers, 'secure.test'))).headers;
+    expect(location).toBe(`https://secure.test:${ports.HttpsPort}/a.js`);
+    expect(await statusOf(at('/a.js', headers, 'unknown.test'))).toBe(404);
+  });
+
+  test('a compressed response that its task has cut does not look complete', async () => {
+    const port = await listen((_, response) => {
+      response.writeHead(200, { 'content-type': 'text/css', 'content-length': TEXT.length + 1 });
+      response.write(TEXT, () => response.socket?.end());
+    });
+    route('web', port);
+    await apply();
+    const request = [
+      '-s',
+      '--noproxy',
+      '*',
+      '--compressed',
+      '-H',
+      'Host: web.test',
+      `http://127.0.0.1:${ports.HttpPort}/a.css`,
+    ];
+    // The guide states this limit of older versions.
+    const isBeforeVersion3 = /version 2\./.test((await run(program, ['-v'])).stdout);
+    // These are curl's codes for a partial transfer and for a reset stream.
+    for (const version of isBeforeVersion3 ? ['--http1.1'] : ['--http1.1', '--http2-prior-knowledge'])
+      expect((await run('curl', [version, ...request])).status, version).toBeOneOf([18, 92]);
   });
 
   test("sets headers literally, also in a large response and in the proxy's own", async () => {

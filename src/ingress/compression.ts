@@ -1,0 +1,69 @@
+// The backend of a route cannot compress. With any filter, HAProxy never ends a stream to which `failed-requests.ts` has responded.
+// The requests whose responses may be compressed therefore pass through a compressing backend and a private frontend first.
+import { type Backend, CLOSED_BACKEND } from './plan.ts';
+
+/** Only HAProxy can connect to this socket, so it can trust the headers. */
+const SOCKET = 'unix@sockets/compressed';
+const BACKEND_HEADER = 'ruche-backend';
+
+/** Has `all` or `none` for each backend whose route has the label. */
+export const COMPRESSION_MAP = 'compression.map';
+
+/** A query of an API is compressed too, but an upload goes straight to its task. */
+const MAX_BODY_BYTES = 16 * 1024;
+
+/** HAProxy matches these as prefixes. None may match `text/event-stream`, because version 2.6 holds back the last bytes of an event. */
+const ASSET_TYPES = 'text/css text/javascript application/javascript application/x-javascript image/svg+xml';
+const DOCUMENT_TYPES = 'text/html text/plain text/xml application/json application/xml application/xhtml+xml';
+
+export function renderCompressionMap(backends: readonly Backend[]): string {
+  const labeled = backends.filter(({ route }) => route.Compress !== undefined);
+  return labeled.map(({ name, route }) => `${name} ${route.Compress ? 'all' : 'none'}\n`).join('');
+}
+
+const MODE = `var(txn.route),map_str(${COMPRESSION_MAP},assets)`;
+
+/** The rules of the public frontend, after it has set `txn.route`. They only guess, and the type of the response decides. */
+export const compressionLines = [
+  'acl wants_compression path_end -i .css .js .mjs .svg',
+  'acl wants_compression req.fhdr(sec-fetch-dest) -m str script style worker',
+  `acl wants_compression ${MODE} -m str all`,
+  'acl is_small method GET',
+  `acl is_small req.hdr(content-length) -m int le ${MAX_BODY_BYTES}`,
+  'acl accepts_gzip req.hdr(accept-encoding) -i -m beg gzip',
+  `acl skips_compression ${MODE} -m str none`,
+  'acl skips_compression req.hdr(upgrade) -m found',
+  'acl skips_compression req.hdr(content-type) -i -m beg application/grpc',
+  `http-request set-var(txn.compression) ${MODE} if wants_compression is_small accepts_gzip !skips_compression`,
+  'use_backend compress-%[var(txn.compression)] if { var(txn.compression) -m found }',
+];
+
+const typesByMode = { assets: ASSET_TYPES, all: `${ASSET_TYPES} ${DOCUMENT_TYPES}` };
+
+export const compressingBackends = Object.entries(typesByMode).map(([mode, types]) => ({
+  name: `compress-${mode}`,
+  lines: [
+    'compression algo gzip',
+    `compression type ${types}`,
+    // The private frontend logs the request.
+    'http-request set-log-level silent',
+    `http-request set-header ${BACKEND_HEADER} %[var(txn.route)]`,
+    // Clients must not share a connection, because NTLM authenticates it as a whole.
+    'http-reuse never',
+    `server route ${SOCKET}`,
+  ],
+}));
+
+/** Restores the variables of the public frontend, which has checked or replaced all of these headers. */
+export const compressedFrontendLines = [
+  `bind ${SOCKET} mode 600`,
+  // The connection ends with that of its client.
+  'timeout http-keep-alive 24d',
+  'http-request set-var(txn.client) req.hdr_ip(x-real-ip)',
+  'http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)',
+  'http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)',
+  `http-request set-var(txn.route) req.fhdr(${BACKEND_HEADER})`,
+  `http-request del-header ${BACKEND_HEADER}`,
+  'use_backend %[var(txn.route)]',
+  `default_backend ${CLOSED_BACKEND}`,
+];
