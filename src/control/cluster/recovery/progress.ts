@@ -16,7 +16,7 @@ import {
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { type OperationPlan, operationCreation, planRestore } from '../../data/operations/index.ts';
+import { arrivalObstacle, type OperationPlan, operationCreation, planRestore } from '../../data/operations/index.ts';
 import { fitsOnNode } from '../../placement/scheduler/index.ts';
 import { crashesAmong, isSettled, isUp, type ReplicaState, replicasOf } from '../../replicas/state/index.ts';
 import { isLive, newestOf, slotKeyOf } from '../../replicas/tasks/index.ts';
@@ -77,7 +77,7 @@ function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeOperation, record: 
 }
 
 function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record: VolumeRecord): VolumeProgress {
-  const { Name, Snapshot, Attempt, FormerNodeID } = volume;
+  const { Name, Snapshot, Attempt } = volume;
   if (Snapshot === undefined)
     return blocked(`it has no backup; to start without its data, run: ruche volume reset ${Name}`);
   const failed = Attempt && findOperation(view, Attempt.RestoreID);
@@ -90,28 +90,15 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
     return blocked(
       `Ruche loads a dump only into a volume of a replicated service; save it with "ruche volume restore ${Snapshot.Service} --snapshot ${Snapshot.ID.slice(0, 8)} --output FILE", and load it yourself after: ruche volume reset ${Name}`,
     );
-  const siblings = siblingsOf(view, recovery, record);
   const obstacle = Snapshot.Kind === 'dump' ? obstacleToDump(view, recovery, record, Snapshot) : undefined;
   if (obstacle !== undefined) return blocked(obstacle);
-  // The data of one replica must be on one node.
-  const required = siblings.find(({ NodeID }) => NodeID !== FormerNodeID && view.get('node', NodeID))?.NodeID;
-  const node = rankNodes(view, recovery, record, failed).find(({ ID }) => ID === (required ?? ID));
-  if (node === undefined)
-    return blocked('it needs an active node without another volume of that name; add one with: ruche node add');
-  const excluded = servicesOfRecord(view, record).find(
-    ({ Spec }) => !satisfiesConstraints(view, Spec, { NodeID: node.ID }),
-  );
-  if (excluded !== undefined) {
-    const constraints = formatList(excluded.Spec.TaskTemplate?.Placement?.Constraints ?? []);
-    return blocked(
-      `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "docker node update --label-add", or run "docker service update --constraint-rm"`,
-    );
-  }
+  const target = chooseTarget(view, recovery, record, failed);
+  if ('reason' in target) return blocked(target.reason);
   try {
     const volumes = Snapshot.Kind === 'dump' ? [Name] : undefined;
     // A snapshot that was matched by its name does not name the record.
     const snapshots = [{ ...Snapshot, VolumeIDs: [record.ID] }];
-    const plan = planRestore(view, { snapshots, node, name: undefined, volumes });
+    const plan = planRestore(view, { snapshots, node: target.node, name: undefined, volumes });
     // This throws if the restore cannot start now.
     operationCreation(view, '', plan, view.storeTime);
     return { state: 'ready', plan };
@@ -120,6 +107,41 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
     const isTemporary = error.code === 'volume-operation-too-many' || error.code === 'volume-operation-conflict';
     return isTemporary ? { state: 'queued' } : blocked(error.message);
   }
+}
+
+/** Returns the best node on which the users of a lost volume can run, or why there is none. */
+function chooseTarget(
+  view: View,
+  recovery: Recovery,
+  record: VolumeRecord,
+  failed: VolumeOperation | undefined,
+): { readonly node: Node } | { readonly reason: string } {
+  // The data of one replica must be on one node.
+  const siblings = siblingsOf(view, recovery, record);
+  const required = siblings.find(({ NodeID }) => NodeID !== record.NodeID && view.get('node', NodeID))?.NodeID;
+  const nodes = rankNodes(view, recovery, record, failed).filter(({ ID }) => ID === (required ?? ID));
+  let reason: string | undefined;
+  for (const node of nodes) {
+    const obstacle = obstacleOnNode(view, record, node);
+    if (obstacle === undefined) return { node };
+    reason ??= obstacle;
+  }
+  return {
+    reason: reason ?? 'it needs an active node without another volume of that name; add one with: ruche node add',
+  };
+}
+
+function obstacleOnNode(view: View, record: VolumeRecord, node: Node): string | undefined {
+  const excluded = servicesOfRecord(view, record).find(
+    ({ Spec }) => !satisfiesConstraints(view, Spec, { NodeID: node.ID }),
+  );
+  if (excluded !== undefined) {
+    const constraints = formatList(excluded.Spec.TaskTemplate?.Placement?.Constraints ?? []);
+    return `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "docker node update --label-add", or run "docker service update --constraint-rm"`;
+  }
+  const slots = record.Claims.map((claim) => slotOfClaim(record, claim));
+  const obstacle = arrivalObstacle(view, node, slots);
+  return obstacle && `${obstacle}; add a node with "ruche node add", or make room with "docker service update"`;
 }
 
 /** Returns the records of the replicas that write to a record. */

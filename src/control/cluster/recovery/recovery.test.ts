@@ -466,6 +466,48 @@ test.each([
   expect(() => rejectAbandonedData(world.view, node)).not.toThrow();
 });
 
+describe('data whose service reserves most of a node', () => {
+  const large = { TaskTemplate: { Resources: { Reservations: { MemoryBytes: 3 * 2 ** 30 } } } };
+
+  /** Returns a cluster in which only the node of `db` has enough memory for it. */
+  function crowded() {
+    const world = new RecoveryWorld([stateful('db', ['data'], large)]);
+    world.save('db', 'files', 'data');
+    const { NodeID } = world.assignedTask(world.named('db').ID);
+    for (const { ID } of [...world.view.list('node')]) if (ID !== NodeID) world.removeNode(ID);
+    return { world, small: world.addNode({ memoryMiB: 1024 }) };
+  }
+
+  test('waits for a node on which the service can run', () => {
+    const { world } = crowded();
+    world.replace(world.loseNodeOf('db').ID);
+    world.work();
+    expect(world.reasons).toEqual([expect.stringContaining('3 GiB of memory requested, 1 GiB available')]);
+    world.addNode();
+    world.work();
+    expect(world.counts('db')).toEqual([1]);
+  });
+
+  test('is not restored by hand on a node that is too small', () => {
+    const { world, small } = crowded();
+    const request = { snapshots: world.snapshots, name: undefined };
+    expect(() => planRestore(world.view, { ...request, node: small })).toThrow('shop_db cannot run on');
+    expect(planRestore(world.view, { ...request, node: undefined }).restarted).toEqual(['shop_db.1']);
+  });
+
+  test('leaves room for the services whose data is back, but which have not started yet', () => {
+    const world = new RecoveryWorld([web]);
+    const node = world.addNode({ memoryMiB: 8192 });
+    const onNode = { ...large, Labels: { 'ruche.volume.nodes': node.Description?.Hostname ?? '' } };
+    world.deploy([stateful('db', ['data', 'logs'], onNode), stateful('search', ['index'], onNode)]);
+    for (const name of ['data', 'logs']) world.save('db', 'files', name);
+    world.save('search', 'files', 'index');
+    world.replace(world.loseNodeOf('db').ID);
+    world.work();
+    expect(world.counts('db', 'search')).toEqual([1, 1]);
+  });
+});
+
 test('tells the services that need a new machine from those that were failing already', () => {
   const others = ['crashing', 'unplaced'].map((key) => service(key, 'web:1'));
   const world = new RecoveryWorld([stateful('db', ['data'], onSsd), service('pinned', 'web:1', onSsd), web, ...others]);

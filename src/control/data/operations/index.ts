@@ -2,6 +2,7 @@
  * Plans and drives moves, restores and imports. Start with `transitions.ts`. The I/O is in `src/volumes`, and the design is in
  * docs/design/volume-operations.md.
  */
+export { arrivalObstacle } from './capacity.ts';
 export { impossible } from './errors.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';

@@ -33,6 +33,7 @@ import {
   replicasWithVolumes,
   volumeMountsOn,
 } from '../../volumes/records/index.ts';
+import { arrivalObstacle } from './capacity.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
 import { impossible } from './errors.ts';
 import type { OperationPlan } from './steps.ts';
@@ -104,7 +105,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   }));
   const Snapshots = snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes }));
   const source = { Kind: 'snapshot', Snapshots } as const;
-  const plan = planReplacement(replicas, { source, node, origin, stack: record?.Stack ?? first.Stack, volumes });
+  const plan = planReplacement(view, replicas, { source, node, origin, stack: record?.Stack ?? first.Stack, volumes });
 
   const nodesOfUsers = new Set(users.flatMap(({ nodeId }) => view.get('node', nodeId ?? '') ?? []));
   if (plan.services.length > 0 || nodesOfUsers.size === 0) return plan;
@@ -126,7 +127,13 @@ function planDump(
   const node = request.node ?? defaultNode(view, replica, snapshot);
   const names = chooseEmptiedVolumes(replica, node, request.volumes);
   const { Stack: stack } = snapshot;
-  const plan = planSwap(replicas, { source, node, origin: replica, stack, volumes: names.map((name) => ({ name })) });
+  const plan = planSwap(view, replicas, {
+    source,
+    node,
+    origin: replica,
+    stack,
+    volumes: names.map((name) => ({ name })),
+  });
   // The task must be able to start even if it stays on its node.
   checkMove(replica, node, []);
   const ofStack = stack === undefined ? [] : [...view.find('service', 'stack', stack)];
@@ -156,8 +163,8 @@ interface Replacement {
  *
  * @throws {RucheError} `volume-operation-impossible`
  */
-export function planReplacement(replicas: readonly Replica[], replacement: Replacement): RestorePlan {
-  const plan = planSwap(replicas, replacement);
+export function planReplacement(view: View, replicas: readonly Replica[], replacement: Replacement): RestorePlan {
+  const plan = planSwap(view, replicas, replacement);
   const isWriter = ({ ID }: Service) => plan.spec.MovedSlots.some(({ ServiceID }) => ServiceID === ID);
   const replicating = plan.services.find((service) => isWriter(service) && rebuildsVolumes(service.Spec));
   // A member that returns to older files has forgotten writes that it has confirmed to the others.
@@ -168,7 +175,11 @@ export function planReplacement(replicas: readonly Replica[], replacement: Repla
   return plan;
 }
 
-function planSwap(replicas: readonly Replica[], { source, node, origin, stack, volumes }: Replacement): RestorePlan {
+function planSwap(
+  view: View,
+  replicas: readonly Replica[],
+  { source, node, origin, stack, volumes }: Replacement,
+): RestorePlan {
   const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
@@ -184,6 +195,9 @@ function planSwap(replicas: readonly Replica[], { source, node, origin, stack, v
     ? replicas.filter((replica) => replica === origin || (sharesData(replica) && writes(replica)))
     : [];
   for (const replica of moved) checkMove(replica, node, local);
+  const movedKeys = moved.map(({ key }) => key);
+  const obstacle = arrivalObstacle(view, node, movedKeys);
+  if (obstacle !== undefined) throw impossible(`${obstacle}; choose another node with --node`);
 
   const users = [...local, ...moved];
   if (users.length > MAX_HELD_SLOTS)

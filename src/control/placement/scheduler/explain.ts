@@ -24,7 +24,7 @@ import {
 } from '../../volumes/records/index.ts';
 import { AffinityCheck, locateInStore, relatedServices, relationsOf } from '../affinity/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
-import { hasCapacity } from './filters.ts';
+import { type FilterName, hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
 import { type Request, requestKey, withTolerated } from './request.ts';
@@ -111,6 +111,12 @@ export function hasCapacityFor(view: View, node: Node, task: Task, count: number
   return true;
 }
 
+interface RejectionOptions {
+  /** One entry for each task that has no node yet, but can run only on this one. Those that fit count as placed. */
+  readonly expected?: readonly Service[];
+  readonly ignored?: readonly FilterName[];
+}
+
 /**
  * Returns the first service for which a node could not take a task, if it had to take one for each entry of `services` together.
  * The affinity rules of services that refer to each other are not checked, because their tasks would all change places.
@@ -119,18 +125,21 @@ export function findRejection(
   view: View,
   node: Node,
   services: readonly Service[],
+  { expected = [], ignored = [] }: RejectionOptions = {},
 ): { readonly service: Service; readonly reasons: readonly Reason[] } | undefined {
   const { candidate, services: states } = loadCandidate(view, node, () => true);
-  for (const service of services) {
+  for (const [index, service] of [...expected, ...services].entries()) {
     const template = view.template(service.ID, service.Internal.SpecVersion);
     if (template === undefined) continue;
     const request = states.requestForTemplate(view, template);
     const relations = relationsOf(view, service);
     const related = relations === undefined ? [] : relatedServices(relations);
     const hasPartner = services.some(({ ID }) => ID !== service.ID && related.includes(ID));
-    const reasons = rejectionReasons(candidate, hasPartner ? request : withAffinity(view, request));
-    if (reasons.length > 0) return { service, reasons };
-    candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
+    const allReasons = rejectionReasons(candidate, hasPartner ? request : withAffinity(view, request));
+    const reasons = allReasons.filter(({ filter }) => !ignored.includes(filter));
+    if (reasons.length === 0)
+      candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
+    else if (index >= expected.length) return { service, reasons };
   }
   return undefined;
 }
