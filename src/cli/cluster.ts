@@ -187,8 +187,7 @@ async function replace(name: string, target: string | undefined, flags: InstallF
   }
   const options = { ...flags, packages: await Packages.open(flags.packages, flags.packagesKey) };
   await withSession(async (session) => {
-    const add = await checkNewMachine(session, daemon, target, options);
-    await replacement.run({ target, add });
+    await replacement.run({ target, check: () => checkNewMachine(session, daemon, target, options) });
   }, advice);
 }
 

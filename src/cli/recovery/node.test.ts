@@ -39,7 +39,12 @@ async function replace(plan: Partial<RecoveryPlan>, progress: Partial<RecoveryPr
   const report = vi.fn();
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
-  const replacement = new NodeReplacement(socket, 'old', { yes: true }, report);
+  const replacement = new NodeReplacement(
+    socket,
+    'old',
+    { yes: true, ...(machine && { advertise: 'eth1', packagesKey: 'key.asc' }) },
+    report,
+  );
   const error = await replacement.run(machine).catch(String);
   return {
     error,
@@ -65,17 +70,23 @@ test.each([
   expect((await replace({}, progress)).error).toMatch(/incomplete:.*broken/s);
 });
 
-test('only warns about a service that was failing already', async () => {
+test('fails if a service that may need the data does not stop failing', async () => {
   const { error, output } = await replace({ Services: [], Failing: ['db'] }, { Services: [db] });
-  expect(error).toBeUndefined();
-  expect(output).toContain('db was failing before this command, and still is: broken');
+  expect(error).toContain('db was failing before this command, and still is: broken');
+  expect(output).toContain('Saved the cluster state');
 });
 
-test('does the other steps if the machine cannot join, and keeps its role and labels in the advice', async () => {
+test('fails if a replica has no node even with the new machine', async () => {
+  const machine = { target: 'root@new', check: async () => () => Promise.resolve() };
+  const { error } = await replace({}, { Services: [{ ...db, Unplaced: 1 }] }, machine);
+  expect(error).toContain('db needs another node for 1 replica');
+});
+
+test('does the other steps if the machine cannot join, and keeps its role, labels and options in the advice', async () => {
   const add = vi.fn().mockRejectedValue(new Error('a port is blocked'));
-  const { error, output, advice } = await replace({}, {}, { target: 'root@new', add });
+  const { error, output, advice } = await replace({}, {}, { target: 'root@new', check: async () => add });
   expect(add).toHaveBeenCalledWith({ role: 'manager', labels: { zone: 'a' } });
   expect(error).toContain('a port is blocked');
   expect(output).toContain('Saved the cluster state');
-  expect(advice).toContain(`${ADD_COMMAND} root@new`);
+  expect(advice).toContain(`${ADD_COMMAND} --packages-key key.asc --advertise eth1 root@new`);
 });

@@ -1,19 +1,23 @@
 /** `ruche node replace`. The cluster restores the data by itself, and this command adds the new machine meanwhile. */
-import { formatList, formatShellArgument, messageOf, plural } from '../../base/index.ts';
+import { formatList, formatShellArgument, messageOf, plural, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type RecoveryPlan, v1 } from '../../contract/index.ts';
+import type { Node } from '../../model/index.ts';
 import { demoteNode, getNode, inheritedLabels, type NodeSettings, type Report } from '../../provision/index.ts';
-import { printPlain } from '../output.ts';
+import { printable, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { backUpState } from '../volume/backup.ts';
 import { volumeCliError } from '../volume/errors.ts';
 import { describeMissing, followRecovery, printRecoveryPlan, type UnstableService, warnIfDegraded } from './follow.ts';
 
 /** A service that was failing may only have lacked the data. It gets this long to recover after all others have. */
-const FAILING_GRACE_MS = 30_000;
+const FAILING_GRACE_MS = 120_000;
 
 export interface ReplaceFlags {
   readonly role?: string;
+  readonly packages?: string;
+  readonly packagesKey?: string;
+  readonly advertise?: string;
   readonly force?: true;
   readonly dryRun?: true;
   readonly yes?: true;
@@ -21,7 +25,8 @@ export interface ReplaceFlags {
 
 export interface NewMachine {
   readonly target: string;
-  add(settings: NodeSettings): Promise<void>;
+  /** Rejects if the machine is unsuitable. Otherwise, returns the function that adds it. */
+  check(): Promise<(settings: NodeSettings) => Promise<void>>;
 }
 
 export class NodeReplacement {
@@ -41,7 +46,8 @@ export class NodeReplacement {
 
   /** @throws {RucheError} `recovery-incomplete` if data is missing, an affected service does not run, or a step has failed. */
   async run(machine: NewMachine | undefined): Promise<void> {
-    const node = await getNode(this.#daemon, this.#name);
+    const node = await this.#findNode();
+    const add = await machine?.check();
     const settings = { role: this.#flags.role ?? node.Spec.Role ?? 'worker', labels: inheritedLabels(node) };
     printPlan(this.#name, await this.#submit(node.ID, { DryRun: true }), settings, machine);
     if (this.#flags.dryRun) return;
@@ -52,25 +58,41 @@ export class NodeReplacement {
     const plan = await this.#submit(node.ID, { DryRun: false });
     this.#report(this.#name, 'removed');
     const statusAdvice = `${this.#name} is removed. To see what the cluster still waits for, run: ruche status`;
-    const addAdvice = `To add a machine in its place, run: ${addCommand(settings, machine?.target ?? 'USER@HOST')}`;
-    this.advice = [statusAdvice, addAdvice];
+    const addAdvice = `To add a machine in its place, run: ${addCommand(settings, this.#flags, machine?.target ?? 'USER@HOST')}`;
+    const backupAdvice = plan.CanBackUp ? ['When all services are running, run: ruche backup now'] : [];
+    this.advice = [statusAdvice, addAdvice, ...backupAdvice];
 
     // One step that fails does not keep the others from running.
     const problems: string[] = [];
-    await machine?.add(settings).then(
-      () => (this.advice = [statusAdvice]),
+    await add?.(settings).then(
+      () => (this.advice = [statusAdvice, ...backupAdvice]),
       (error) => problems.push(messageOf(error)),
     );
     const outcome = await this.#awaitServices(plan);
     problems.push(...outcome.problems);
+    // The plan has promised to start these replicas on the new machine.
+    if (machine !== undefined) problems.push(...outcome.unplaced);
+    else printPlain(...outcome.unplaced.map((line) => `Warning: ${line}`));
     if (plan.CanBackUp) await backUpState(this.#daemon).catch((error) => problems.push(messageOf(error)));
-    printPlain(...outcome.warnings.map((warning) => `Warning: ${warning}`));
     if (problems.length > 0) throw volumeCliError('recovery-incomplete', { problems });
 
-    if (outcome.warnings.length === 0) await warnIfDegraded(this.#daemon);
+    if (outcome.unplaced.length === 0) await warnIfDegraded(this.#daemon);
     if (plan.Items.length > 0) printPlain('The data is restored, and the services that use it are running.');
     if (machine === undefined) printPlain(`Removed ${this.#name}. ${addAdvice}`);
     else printPlain(`Replaced ${this.#name}. If DNS records point to it, update them.`);
+  }
+
+  async #findNode(): Promise<Node> {
+    try {
+      return await getNode(this.#daemon, this.#name);
+    } catch (error) {
+      if (error instanceof RucheError && error.code === 'daemon-rejected' && error.params.status === 404)
+        this.advice = [
+          'If an earlier run has removed it, the cluster restores its data by itself. To follow that, run: ruche status',
+          'To add the new machine, or to finish adding it, run "ruche node add" with the --role and --label of that plan.',
+        ];
+      throw error;
+    }
   }
 
   #submit(id: string, { DryRun }: { readonly DryRun: boolean }): Promise<RecoveryPlan> {
@@ -97,10 +119,13 @@ export class NodeReplacement {
     const reduced = unstable.filter((service) => needsNode(service) && service.Unplaced < service.Desired);
     const failing = (await follow(wasFailing, FAILING_GRACE_MS)).Services.filter(wasFailing);
     return {
-      problems: describeMissing({ Volumes, Services: unstable.filter((service) => !reduced.includes(service)) }),
-      warnings: [
-        ...reduced.map(({ Name, Unplaced }) => `${Name} needs another node for ${plural(Unplaced, 'replica')}`),
-        ...failing.map(({ Name, Reason }) => `${Name} was failing before this command, and still is: ${Reason}`),
+      unplaced: reduced.map(({ Name, Unplaced }) => `${Name} needs another node for ${plural(Unplaced, 'replica')}`),
+      problems: [
+        ...describeMissing({ Volumes, Services: unstable.filter((service) => !reduced.includes(service)) }),
+        // A site that crashes without its database is among these, so they cannot be dismissed as unrelated.
+        ...failing.map(
+          ({ Name, Reason }) => `${Name} was failing before this command, and still is: ${printable(Reason)}`,
+        ),
       ],
     };
   }
@@ -108,9 +133,13 @@ export class NodeReplacement {
 
 const labelTexts = ({ labels }: NodeSettings) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
 
-function addCommand(settings: NodeSettings, target: string): string {
+function addCommand(settings: NodeSettings, flags: ReplaceFlags, target: string): string {
+  const values = { '--packages': flags.packages, '--packages-key': flags.packagesKey, '--advertise': flags.advertise };
+  const options = Object.entries(values).flatMap(([option, value]) => (value === undefined ? [] : [option, value]));
   const labels = labelTexts(settings).flatMap((label) => ['--label', label]);
-  return ['ruche', 'node', 'add', '--role', settings.role, ...labels, target].map(formatShellArgument).join(' ');
+  return ['ruche', 'node', 'add', '--role', settings.role, ...labels, ...options, target]
+    .map(formatShellArgument)
+    .join(' ');
 }
 
 function printPlan(name: string, plan: RecoveryPlan, settings: NodeSettings, machine: NewMachine | undefined): void {
