@@ -94,4 +94,8 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
     for (const slot of [1, 2, 3])
       expect(await shell(`ruche exec -n db.${slot} psql -Atc 'SELECT count(*) FROM orders'`)).toBe('1000');
   });
+
+  test('says how to continue if the command is repeated', async () => {
+    expect(await shell(replaceWith(4), 1)).toContain('If an earlier run has removed it');
+  });
 });

@@ -83,6 +83,13 @@ describe('the PostgreSQL recipe', requiresRestic, () => {
     await ruche(`recipe add postgres --directory ${directory}/postgres`);
     await edit(join(directory, 'postgres/compose.yaml'), 'POSTGRES_USER: postgres', 'POSTGRES_USER: app');
     await edit(join(directory, 'postgres/compose.yaml'), 'POSTGRES_DB: postgres', 'POSTGRES_DB: shop');
+    // The first member is the first primary, and the dumps belong to its volume. A later test loses its node.
+    const rebuildLabel = 'ruche.volume.rebuild:';
+    await edit(
+      join(directory, 'postgres/compose.yaml'),
+      rebuildLabel,
+      `ruche.volume.nodes: node2\n        ${rebuildLabel}`,
+    );
     await writeFile(join(directory, 'compose.yaml'), 'name: shop\ninclude: [postgres/compose.yaml]\n');
     await deploy();
     await expect(rucheWithInput('-- truncated\n', 'exec shop_db member load')).rejects.toThrow('not a complete output');
@@ -135,6 +142,14 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     await ruche('node rm node2');
     await replace('node2');
     await expectOrders(1003);
+  });
+
+  test('finds the latest dump after that failover', async () => {
+    await ruche('backup now shop_db');
+    const [older, newest] = (await snapshots('shop_db')).slice(-2);
+    expect(newest?.VolumeIDs).not.toEqual(older?.VolumeIDs);
+    const plan = await ruche('volume restore shop_db --snapshot latest --dry-run');
+    expect(plan).toContain(`Load snapshot ${newest?.ID.slice(0, 8)}`);
   });
 
   test('lets two empty members wait for the one with the data, until that takes over', async () => {
