@@ -16,7 +16,12 @@ const db = {
 };
 
 /** Replaces a manager of a cluster whose progress never changes. */
-async function replace(plan: Partial<RecoveryPlan>, progress: Partial<RecoveryProgress>, machine?: NewMachine) {
+async function replace(
+  plan: Partial<RecoveryPlan>,
+  progress: Partial<RecoveryProgress>,
+  machine?: NewMachine,
+  pollMs = 3_600_000,
+) {
   const Spec = { Role: 'manager', Labels: { zone: 'a', 'ruche.ssh': 'old' } };
   const responses: Record<string, object> = {
     '/nodes/old': { ID: 'old', Version: { Index: 1 }, Spec },
@@ -29,9 +34,9 @@ async function replace(plan: Partial<RecoveryPlan>, progress: Partial<RecoveryPr
     },
     '/ruche/v1/status': { Health: 'healthy' },
   };
-  // Each request for the progress takes longer than any timeout.
+  // By default, each request for the progress takes longer than any timeout.
   let polls = 0;
-  vi.spyOn(performance, 'now').mockImplementation(() => polls * 3_600_000);
+  vi.spyOn(performance, 'now').mockImplementation(() => polls * pollMs);
   const socket = await serveJson(({ url = '' }) => {
     if (url === '/ruche/v1/recovery') polls++;
     return responses[url];
@@ -48,6 +53,7 @@ async function replace(plan: Partial<RecoveryPlan>, progress: Partial<RecoveryPr
   const error = await replacement.run(machine).catch(String);
   return {
     error,
+    elapsedMs: polls * pollMs,
     report,
     output: write.mock.calls.map(([text]) => text).join(''),
     advice: replacement.advice.join('\n'),
@@ -74,6 +80,13 @@ test('fails if a service that may need the data does not stop failing', async ()
   const { error, output } = await replace({ Services: [], Failing: ['db'] }, { Services: [db] });
   expect(error).toContain('db was failing before this command, and still is: broken');
   expect(output).toContain('Saved the cluster state');
+});
+
+test('does not wait long for services while data is missing', async () => {
+  const Volumes = [{ ID: 'v', Name: 'data', IsBlocked: true, Message: 'it needs a node' }];
+  const { error, elapsedMs } = await replace({}, { Volumes, Services: [db] }, undefined, 20_000);
+  expect(error).toContain('it needs a node');
+  expect(elapsedMs).toBeLessThan(90_000);
 });
 
 test('fails if a replica has no node even with the new machine', async () => {

@@ -12,6 +12,8 @@ import { describeMissing, followRecovery, printRecoveryPlan, type UnstableServic
 
 /** A service that was failing may only have lacked the data. It gets this long to recover after all others have. */
 const FAILING_GRACE_MS = 120_000;
+/** While data is missing, the command fails anyway, and the services that need it cannot recover. */
+const BLOCKED_GRACE_MS = 15_000;
 
 export interface ReplaceFlags {
   readonly role?: string;
@@ -113,11 +115,13 @@ export class NodeReplacement {
         timeoutMs,
       );
 
-    const { Volumes, Services } = await follow(isRequired);
+    const afterRestores = await follow(() => false);
+    const shortTimeoutMs = afterRestores.Volumes.length > 0 ? BLOCKED_GRACE_MS : undefined;
+    const { Volumes, Services } = await follow(isRequired, shortTimeoutMs);
     const unstable = Services.filter(isRequired);
     // Such a service works, with fewer replicas.
     const reduced = unstable.filter((service) => needsNode(service) && service.Unplaced < service.Desired);
-    const failing = (await follow(wasFailing, FAILING_GRACE_MS)).Services.filter(wasFailing);
+    const failing = (await follow(wasFailing, shortTimeoutMs ?? FAILING_GRACE_MS)).Services.filter(wasFailing);
     return {
       unplaced: reduced.map(({ Name, Unplaced }) => `${Name} needs another node for ${plural(Unplaced, 'replica')}`),
       problems: [

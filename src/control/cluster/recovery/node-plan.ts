@@ -3,7 +3,7 @@ import type { Instant } from '../../../base/index.ts';
 import { type BackupSnapshot, type Node, nameOf, type Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { replicasOf } from '../../replicas/state/index.ts';
-import { type WriteContext, warning } from '../../runtime/write-context.ts';
+import { type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
@@ -19,16 +19,16 @@ const RECENT_FAILURES_MS = 15 * 60_000;
 export function planNodeRecovery(view: View, node: Node, snapshots: readonly BackupSnapshot[]): DataPlan {
   const records = [...view.find('volumeRecord', 'node', node.ID)];
   const { recoveries, warnings } = planRecoveries(view, records, snapshots, (record) => isOnlyGlobalCopy(view, record));
-  const stops = recoveries
-    .filter((recovery) => holdsStack(view, recovery))
-    .map(({ Stack = '' }) =>
-      warning(
-        'outage',
-        Stack,
-        `the stack ${Stack} stops until its data is back, so that its global service cannot start empty`,
-      ),
-    );
-  return { recoveries, warnings: [...warnings, ...stops] };
+  return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => outageWarnings(view, recovery))] };
+}
+
+/** Warns if a recovery also stops the services that have survived the node. */
+function outageWarnings(view: View, recovery: PlannedRecovery): Warning[] {
+  const { Stack, Volumes } = recovery;
+  if (Stack === undefined) return [];
+  const stops = (when: string) => [warning('outage', Stack, `the stack ${Stack} stops ${when}`)];
+  if (holdsStack(view, recovery)) return stops('until its data is back, so that its global service cannot start empty');
+  return Volumes.some(({ Snapshot }) => Snapshot?.Kind === 'dump') ? stops('while a dump is loaded') : [];
 }
 
 /**

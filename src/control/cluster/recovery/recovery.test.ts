@@ -31,6 +31,7 @@ import {
   missingVolumes,
   nodeRecovery,
   planClusterRestore,
+  planNodeRecovery,
   planRecoveries,
   recoveryCreation,
   restoredStateChanges,
@@ -464,6 +465,17 @@ test.each([
   const world = new RecoveryWorld([stateful('db', ['data'], spec)]);
   const node = world.loseNodeOf('db');
   expect(() => rejectAbandonedData(world.view, node)).not.toThrow();
+});
+
+test.each([
+  ['dump', ['the stack shop stops while a dump is loaded']],
+  ['files', []],
+] as const)('the plan for a lost node says whether a restore from %s stops the stack', (kind, messages) => {
+  const world = new RecoveryWorld([stateful('db', ['data']), web]);
+  world.save('db', kind, 'data');
+  const node = world.loseNodeOf('db');
+  const { warnings } = planNodeRecovery(world.view, node, world.snapshots);
+  expect(warnings.map(({ message }) => message)).toEqual(messages);
 });
 
 describe('data whose service reserves most of a node', () => {
