@@ -121,7 +121,9 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     };
     await expect(post('https://db:8008/reload')).rejects.toThrow('403');
     await expect(post('http://db:8008/reload')).rejects.toThrow(/reset|closed|timed out/);
-    await expect(post('https://db-1.shop_db-members:8010/is-empty')).rejects.toThrow(/certificate required|reset|EOF/);
+    // The server may close the connection while the client is still writing its request.
+    const refusal = /certificate required|reset|EOF|Broken pipe/;
+    await expect(post('https://db-1.shop_db-members:8010/is-empty')).rejects.toThrow(refusal);
     expect(await ruche('exec -n shop_db patronictl reload --force db db-2')).toContain('Reload request received');
   });
 
