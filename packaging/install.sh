@@ -14,7 +14,7 @@ fail() {
 [ ! -e /usr/lib/ruche/node ] || fail "Ruche is installed as a Debian package; upgrade it with apt-get"
 
 files/lib/ruche/node --version >/dev/null ||
-  fail "this tarball does not run here; it must match the architecture ($(uname -m)), it needs glibc 2.28 or newer, and its directory must allow programs to run"
+  fail "this tarball does not run here; it must match the architecture ($(uname -m)), it needs glibc 2.28 or newer and libatomic (the package libatomic1 or libatomic), and its directory must allow programs to run"
 if ! findings=$(files/lib/ruche/node files/lib/ruche/ruche.mjs doctor); then
   echo "$findings" | sed -n '/^MISSING/,$p' >&2
   fail "this host does not meet the requirements, so nothing was installed; apply the fixes above, and install again"

@@ -12,8 +12,9 @@ import { bundleDashboard } from './bundle-dashboard.ts';
 import { RUNTIME } from './compiled-code.ts';
 import { ARCHIVE_NAME, DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
 
-/** The minimum supported major version of Node.js. */
-export const NODE_MAJOR = 24;
+/** The minimum major versions of Node.js. Users bring their own for the client's package, which needs no `node:ffi`. */
+const NODE_MAJOR = 26;
+export const CLIENT_NODE_MAJOR = 24;
 
 const PROGRAM_ENTRIES = {
   'ruche-daemon': 'src/cli/daemon-main.ts',
@@ -77,11 +78,11 @@ const COMPRESSION_LEVEL = 9;
  * Runs first, on whichever Node.js version is installed, so it uses only old syntax. The bundle has no import
  * statements, because an older Node.js would reject the import of a missing name with an unhelpful error.
  */
-const prelude = `#!/usr/bin/env node
-if (!(parseInt(process.versions.node, 10) >= ${NODE_MAJOR})) {
+const prelude = (nodeMajor: number) => `#!/usr/bin/env node
+if (!(parseInt(process.versions.node, 10) >= ${nodeMajor})) {
   console.error(
-    'ruche: needs Node.js ${NODE_MAJOR} or newer, and ' + process.execPath + ' is ' + process.versions.node +
-    ': install it from https://nodejs.org/en/download and put it first on the PATH, or name it yourself: /path/to/node24 ' + process.argv[1]
+    'ruche: needs Node.js ${nodeMajor} or newer, and ' + process.execPath + ' is ' + process.versions.node +
+    ': install it from https://nodejs.org/en/download and put it first on the PATH, or name it yourself: /path/to/node${nodeMajor} ' + process.argv[1]
   );
   process.exit(1);
 }
@@ -190,7 +191,8 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
   const partialArchive = `${archive}.${process.pid}`;
   await writeFile(partialArchive, [`${JSON.stringify(index)}\n`, ...files.contents]);
   await rename(partialArchive, archive);
-  await writeFile(outfile, `${prelude}\n${await bundleLoader('embedded-files.ts')}loader.run(require,bundleUrl);\n`);
+  const loader = await bundleLoader('embedded-files.ts');
+  await writeFile(outfile, `${prelude(NODE_MAJOR)}\n${loader}loader.run(require,bundleUrl);\n`);
   await chmod(outfile, 0o755);
   for (const { name, sourceMap } of programs) await writeFile(join(dirname(outfile), `${name}.map`), sourceMap);
   const licenses = new Set([...programs, ...libraries].map(({ licenses }) => licenses));
@@ -340,7 +342,7 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS: CLIENT_SCRIPTS, BUNDLED_RECIPES },
   });
   const program = await withCompiledCode('ruche-package', outputFiles[0]?.text ?? '', 'require, bundleUrl');
-  await writeFile(outfile, `${prelude}\n${program}`, { mode: 0o755 });
+  await writeFile(outfile, `${prelude(CLIENT_NODE_MAJOR)}\n${program}`, { mode: 0o755 });
 }
 
 /**

@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync }
 import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline/promises';
 
+const libatomic = ['libatomic1', 'is a library that Node.js needs', []];
 const imageTools = [['docker-registry', 'receives pushed images', ['/usr/bin/docker-registry']]];
 
 /**
@@ -123,7 +124,7 @@ const portablePurposes = ['build', 'client', 'docs', 'test'];
 const purposesWithoutDevTools = ['client', 'start'];
 
 /** The major version of Node.js that runs the sources. */
-const NODE_MAJOR = 24;
+const NODE_MAJOR = 26;
 
 const purpose = process.argv[2] === '--for' ? process.argv[3] : undefined;
 if (!Object.hasOwn(packages, purpose ?? '')) fail(`usage: setup.mjs --for ${Object.keys(packages).join('|')}`);
@@ -137,8 +138,16 @@ if ((purpose === 'docs' || purpose === 'full') && !isInstalled('site')) {
   log('installing the npm packages of the documentation site');
   run('npm', ['ci', '--prefix', 'site', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
 }
-if (isLinux)
-  await installSystemPackages([...(prerequisites[purpose] ?? []), purpose].flatMap((name) => packages[name]));
+if (isLinux) {
+  const programs = [...(prerequisites[purpose] ?? []), purpose].flatMap((name) => packages[name]);
+  await installSystemPackages(lacksLibatomic() ? [libatomic, ...programs] : programs);
+}
+
+/** Distributions keep libraries in different places, so this asks the dynamic loader. */
+function lacksLibatomic() {
+  const { stderr } = spawnSync('node_modules/.bin/node', ['--version']);
+  return String(stderr).includes('libatomic.so');
+}
 
 function installNpmPackages() {
   if (isInstalled('.') && existsSync('node_modules/.bin/node')) return;
@@ -188,7 +197,7 @@ async function installSystemPackages(required) {
   if (!existsSync('/usr/bin/apt-get'))
     fail(`install them with the system package manager and try again, or use Docker: ${commandInContainer}`);
   if (process.getuid() !== 0) {
-    if (purpose !== 'start')
+    if (purpose !== 'start' && !missing.includes(libatomic))
       return log(`anything that requires them will be skipped. To install them, run: sudo ${command}`);
     fail(`install them, then try again: sudo ${command}`);
   }

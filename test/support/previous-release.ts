@@ -20,6 +20,12 @@ export function withRelease(version: Version) {
   return skipUnless(hasCommit, `the commit of version ${version} is not in this clone: run "git fetch --unshallow"`);
 }
 
+/** Returns the Node.js for a bundle. An earlier release has its own, so that an upgrade also changes the runtime. */
+export function nodeOf(program: string): string {
+  const own = join(dirname(program), 'node');
+  return existsSync(own) ? own : process.execPath;
+}
+
 /**
  * Builds an earlier release from the repository's history, with the dependencies of its own lock file. Returns the
  * path of its bundle, which is cached in `node_modules/.cache`.
@@ -27,7 +33,8 @@ export function withRelease(version: Version) {
 export async function buildPreviousRelease(version: Version): Promise<string> {
   const commit = commits[version];
   const program = resolve('node_modules/.cache/ruche-releases', commit, 'ruche.mjs');
-  if (existsSync(program)) return program;
+  const node = join(dirname(program), 'node');
+  if (existsSync(program) && existsSync(node)) return program;
   const sources = await mkdtemp(join(tmpdir(), 'ruche-e2e-release-'));
   try {
     const archive = join(sources, 'sources.tar');
@@ -39,6 +46,8 @@ export async function buildPreviousRelease(version: Version): Promise<string> {
     const partial = `${program}.${process.pid}`;
     await rename(join(sources, 'dist/ruche.mjs'), join(sources, 'dist', basename(partial)));
     await cp(join(sources, 'dist'), dirname(program), { recursive: true });
+    await cp(join(sources, 'node_modules/.bin/node'), `${node}.${process.pid}`, { dereference: true });
+    await rename(`${node}.${process.pid}`, node);
     await rename(partial, program);
     return program;
   } finally {

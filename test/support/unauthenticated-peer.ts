@@ -82,7 +82,7 @@ export async function startRecordingProxy(address: string) {
     const chunks: Buffer[] = [];
     recorded.push(chunks);
     const manager = connect(parseAddress(address));
-    client.on('data', (chunk) => chunks.push(chunk));
+    client.on('data', (chunk: Buffer) => chunks.push(chunk));
     client.pipe(manager).pipe(client);
     for (const socket of [client, manager]) socket.on('error', () => undefined);
   });

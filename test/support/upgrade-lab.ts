@@ -5,6 +5,7 @@ import { apiCallOk } from './api-call.ts';
 import { run, succeed } from './command.ts';
 import { lab } from './lab.ts';
 import { LabSwarm } from './lab-swarm.ts';
+import { nodeOf } from './previous-release.ts';
 
 export interface Release {
   readonly version: string;
@@ -15,7 +16,7 @@ export interface Release {
 export async function startOldCluster(oldRelease: Release, newRelease: Release, managers: number, workers: number) {
   const name = `upgrade${managers}-${process.pid}`;
   const runLab = ({ program }: Release, ...args: string[]) =>
-    succeed(process.execPath, [program, 'lab', ...args, '--lab', name], { timeoutMs: 180_000 });
+    succeed(nodeOf(program), [program, 'lab', ...args, '--lab', name], { timeoutMs: 180_000 });
   onTestFinished(async () => void (await lab(['down', '--lab', name])), 60_000);
   await runLab(oldRelease, 'up', '--managers', String(managers), '--workers', String(workers), '--memory', '1g');
   const swarm = await LabSwarm.attach(name);

@@ -175,16 +175,16 @@ describe('the bundle', () => {
   });
 
   test('reports the required version on an older Node.js', async () => {
-    const older = 'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"22.1.0"})';
+    const older = 'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"24.1.0"})';
     const { status, stdout, stderr } = await run(process.execPath, ['--import', older, file, 'daemon']);
     expect([status, stdout]).toEqual([1, '']);
-    expect(stderr).toMatch(/^ruche: needs Node\.js 24 or newer, and \S+ is 22\.1\.0: .*nodejs\.org.*\n$/);
+    expect(stderr).toMatch(/^ruche: needs Node\.js 26 or newer, and \S+ is 24\.1\.0: .*nodejs\.org.*\n$/);
   });
 
   const requiresSystemNode = skipUnless(existsSync(SYSTEM_NODE), `${SYSTEM_NODE} is not installed`);
   test('either runs or reports the required version on the system Node.js', requiresSystemNode, async () => {
     const { stdout, stderr } = await run(SYSTEM_NODE, [file, 'version']);
-    expect(stdout + stderr).toMatch(/^ruche( \d\S+ |: needs Node\.js 24)/);
+    expect(stdout + stderr).toMatch(/^ruche( \d\S+ |: needs Node\.js 26)/);
     expect(stderr).not.toContain('Error');
   });
 });

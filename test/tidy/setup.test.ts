@@ -27,7 +27,8 @@ async function runSetup(
   await writeFile(join(directory, 'bin/npm'), `#!/bin/sh\necho "$1" >> calls\n${cases}\n`, { mode: 0o755 });
   const env = { ...process.env, PATH: `${directory}/bin:${process.env.PATH}`, npm_lifecycle_event: purpose };
   const host = `Object.defineProperty(process, 'platform', { value: '${platform}' });
-    Object.defineProperty(process.versions, 'node', { value: '${node}' });`;
+    Object.defineProperty(process.versions, 'node', { value: '${node}' });
+    process.getuid = () => 1000;`;
   const args = [`--import=data:text/javascript,${host}`, resolve('tools/setup.mjs'), '--for', purpose];
   await run(process.execPath, args, { cwd: directory, env });
   return (await readFile(join(directory, 'calls'), 'utf8')).trim().split('\n');
@@ -49,7 +50,14 @@ test('uses the running Node.js on a platform without a pinned one', async () => 
 });
 
 test('asks for a newer Node.js if the running one is needed and too old', async () => {
-  await expect(runSetup(withoutNode, { platform: 'darwin', node: '22.1.0' })).rejects.toThrow('install Node.js 24');
+  await expect(runSetup(withoutNode, { platform: 'darwin', node: '24.1.0' })).rejects.toThrow('install Node.js 26');
+});
+
+test('asks for libatomic if the pinned Node.js cannot load it', async () => {
+  const node = 'node_modules/.bin/node';
+  const script = String.raw`#!/bin/sh\necho libatomic.so.1: cannot open shared object file >&2\n`;
+  const ci = `mkdir -p node_modules/.bin; printf '${script}' > ${node}; chmod +x ${node}`;
+  await expect(runSetup({ ci, rebuild: ':' })).rejects.toThrow('libatomic1');
 });
 
 test('points to the dev container for a command that requires Linux', async () => {

@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Plugin } from 'esbuild';
 import { execOutput } from '../../src/os/index.ts';
-import { bundleClientPackage, NODE_MAJOR } from '../bundle.ts';
+import { bundleClientPackage, CLIENT_NODE_MAJOR } from '../bundle.ts';
 import { formatLicenses, formatSbom, recordLibraries } from './components.ts';
 
 const README = `# ruche-client
@@ -39,7 +39,7 @@ export async function buildNpmClient(
     description: 'The ruche command for laptops and pipelines',
     license: 'Apache-2.0',
     bin: { ruche: 'ruche.mjs' },
-    engines: { node: `>=${NODE_MAJOR}` },
+    engines: { node: `>=${CLIENT_NODE_MAJOR}` },
   };
   const files = {
     'package.json': `${JSON.stringify(manifest, undefined, 2)}\n`,

@@ -1,9 +1,8 @@
-// Node.js has Argon2 since 24.7. The default import lets earlier versions run everything except passwords.
 import crypto from 'node:crypto';
 import { promisify } from 'node:util';
 import { type Clock, Semaphore } from '../../base/index.ts';
 import { RateLimit } from '../../ca/index.ts';
-import { accessError, invalid } from '../http/errors.ts';
+import { accessError } from '../http/errors.ts';
 
 /** The Argon2id parameters that OWASP recommends. The memory is in KiB. */
 const COST = { memory: 19_456, passes: 2, parallelism: 1 };
@@ -19,7 +18,6 @@ export async function hashPassword(
   signal: AbortSignal,
   nonce: Buffer = crypto.randomBytes(SALT_BYTES),
 ): Promise<string> {
-  if (crypto.argon2 === undefined) throw invalid('passwords require Node.js 24.7 or newer on the managers');
   const parameters = { ...COST, message: password.normalize('NFKC'), nonce, tagLength: 32 };
   const tag = await hashing.run(() => promisify(crypto.argon2)('argon2id', parameters), signal);
   return PREFIX + [nonce, tag].map((bytes) => bytes.toString('base64').replace(/=+$/, '')).join('$');

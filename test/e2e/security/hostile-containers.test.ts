@@ -102,7 +102,7 @@ test(
     const reader = connect(fixture.daemon.socket);
     let readBytes = 0;
     let last = '';
-    reader.on('data', (chunk) => {
+    reader.on('data', (chunk: Buffer) => {
       readBytes += chunk.length;
       last = String(chunk.subarray(-100));
     });

@@ -27,6 +27,7 @@ export async function refuseBuildKitCalls(): Promise<ApiResponse> {
         socket.once('close', resolve).once('end', () => socket.destroy());
         socket.unshift(head);
         // The wrapper keeps the HTTP/2 session from taking the socket's handle away from the HTTP server.
+        // @ts-expect-error The types of Node.js 26 lack this documented pair of streams.
         const wrapper = Duplex.from({ readable: socket, writable: socket }).on('error', () => socket.destroy());
         performServerHandshake(wrapper)
           .on('error', () => socket.destroy())
