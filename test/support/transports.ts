@@ -72,8 +72,8 @@ export async function sshTransport(directory: string, socket: string): Promise<T
       const ssh = spawn(pathOf('ssh'), ['node', 'docker', 'system', 'dial-stdio'], {
         stdio: ['pipe', 'pipe', 'ignore'],
       });
-      // @ts-expect-error The types of Node.js 26 lack this documented pair of streams.
-      return Duplex.from({ readable: ssh.stdout, writable: ssh.stdin }).once('close', () => ssh.kill());
+      // The types of Node.js 26 lack this documented pair of streams.
+      return Duplex.from({ readable: ssh.stdout, writable: ssh.stdin } as never).once('close', () => ssh.kill());
     },
     close: async () => {
       master.kill();

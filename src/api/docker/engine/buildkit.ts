@@ -27,8 +27,10 @@ export async function refuseBuildKitCalls(): Promise<ApiResponse> {
         socket.once('close', resolve).once('end', () => socket.destroy());
         socket.unshift(head);
         // The wrapper keeps the HTTP/2 session from taking the socket's handle away from the HTTP server.
-        // @ts-expect-error The types of Node.js 26 lack this documented pair of streams.
-        const wrapper = Duplex.from({ readable: socket, writable: socket }).on('error', () => socket.destroy());
+        // The types of Node.js 26 lack this documented pair of streams.
+        const wrapper = Duplex.from({ readable: socket, writable: socket } as never).on('error', () =>
+          socket.destroy(),
+        );
         performServerHandshake(wrapper)
           .on('error', () => socket.destroy())
           .on('stream', (stream) => {
