@@ -55,7 +55,7 @@ function asExecStart({ socket, caller, params, apiMinor }: Exchange, route: Rout
   request.url = `/exec/${encodeURIComponent(params.id ?? '')}/start`;
   request.headersDistinct = { 'content-type': ['application/json'] };
   return new Exchange(
-    { request, caller, output: socket, readUpgradeBody: async () => START_OPTIONS },
+    { request, caller, output: socket, isUpgrade: true, body: START_OPTIONS },
     { target: parseTarget(request.url), route, params, apiMinor },
   );
 }

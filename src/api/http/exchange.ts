@@ -73,8 +73,9 @@ export interface Incoming {
   readonly caller: Caller;
   /** The HTTP response, or the socket of an upgrade request. */
   readonly output: Writable;
-  /** Present for an upgrade request, whose body Node leaves on the socket. */
-  readonly readUpgradeBody?: () => Promise<Buffer>;
+  readonly isUpgrade?: boolean;
+  /** Takes the place of the request's own body. */
+  readonly body?: Buffer;
 }
 
 /** One request, as middleware and handlers see it. They return an `ApiResponse` and never write to the client. */
@@ -101,7 +102,7 @@ export class Exchange<in Parameter extends string = never> {
   /** Set by the code that resolves the object of the request, so that the audit log names that object. */
   subject: Subject | undefined;
   readonly #output: Writable;
-  readonly #readUpgradeBody: Incoming['readUpgradeBody'];
+  readonly isUpgrade: boolean;
   #query: URLSearchParams | undefined;
   #body: Promise<Buffer> | undefined;
   #abort: AbortController | undefined;
@@ -117,14 +118,11 @@ export class Exchange<in Parameter extends string = never> {
     this.params = resolved.params;
     this.apiMinor = resolved.apiMinor;
     this.#output = incoming.output;
-    this.#readUpgradeBody = incoming.readUpgradeBody;
+    this.isUpgrade = incoming.isUpgrade ?? false;
+    this.#body = incoming.body && Promise.resolve(incoming.body);
   }
 
   /** Whether the client requested a switch to a raw stream on a route that supports it. */
-  get isUpgrade(): boolean {
-    return this.#readUpgradeBody !== undefined;
-  }
-
   /** Whether the response can no longer be written, usually because the client has disconnected. */
   get isClosed(): boolean {
     return this.#output.destroyed;
@@ -213,7 +211,8 @@ export class Exchange<in Parameter extends string = never> {
     if (Number(this.request.headers['content-length'] ?? 0) > limitBytes) {
       throw apiError('body-too-large', { limitBytes });
     }
-    this.#body ??= this.#readUpgradeBody?.() ?? readRequestBody(this.request, limitBytes);
+    if (this.isUpgrade && this.header('transfer-encoding') !== undefined) throw apiError('upgrade-body-chunked');
+    this.#body ??= readRequestBody(this.request, limitBytes);
     const body = await this.#body;
     if (body.length > limitBytes) throw apiError('body-too-large', { limitBytes });
     this.bufferedBody = body;

@@ -1,5 +1,4 @@
 import type { IncomingMessage } from 'node:http';
-import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/index.ts';
 import { apiError } from '../errors.ts';
 
@@ -8,7 +7,7 @@ const BODY_TIMEOUT_MS = 20_000;
 /** An upload fails if its client sends nothing for this long. */
 const UPLOAD_IDLE_MS = 60_000;
 
-/** Reads the body of an ordinary request. Rejects as soon as it exceeds `limitBytes`. */
+/** Reads the body of a request. Rejects as soon as it exceeds `limitBytes`. */
 export function readRequestBody(request: IncomingMessage, limitBytes: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     // Chunks are not kept separately, because a client can send one byte in each, and each costs hundreds of bytes.
@@ -32,47 +31,6 @@ export function readRequestBody(request: IncomingMessage, limitBytes: number): P
     });
     request.once('end', () => finish());
     request.once('error', finish);
-  });
-}
-
-/**
- * Reads the body of an upgrade request, which Node leaves on the socket. The caller must have checked `Content-Length`.
- *
- * @param head The bytes that Node has already read beyond the headers.
- * @returns The body, and the bytes read beyond it, which belong to the raw stream.
- */
-export async function readUpgradeBody(
-  request: IncomingMessage,
-  socket: Duplex,
-  head: Buffer,
-): Promise<{ readonly body: Buffer; readonly remainder: Buffer }> {
-  if (request.headers['transfer-encoding'] !== undefined) throw apiError('upgrade-body-chunked');
-  const length = Number(request.headers['content-length'] ?? 0);
-  let bytes = head;
-  while (bytes.length < length) bytes = Buffer.concat([bytes, await nextChunk(socket)]);
-  return { body: bytes.subarray(0, length), remainder: bytes.subarray(length) };
-}
-
-function nextChunk(socket: Duplex): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
-      cleanUp();
-      reject(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS }));
-    }, BODY_TIMEOUT_MS);
-    const cleanUp = () => {
-      clearTimeout(timer);
-      socket.off('data', onData).off('close', onClose);
-      socket.pause();
-    };
-    const onData = (chunk: Buffer) => {
-      cleanUp();
-      resolve(chunk);
-    };
-    const onClose = () => {
-      cleanUp();
-      reject(new Error('the client disconnected while sending the request body'));
-    };
-    socket.on('data', onData).on('close', onClose);
   });
 }
 

@@ -4,6 +4,7 @@ import http, { type IncomingMessage, type Server, type ServerResponse } from 'no
 import { connect, createServer as createNetServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { apiError } from '../errors.ts';
 import type { Exchange } from './exchange.ts';
@@ -416,6 +417,30 @@ describe('engine routes', () => {
     expect(await rawRequest('POST /exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}rest')).toBe(
       'HTTP/1.1 101 UPGRADED\r\n\r\n{"a":1}|rest',
     );
+  });
+
+  test('hands over an upgraded connection whose body arrives after its headers', async () => {
+    const echo = async (_exchange: unknown, body: Buffer) => ({
+      kind: 'upgrade' as const,
+      status: 101,
+      statusText: 'UPGRADED',
+      headers: {},
+      takeOver: async (socket: Duplex, head: Buffer) => {
+        socket.write(`${body}|${head}`);
+        socket.pipe(socket);
+      },
+    });
+    const execRoute = { ...unboundedRoute('POST /exec/{id}/start', 'container', 'exec', echoTarget), upgrade: echo };
+    await start({ router: new Router([execRoute]), standard: {} });
+    const socket = connect({ path, allowHalfOpen: true });
+    const head =
+      'POST /exec/1/start HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: 7\r\n\r\n';
+    await new Promise((resolve) => socket.write(head, resolve));
+    // The server has read those headers by the time that it responds to a later request.
+    await call('GET', '/other');
+    const input = 'x'.repeat(1_000_000);
+    const output = Buffer.concat(await socket.end(`{"a":1}${input}`).toArray()).toString();
+    expect(output.replace(input, 'INPUT')).toBe('HTTP/1.1 101 UPGRADED\r\n\r\n{"a":1}|INPUT');
   });
 
   test('treats an upgrade on a route without an upgrade handler as an ordinary request', async () => {

@@ -7,7 +7,6 @@ import { assert, RucheError } from '../../base/index.ts';
 import { AddressLimiter, ConnectionLimiter } from './connection-limiter.ts';
 import { type Caller, Exchange, type Incoming, type TunnelCaller } from './exchange.ts';
 import { type Pipeline, resolveRequest, runPipeline } from './pipeline.ts';
-import { readUpgradeBody } from './raw-body.ts';
 import { RequestQueue } from './request-queue.ts';
 import type { ApiResponse, ResponseHeaders } from './response.ts';
 import { serialize, writeResponse } from './response-writer.ts';
@@ -96,8 +95,9 @@ export function createHttpServer(options: HttpOptions): Server {
   });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     // A raw stream cannot start before the responses to earlier requests.
-    if (queue.hasWaiting(socket)) return void socket.destroy();
-    limiter.markBusy(socket);
+    if (queue.hasWaiting(request.socket)) return void socket.destroy();
+    // If the body is still arriving, `socket` is only a wrapper of the connection.
+    limiter.markBusy(request.socket);
     void serveUpgrade(options, request, socket, head);
   });
   return server;
@@ -169,19 +169,13 @@ async function serveUpgrade(
 ): Promise<void> {
   // A connection reset is a normal way for a raw stream to end. The `close` event that follows aborts the exchange.
   socket.on('error', () => socket.destroy());
-  let remainder = head;
-  const readBody = async () => {
-    const read = await readUpgradeBody(request, socket, head);
-    remainder = read.remainder;
-    return read.body;
-  };
   try {
-    const response = await handle(options, { request, output: socket, readUpgradeBody: readBody });
+    const response = await handle(options, { request, output: socket, isUpgrade: true });
     if (response.kind === 'upgrade') {
       if (!response.writesHead)
         socket.write(formatHead(response.status, response.statusText, { ...options.standard, ...response.headers }));
       // The HTTP server cannot close an upgraded connection, but it waits for it when it stops.
-      await response.takeOver(addAbortSignal(options.stopping, socket), remainder);
+      await response.takeOver(addAbortSignal(options.stopping, socket), head);
     } else if (!socket.destroyed) {
       // Unread input is discarded, so that the server notices when the client closes the connection.
       endWithResponse(socket.resume(), serialize(response, options.standard));

@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
 import { EngineConnection } from '../../../../src/engine/docker/connection.ts';
 
 export interface StubCall {
@@ -51,9 +52,9 @@ export class StubEngine {
     const backlog = 4096;
     const stub = new StubEngine(server, await mkdtemp(join(tmpdir(), 'ruche-docker-stub-')));
     server.on('request', (request, response) => void stub.#handleRequest(options, request, response));
-    server.on('upgrade', (request, socket, head: Buffer) => {
+    server.on('upgrade', async (request, socket) => {
       socket.on('error', () => socket.destroy());
-      const call = { ...parseCall(request), body: head.toString('utf8') };
+      const call = { ...parseCall(request), body: await readText(request) };
       stub.calls.push(call);
       if (options.upgrade === undefined) socket.destroy();
       else options.upgrade(call, socket);
