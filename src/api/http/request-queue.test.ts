@@ -49,10 +49,22 @@ test.each([
   ['requests', get('/').repeat(1_000)],
   ['requests without a host', get('/', '').repeat(1_000)],
   ['requests with an unknown expectation', get('/', 'Host: x\r\nExpect: more\r\n').repeat(1_000)],
-  ['chunks', get('/', 'Host: x\r\nTransfer-Encoding: chunked\r\n') + '1\r\na\r\n'.repeat(10_000)],
 ])('closes a connection with too many waiting %s', async (_what, text) => {
   const { state, send } = await start();
   expect(await send(get('/hold') + text).closed).toBe('');
+  expect(state.served).toEqual(['/hold']);
+});
+
+test('closes a connection with too many waiting chunks', async () => {
+  const { state, send } = await start();
+  const { socket, closed } = send(get('/hold') + get('/', 'Host: x\r\nTransfer-Encoding: chunked\r\n'));
+  await once(socket.setNoDelay(), 'connect');
+  // Node.js joins the chunks that it reads together.
+  while (!socket.destroyed) {
+    socket.write('1\r\na\r\n');
+    await new Promise(setImmediate);
+  }
+  expect(await closed).toBe('');
   expect(state.served).toEqual(['/hold']);
 });
 
