@@ -22,7 +22,6 @@ const packages = {
     ['conmon', 'captures the output and exit status of containers', ['/usr/bin/conmon']],
     ['golang-github-containers-common', 'provides the default seccomp profile', ['/usr/share/containers/seccomp.json']],
     ['catatonit', 'provides the init process for --init', ['/usr/bin/catatonit', '/usr/libexec/catatonit/catatonit']],
-    ['socat', 'attaches to the standard streams of containers', ['/usr/bin/socat']],
     ['xz-utils', 'decompresses xz archives', ['/usr/bin/xz']],
     ['bzip2', 'decompresses bzip2 archives', ['/usr/bin/bzip2', '/bin/bzip2']],
     ['iproute2', 'creates network namespaces and interfaces', ['/usr/sbin/ip', '/sbin/ip', '/usr/bin/ip']],
@@ -34,6 +33,7 @@ const packages = {
   test: [
     ['docker.io', 'provides the Docker Engine and CLI for tests', ['/usr/sbin/dockerd', '/usr/bin/dockerd']],
     ['busybox-static', 'provides the contents of test images', ['/bin/busybox', '/usr/bin/busybox']],
+    ['socat', 'sends and relays traffic in tests', ['/usr/bin/socat']],
     ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['shellcheck', 'checks the shell scripts', ['/usr/bin/shellcheck']],
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],

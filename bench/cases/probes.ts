@@ -1,12 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { findByArguments } from '../../src/os/index.ts';
 import { waitFor } from '../../test/support/command.ts';
 import type { Daemon } from '../../test/support/daemon.ts';
 import { createDaemonFixture } from '../../test/support/engines.ts';
 import { NetworkNamespace } from '../../test/support/network-namespace.ts';
 import type { Bench } from '../runner/bench.ts';
-import { cpuTimeMs, statOf } from '../runner/process-stat.ts';
+import { cpuTimeMs } from '../runner/process-stat.ts';
 import { summarize } from '../runner/statistics.ts';
 
 /** This gives 220 probes a second, and fewer on a busy machine, because the interval starts when a probe ends. */
@@ -17,7 +16,7 @@ const WARM_UP_MS = 10_000;
 
 const cases = { HTTP: 'http://:80/passwd', TCP: 'tcp://:80' };
 
-/** Measures the daemon and the probe helper. The work of the probed servers is not included. */
+/** Measures the daemon. The work of the probed servers is not included. */
 export const bench: Bench = {
   name: 'probes',
   description: 'CPU time per second of a node that runs 200 probes a second; baseline: the same tasks without probes',
@@ -27,9 +26,7 @@ export const bench: Bench = {
     const measure = async (target: string | undefined) => {
       const taskPids = await startTasks(daemon, target);
       await delay(WARM_UP_MS, undefined, { signal });
-      const helpers = await findByArguments(([title]) => title?.startsWith('ruche-prober') === true);
-      const pids = [daemon.pid, ...helpers.filter((pid) => statOf(pid).parent === daemon.pid)];
-      if (target !== undefined && pids.length !== 2) throw new Error('the probe helper was not found');
+      const pids = [daemon.pid];
       const [cpuMs, rates]: [number[], number[]] = [[], []];
       for (let round = 0; round < (quick ? 3 : 10); round++) {
         const [startedAt, cpuBefore, opensBefore] = [performance.now(), cpuTimeMs(pids), acceptedConnections(taskPids)];

@@ -1,8 +1,6 @@
 import type { Stats } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { Readable } from 'node:stream';
-import { readTar } from '../images/tar/index.ts';
-import { describeExit, osError, runCommand } from '../os/index.ts';
+import { readAttribute } from '../os/index.ts';
 
 interface OpenDirectory {
   readonly handle: FileHandle;
@@ -28,22 +26,10 @@ export async function directoryKind({ handle, stats }: OpenDirectory): Promise<D
   const key = `${stats.dev} ${stats.ino} ${stats.ctimeMs}`;
   const known = results.get(key);
   if (known !== undefined) return known;
-  const attributes = await readOverlayAttributes(handle);
   let kind: DirectoryKind = 'merged';
-  if (attributes.get(OPAQUE) === 'y') kind = 'opaque';
-  else if (attributes.has(REDIRECT)) kind = 'redirected';
+  if ((await readAttribute(handle.fd, OPAQUE)) === 'y') kind = 'opaque';
+  else if ((await readAttribute(handle.fd, REDIRECT)) !== undefined) kind = 'redirected';
   if (results.size >= MAX_CACHED_DIRECTORIES) results.clear();
   results.set(key, kind);
   return kind;
-}
-
-/** Uses tar, because Node.js cannot read extended attributes. tar gets only a descriptor, and it reads no entry of the directory. */
-async function readOverlayAttributes(handle: FileHandle): Promise<ReadonlyMap<string, string>> {
-  const xattrs = ['--xattrs', `--xattrs-include=${OPAQUE}`, `--xattrs-include=${REDIRECT}`];
-  const args = ['-C', '/proc/self/fd/3', ...xattrs, '--no-recursion', '-cf', '-', '.'];
-  const result = await runCommand('tar', args, { inheritFds: [handle.fd], encoding: 'latin1' });
-  // tar exits with 1 if a running container changes the directory.
-  if (result.code === 0 || result.code === 1)
-    for await (const { header } of readTar(Readable.from([Buffer.from(result.stdout, 'latin1')]))) return header.xattrs;
-  throw osError('engine-tool-failed', { tool: 'tar', reason: describeExit(result) });
 }

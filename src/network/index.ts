@@ -7,6 +7,7 @@
  * - `netd/` is a process that outlives the daemon. It runs the DNS server (`dns/`) and binds published ports (`ports/`).
  */
 
+export { internetChecksum } from './checksum.ts';
 export { DeviceLinks } from './device-links.ts';
 export { hasOnlyLocalNameServers, hostNameServers } from './dns/resolv-conf.ts';
 export { networkError } from './errors.ts';
@@ -17,6 +18,7 @@ export { HostLock } from './kernel/host-lock.ts';
 export { dockerBridges, externalLinks, hostRanges, mtuAt, privateAddressFor } from './kernel/host-network.ts';
 export { NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
 export { NetworkNamespaces } from './kernel/namespaces.ts';
+export { followRules } from './kernel/nft-events.ts';
 export { isHostLink, MAX_RANGES } from './kernel/ranges.ts';
 export { parseJsonList } from './kernel/read-state.ts';
 export { kernelSysctls } from './kernel/sysctls.ts';

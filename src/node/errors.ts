@@ -147,7 +147,7 @@ export const nodeError = defineErrors({
   'state-lock-unavailable': {
     kind: 'internal',
     message: ({ directory, reason }: { directory: string; reason: string }) =>
-      `failed to lock the state directory ${directory}: ${reason}. Locking requires flock (from util-linux) and a file system that supports locks`,
+      `failed to lock the state directory ${directory}: ${reason}. Locking requires a file system that supports locks`,
   },
   'state-version': {
     kind: 'conflict',

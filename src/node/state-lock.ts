@@ -17,10 +17,10 @@ export async function lockState(directory: string): Promise<() => Promise<void>>
   await ensureDirectory(directory, { flag: '--state', mode: 0o700 });
   const handle = await open(directory, 'r');
   try {
-    if (await tryLockDirectory(handle, directory)) return () => handle.close();
+    if (tryLockDirectory(handle, directory)) return () => handle.close();
     const ownerPid = await findLockOwner(handle);
     // No owner is visible. Either it has just exited or it is in another PID namespace, so try once more.
-    if (ownerPid === undefined && (await tryLockDirectory(handle, directory))) return () => handle.close();
+    if (ownerPid === undefined && tryLockDirectory(handle, directory)) return () => handle.close();
     throw nodeError('already-running', { pid: ownerPid, directory });
   } catch (error) {
     await handle.close();
@@ -28,9 +28,9 @@ export async function lockState(directory: string): Promise<() => Promise<void>>
   }
 }
 
-async function tryLockDirectory(handle: FileHandle, directory: string): Promise<boolean> {
+function tryLockDirectory(handle: FileHandle, directory: string): boolean {
   try {
-    return await tryLock(handle.fd);
+    return tryLock(handle.fd);
   } catch (cause) {
     throw nodeError('state-lock-unavailable', { directory, reason: messageOf(cause), cause });
   }

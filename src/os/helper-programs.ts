@@ -16,7 +16,7 @@ export const HELPER_ENTRIES = {
   archive: 'src/engine/embedded/archive/helper/main.ts',
   'tmpfs-modes': 'src/engine/embedded/containers/tmpfs-modes-main.ts',
   'project-files': 'src/volumes/project/helper-main.ts',
-  'log-relay': 'src/engine/embedded/logs/shipping/relay-main.ts',
+  'system-calls': 'src/os/syscalls/thread-main.ts',
   'log-search': 'src/engine/task-logs/scan-main.ts',
   raft: 'src/daemon/raft-thread-main.ts',
   'wal-disk': 'src/wal/disk-thread-main.ts',

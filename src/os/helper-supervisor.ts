@@ -2,6 +2,7 @@ import { parentPort, Worker } from 'node:worker_threads';
 import { messageOf } from '../base/index.ts';
 import type { ChildProcess } from './exec.ts';
 import { type HelperName, helperExit } from './helper-programs.ts';
+import { native } from './syscalls/native.ts';
 
 interface Call<Request> {
   readonly id: number;
@@ -24,9 +25,16 @@ export class HelperSupervisor<Request, Response> {
   readonly #name: HelperName;
   readonly #start: () => Worker | Promise<ChildProcess>;
   #instance: Promise<Instance<Request, Response>> | undefined;
+  readonly #idleMs: number | undefined;
+  #idleTimer: NodeJS.Timeout | undefined;
+  #calls = 0;
 
-  /** @param start Calls `startHelperThread` or `startHelperProcess`. */
-  constructor(name: HelperName, start: () => Worker | Promise<ChildProcess>) {
+  /**
+   * @param start Calls `startHelperThread` or `startHelperProcess`.
+   * @param idleMs The helper is stopped after this time without a request, to free its memory. By default, it stays.
+   */
+  constructor(name: HelperName, start: () => Worker | Promise<ChildProcess>, idleMs?: number) {
+    this.#idleMs = idleMs;
     this.#name = name;
     this.#start = start;
   }
@@ -37,9 +45,25 @@ export class HelperSupervisor<Request, Response> {
    * @param hangTimeoutMs A helper that has not responded after this time is killed.
    */
   async call(request: Request, hangTimeoutMs?: number): Promise<Response> {
-    const instance = await this.#running();
-    const timer = hangTimeoutMs === undefined ? undefined : setTimeout(() => void instance.kill(), hangTimeoutMs);
-    return await instance.call(request).finally(() => clearTimeout(timer));
+    clearTimeout(this.#idleTimer);
+    this.#calls++;
+    let hangTimer: NodeJS.Timeout | undefined;
+    try {
+      const instance = await this.#running();
+      if (hangTimeoutMs !== undefined) hangTimer = setTimeout(() => void instance.kill(), hangTimeoutMs);
+      return await instance.call(request);
+    } finally {
+      clearTimeout(hangTimer);
+      this.#calls--;
+      if (this.#calls === 0 && this.#idleMs !== undefined)
+        this.#idleTimer = setTimeout(() => void this.#stopIdle(), this.#idleMs).unref();
+    }
+  }
+
+  async #stopIdle(): Promise<void> {
+    await this.close();
+    // glibc would keep most of the memory of a thread that has ended.
+    native().functions.malloc_trim(0n);
   }
 
   /** Kills the helper and resolves when it has exited. Pending requests fail. */

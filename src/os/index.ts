@@ -1,7 +1,7 @@
 /**
- * Operating system services: crash-safe files, file locks, the boot ID, child processes and helper programs.
+ * Operating system services: crash-safe files, system calls, the boot ID, child processes and helper programs.
  * - After a crash, a file written with `replaceFile` has either its old or its new content.
- * - This is the only package that imports `node:child_process` or starts worker threads.
+ * - This is the only package that imports `node:child_process` or `node:ffi`, or starts worker threads.
  */
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
@@ -58,7 +58,6 @@ export {
   statHostPath,
 } from './host-paths.ts';
 export { type Jail, type JailMount, jailCommand } from './jail.ts';
-export { tryLock, waitForLock } from './lock.ts';
 export { ALLOCATOR_ENVIRONMENT, reclaimMemory } from './memory.ts';
 export { withoutOomProtection } from './oom.ts';
 export {
@@ -83,4 +82,10 @@ export { readScript, SCRIPT_NAMES } from './scripts.ts';
 export { type Retention, SegmentedFile } from './segmented-file.ts';
 export { parseSignal } from './signals.ts';
 export { streamProgram } from './stream-program.ts';
+export { ipAddressBytes } from './syscalls/addresses.ts';
+export { bindMountSync, makeSpecialFileSync, readAttributeSync, tryLock, waitForLock } from './syscalls/files.ts';
+export { SystemCallError } from './syscalls/native.ts';
+export { type FilterInstruction, NativeSocket, type SocketOptions } from './syscalls/socket.ts';
+export { Terminal } from './syscalls/terminal.ts';
+export { openInNetwork, readAttribute } from './syscalls/thread.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';

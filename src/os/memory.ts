@@ -3,7 +3,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
 import type { Cancel, Clock } from '../base/index.ts';
-import { errorCode } from './processes.ts';
+import { native } from './syscalls/native.ts';
 
 const MIB = 1024 * 1024;
 
@@ -125,7 +125,8 @@ export function threadMemory(): ThreadMemory {
     },
     compact: () => {
       collect({ type: 'major', flavor: 'last-resort' });
-      trimAllocator();
+      // glibc otherwise keeps all free pages that lie below a block in use.
+      native().functions.malloc_trim(0n);
     },
   };
 }
@@ -136,26 +137,4 @@ function exposeCollector(): NodeJS.GCFunction {
   const collect: NodeJS.GCFunction = runInNewContext('gc');
   setFlagsFromString('--no-expose-gc');
   return collect;
-}
-
-/**
- * Calls malloc_trim(3), because glibc otherwise keeps all free pages that lie below a block in use.
- *
- * Node.js 24 can call a C function only as the entry point of an SQLite extension. The function then receives a pointer as the
- * number of bytes to keep at the top of the heap, so it leaves that part to `ALLOCATOR_ENVIRONMENT`.
- */
-function trimAllocator(): void {
-  const sqlite = process.getBuiltinModule('node:sqlite');
-  // Node.js can be built or started without it.
-  if (sqlite === undefined) return;
-  const database = new sqlite.DatabaseSync(':memory:', { allowExtension: true });
-  const loader: { loadExtension(library: string, entryPoint: string): void } = database;
-  try {
-    loader.loadExtension('libc.so.6', 'malloc_trim');
-  } catch (error) {
-    // The function returns 1 if it has released memory, which SQLite takes for a failure. A system without glibc also gets here.
-    if (errorCode(error) !== 'ERR_LOAD_SQLITE_EXTENSION') throw error;
-  } finally {
-    database.close();
-  }
 }

@@ -8,8 +8,6 @@ export const SCRIPT_NAMES = [
   'enter-jail.sh',
   'ingress-monitor.pl',
   'inspect-machine.sh',
-  'prober.pl',
-  'solicit-acks.pl',
   'stage-shared-sources.sh',
   'sum-file-sizes.sh',
 ] as const;

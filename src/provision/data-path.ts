@@ -93,7 +93,6 @@ function recordingTable({ managerPort }: Peer, port: number): string {
 
 function probe(address: string, service: string): string {
   const [port, protocol] = service.split('/');
-  return protocol === 'tcp'
-    ? `socat -u /dev/null TCP4:${address}:${port},connect-timeout=1 &\n`
-    : `printf ${PAYLOAD} | socat -u - UDP4-SENDTO:${address}:${port} &\n`;
+  const payload = protocol === 'udp' ? PAYLOAD : '';
+  return `timeout 2 bash -c 'printf "${payload}" > /dev/${protocol}/${address}/${port}' &\n`;
 }

@@ -8,6 +8,7 @@ import {
   type Follow,
   flushStaleConnections,
   followProcess,
+  followRules,
   KernelWatch,
   kernelSysctls,
   NetworkKernel,
@@ -142,9 +143,11 @@ export class PlannedNodes {
     let pendingResync = Promise.resolve();
     const follow: Follow = (command, listener) =>
       followProcess([...nsenterPrefix(this.hostNamespace(host)), ...command], listener);
+    const hostPath = `/run/netns/${this.hostNamespace(host)}`;
     const watch = new KernelWatch({
       follow,
-      sysctls: kernelSysctls(follow),
+      followRules: (handlers) => followRules(handlers, hostPath),
+      sysctls: kernelSysctls(hostPath),
       run: (command, input) => this.#succeed(this.hostNamespace(host), command, input),
       clock: systemClock(),
       isMissingTask: () => false,

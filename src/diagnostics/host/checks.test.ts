@@ -64,14 +64,13 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
   expect(names).toEqual([
     'root',
     'group',
-    'flock',
     'Docker Engine',
     'runc',
-    'perl',
     'nft',
     'conntrack',
     'WireGuard',
     'haproxy',
+    'perl',
     'keepalived',
     'restic',
     'rsync',
@@ -80,7 +79,7 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
     'cgroups',
     'disk',
   ]);
-  expect(findings[3]).toMatchObject({ state: 'missing', detail: 'socket not found at /nonexistent.sock' });
+  expect(findings[2]).toMatchObject({ state: 'missing', detail: 'socket not found at /nonexistent.sock' });
 });
 
 test('recommends live-restore if an engine restart stops containers', () => {

@@ -61,18 +61,6 @@ export const programs: readonly Program[] = [
     purpose: 'required for containers that use --init',
   },
   {
-    name: 'perl',
-    files: binaryPaths('perl'),
-    packageName: 'perl-base',
-    purpose: 'required for readiness and liveness probes, and to reset connections to lost tasks',
-  },
-  {
-    name: 'socat',
-    files: binaryPaths('socat'),
-    packageName: 'socat',
-    purpose: 'required to attach to container input and to detect firewall rule changes',
-  },
-  {
     name: 'ip',
     files: [...binaryPaths('ip'), '/sbin/ip'],
     packageName: 'iproute2',
@@ -94,20 +82,20 @@ export const programs: readonly Program[] = [
   },
 ];
 
-/** Both engines need `flock` to lock the state directory. */
-const flock: Program = {
-  name: 'flock',
-  files: binaryPaths('flock'),
-  packageName: 'util-linux',
-  purpose: 'required to lock the state directory',
-};
-
 /** Both engines need HAProxy on an ingress node. */
 const haproxy: Program = {
   name: 'haproxy',
   files: binaryPaths('haproxy'),
   packageName: 'haproxy',
   purpose: 'without it, this node cannot serve HTTP routes',
+  isOptional: true,
+};
+
+const perl: Program = {
+  name: 'perl',
+  files: binaryPaths('perl'),
+  packageName: 'perl-base',
+  purpose: 'without it, the health URL of the HTTP proxy and the floating address do not work on this node',
   isOptional: true,
 };
 
@@ -286,7 +274,7 @@ const dockerEngine: Check = async ({ dockerSocket }) => {
  */
 export function checkHost(configuration: HostSettings, readDockerVersion: () => Promise<unknown>): Promise<Finding[]> {
   const dockerRunc: Check = () => checkDockerRunc(readDockerVersion);
-  const networkPrograms = programs.filter(({ name }) => ['nft', 'conntrack', 'perl'].includes(name));
+  const networkPrograms = programs.filter(({ name }) => ['nft', 'conntrack'].includes(name));
   const engine =
     configuration.engine === 'docker'
       ? [dockerEngine, dockerRunc, ...networkPrograms.map(program), wireguard]
@@ -295,9 +283,9 @@ export function checkHost(configuration: HostSettings, readDockerVersion: () => 
     [
       root,
       group,
-      program(flock),
       ...engine,
       program(haproxy),
+      program(perl),
       program(keepalived),
       program(restic),
       program(rsync),

@@ -1,15 +1,21 @@
-import { exec, spawn } from '../../os/index.ts';
+import { randomInt } from 'node:crypto';
+import { lookup } from 'node:dns/promises';
+import { internetChecksum } from '../../network/index.ts';
+import { errorCode, NativeSocket, type SocketOptions, SystemCallError } from '../../os/index.ts';
 
 /** A peer in the same data center replies within 1 ms, and one on another continent within 300 ms. */
 const TIMEOUT_MS = 1_000;
-/** One missing reply proves nothing, because a packet can be lost and a busy host can be slow to start socat. */
+/** One missing reply proves nothing, because a packet can be lost. */
 const MAX_ATTEMPTS = 3;
-const IP_HEADER_BYTES = 20;
-const IPV6_HEADER_BYTES = 40;
-const ICMPV6_ECHO_REQUEST = 128;
-const ICMPV6_ECHO_REPLY = 129;
-/** socat has no name for the option IPV6_DONTFRAG, which is number 62 at level 41. */
-const IPV6_DONT_FRAGMENT = 'setsockopt-int=41:62:1';
+/** Only the headers of a reply matter. */
+const REPLY_BYTES = 128;
+const IP_PMTUDISC_DO = 2;
+const [DISCARD_PORT, DNS_PORT] = [9, 53];
+
+const ECHO = {
+  ipv4: { protocol: 'icmp', ipHeaderBytes: 20, requestType: 8, replyType: 0 },
+  ipv6: { protocol: 'icmpv6', ipHeaderBytes: 40, requestType: 128, replyType: 129 },
+} as const;
 
 export interface ProbeTarget {
   /** The network namespace to probe from. Defaults to the namespace of this process. */
@@ -18,96 +24,73 @@ export interface ProbeTarget {
 }
 
 /** Reports whether a host replies to an ICMP echo request of the given IP packet size, with fragmentation disabled. */
-export async function respondsToPing({ namespace, address }: ProbeTarget, bytes = 64): Promise<boolean> {
-  if (address.includes(':')) {
-    // The kernel computes the checksum. The socket also receives the peer's neighbor discovery messages.
-    const request = Buffer.alloc(bytes - IPV6_HEADER_BYTES).fill(ICMPV6_ECHO_REQUEST, 0, 1);
-    const isReply = (received: Buffer) => received.includes(Buffer.of(ICMPV6_ECHO_REPLY, 0));
-    const socket = `IP6-SENDTO:[${address}]:58,${IPV6_DONT_FRAGMENT}`;
-    return (await sendAndReceive(namespace, socket, request, isReply)) !== undefined;
-  }
-  const reply = await sendAndReceive(
-    namespace,
-    `IP4-SENDTO:${address}:1,mtudiscover=2`,
-    echoRequest(bytes - IP_HEADER_BYTES),
-  );
-  return reply?.[0] === 0;
-}
-
-/** Reports whether a DNS server responds to a query. */
-export async function respondsToDns({ namespace, address }: ProbeTarget): Promise<boolean> {
-  return (await sendAndReceive(namespace, `UDP4:${address}:53`, rootNsQuery())) !== undefined;
-}
-
-/** Reports whether a host responds to a TCP SYN. A reset counts as a response. */
-export function respondsToTcp({ namespace, address }: ProbeTarget): Promise<boolean> {
-  const [program = '', ...args] = [
-    ...nsenterPrefix(namespace),
-    'socat',
-    '-u',
-    '/dev/null',
-    `TCP4:${address}:9,connect-timeout=${TIMEOUT_MS / 1_000}`,
-  ];
-  return exec(program, args).then(
-    ({ code, stderr }) => code === 0 || stderr.includes('refused'),
-    // Without socat nothing can be probed.
-    () => false,
-  );
-}
-
-function nsenterPrefix(namespace: string | undefined): readonly string[] {
-  return namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
-}
-
-/** Sends a message with socat and returns the first reply, or `undefined` if every attempt times out. */
-async function sendAndReceive(
-  namespace: string | undefined,
-  socket: string,
-  message: Buffer,
-  isReply: (received: Buffer) => boolean = () => true,
-): Promise<Buffer | undefined> {
-  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const reply = await sendOnce(namespace, socket, message, isReply);
-    if (reply !== undefined) return reply;
-  }
-  return undefined;
-}
-
-function sendOnce(
-  namespace: string | undefined,
-  socket: string,
-  message: Buffer,
-  isReply: (received: Buffer) => boolean,
-): Promise<Buffer | undefined> {
-  const [program = '', ...args] = [...nsenterPrefix(namespace), 'socat', '-b65536', '-', socket];
-  return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'ignore'] });
-    const timer = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
-    child.stdout.on('data', (reply: Buffer) => {
-      if (!isReply(reply)) return;
-      resolve(reply);
-      child.kill('SIGKILL');
-    });
-    child.on('error', reject);
-    child.on('close', () => {
-      clearTimeout(timer);
-      resolve(undefined);
-    });
-    // Leave stdin open, because socat would stop waiting for the reply at EOF.
-    child.stdin.write(message);
+export async function respondsToPing(target: ProbeTarget, bytes = 64): Promise<boolean> {
+  // A manager can be known by its name.
+  const host = await lookup(target.address, { order: 'ipv4first' });
+  const family = host.family === 6 ? 'ipv6' : 'ipv4';
+  const { protocol, ipHeaderBytes, requestType, replyType } = ECHO[family];
+  const request = echoRequest(requestType, bytes - ipHeaderBytes);
+  return await succeeds(target, { family, type: 'raw', protocol }, MAX_ATTEMPTS, async (socket) => {
+    if (family === 'ipv4') socket.setOption('IP_MTU_DISCOVER', IP_PMTUDISC_DO);
+    else socket.setOption('IPV6_DONTFRAG', 1);
+    socket.sendTo({ host: host.address, port: 0 }, request);
+    // The socket receives all ICMP messages of the namespace. Only those of IPv4 come with their IP header.
+    const packet = Buffer.alloc(REPLY_BYTES);
+    for (;;) {
+      const length = await socket.read(packet);
+      const message = packet.subarray(family === 'ipv4' ? (packet.readUInt8(0) & 0xf) * 4 : 0, length);
+      if (message[0] === replyType && message.subarray(4, 8).equals(request.subarray(4, 8))) return;
+    }
   });
 }
 
-/** Builds an ICMP echo request of `bytes` bytes: type 8, code 0, checksum, identifier, sequence number and padding. */
-function echoRequest(bytes: number): Buffer {
-  const message = Buffer.alloc(bytes + (bytes % 2));
-  message.writeUInt8(8);
-  message.writeUInt16BE(process.pid & 0xffff, 4);
-  let sum = 0;
-  for (let offset = 0; offset < message.length; offset += 2) sum += message.readUInt16BE(offset);
-  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
-  message.writeUInt16BE(~sum & 0xffff, 2);
-  return message.subarray(0, bytes);
+/** Reports whether a DNS server responds to a query. */
+export function respondsToDns(target: ProbeTarget): Promise<boolean> {
+  return succeeds(target, { family: 'ipv4', type: 'datagram' }, MAX_ATTEMPTS, async (socket) => {
+    await socket.connect({ host: target.address, port: DNS_PORT });
+    await socket.write([rootNsQuery()]);
+    await socket.read(Buffer.alloc(REPLY_BYTES));
+  });
+}
+
+/** Reports whether a host responds to a TCP SYN. A reset counts as a response. */
+export function respondsToTcp(target: ProbeTarget): Promise<boolean> {
+  return succeeds(target, { family: 'ipv4', type: 'stream' }, 1, (socket) =>
+    socket.connect({ host: target.address, port: DISCARD_PORT }).catch((error: unknown) => {
+      if (errorCode(error) !== 'ECONNREFUSED') throw error;
+    }),
+  );
+}
+
+/** Reports whether an exchange on a new socket completes in time, in any of the attempts. */
+async function succeeds(
+  target: ProbeTarget,
+  options: SocketOptions,
+  attempts: number,
+  exchange: (socket: NativeSocket) => Promise<void>,
+): Promise<boolean> {
+  const namespace = target.namespace === undefined ? undefined : `/run/netns/${target.namespace}`;
+  for (let attempt = 0; attempt < attempts; attempt++) {
+    try {
+      using socket = await NativeSocket.open({ ...options, namespace });
+      socket.closeAfter(TIMEOUT_MS);
+      await exchange(socket);
+      return true;
+    } catch (error) {
+      // The kernel refuses a packet that is too large, has no route or is dropped by the local firewall.
+      if (!(error instanceof SystemCallError)) throw error;
+    }
+  }
+  return false;
+}
+
+/** Builds an echo request with a random identifier and sequence number. For IPv6, the kernel replaces the checksum. */
+function echoRequest(type: number, bytes: number): Buffer {
+  const message = Buffer.alloc(bytes);
+  message.writeUInt8(type);
+  message.writeUInt32BE(randomInt(2 ** 32), 4);
+  message.writeUInt16BE(internetChecksum(message), 2);
+  return message;
 }
 
 /** Builds a DNS query for the NS records of the root zone. Any DNS server responds to it, if only with an error. */

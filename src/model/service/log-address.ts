@@ -13,7 +13,7 @@ const drivers: Readonly<Record<ShippingLogDriver, { schemes: readonly string[]; 
   syslog: { schemes: ['tcp', 'tcp+tls', 'udp', 'unix', 'unixgram'], fallback: 'unixgram:///dev/log', port: 514 },
 };
 
-/** A socket path becomes part of a socat address, so it must not contain socat's separators or quotes. */
+/** Nodes of version 0.4 pass a socket path to socat, so it must not contain socat's separators or quotes. */
 const SOCKET_PATH = /^\/[\w./@+-]{1,106}$/;
 const HOST_AND_PORT = /^(?:\[([\da-f:.]+)\]|([\w.-]*))(?::(\d+))?\/?$/i;
 

@@ -1,14 +1,14 @@
 import { type Cancel, messageOf } from '../../base/index.ts';
 import { type ChildProcess, spawn } from '../../os/index.ts';
 
-/**
- * Starts a long-running command and returns a function that kills it. `data` receives its output, and `end` is called
- * once if it exits on its own.
- */
-export type Follow = (
-  command: readonly string[],
-  handlers: { readonly data: (chunk: Buffer) => void; readonly end: (reason: string) => void },
-) => Cancel;
+/** `data` receives the output of a monitor, and `end` is called once if the monitor stops on its own. */
+export interface FollowHandlers {
+  readonly data: (chunk: Buffer) => void;
+  readonly end: (reason: string) => void;
+}
+
+/** Starts a long-running command and returns a function that kills it. */
+export type Follow = (command: readonly string[], handlers: FollowHandlers) => Cancel;
 
 /**
  * Runs a command as a child process that is killed when this process exits for any reason. The child does not receive

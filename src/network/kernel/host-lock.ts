@@ -87,7 +87,7 @@ export class HostLock {
     if (this.#lockFd !== undefined) return;
     const fd = openSync(this.#options.lockPath ?? LOCK, 'r');
     try {
-      if (!(await tryLock(fd))) throw networkError('host-network-locked');
+      if (!tryLock(fd)) throw networkError('host-network-locked');
       await this.#rejectForeignLinks();
       await this.#recordIsolatedLinks();
     } catch (cause) {

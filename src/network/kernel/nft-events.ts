@@ -1,23 +1,41 @@
+import { addAbortListener } from 'node:events';
+import { type Cancel, messageOf } from '../../base/index.ts';
+import { NativeSocket } from '../../os/index.ts';
 import { SIGNATURE, tableName } from '../plan/rules.ts';
+import type { FollowHandlers } from './follow.ts';
 
 /** Constants from linux/netlink.h and linux/netfilter. */
-const [NETLINK, RAW, NETFILTER, OPTIONS] = [16, 3, 12, 270];
+const NFTABLES_GROUP = 0x40;
 const SUBSYSTEM = 10;
 const [NEW_CHAIN, NEW_GENERATION] = [3, 15].map((message) => (SUBSYSTEM << 8) | message);
 
+/** A large transaction that loses its signature is mistaken for a foreign change, so the kernel may queue this much. */
+const QUEUE_BYTES = 16 * 1024 * 1024;
+/** The kernel puts at most 8 KiB of notifications into one packet. */
+const PACKET_BYTES = 65_536;
+
 /**
- * A command that prints raw nftables netlink messages. `nft monitor` would cover only one namespace. The address
- * selects the nftables multicast group. The socket options are NETLINK_LISTEN_ALL_NSID, NETLINK_NO_ENOBUFS and
- * SO_RCVBUFFORCE. The buffer has 16 MiB, because a large transaction that loses its signature is mistaken for a
- * foreign change.
+ * Passes on the raw nftables messages of all namespaces that have an ID on the host. `nft monitor` would cover only one.
+ *
+ * @param namespace The path of the host's namespace, if it is not that of this process.
  */
-export const RULES_MONITOR = [
-  'socat',
-  '-u',
-  '-b1048576',
-  `SOCKET-RECV:${NETLINK}:${RAW}:${NETFILTER}:x0000x00000000x40000000,${[8, 5].map((option) => `setsockopt-listen=${OPTIONS}:${option}:x01000000`).join(',')},setsockopt-listen=1:33:x00000001`,
-  '-',
-];
+export function followRules({ data, end }: FollowHandlers, namespace?: string): Cancel {
+  const canceled = new AbortController();
+  const follow = async () => {
+    using socket = await NativeSocket.open({ family: 'netlink', type: 'raw', protocol: 'netfilter', namespace });
+    using _ = addAbortListener(canceled.signal, () => socket.close());
+    socket.setOption('NETLINK_LISTEN_ALL_NSID', 1);
+    socket.setOption('NETLINK_NO_ENOBUFS', 1);
+    socket.setOption('SO_RCVBUFFORCE', QUEUE_BYTES);
+    socket.bind({ groups: NFTABLES_GROUP });
+    const packet = Buffer.allocUnsafe(PACKET_BYTES);
+    for (;;) data(Buffer.from(packet.subarray(0, await socket.read(packet))));
+  };
+  follow().catch((error: unknown) => {
+    if (!canceled.signal.aborted) end(messageOf(error));
+  });
+  return () => canceled.abort();
+}
 
 const MANAGED_TABLE = Buffer.from(`${tableName('inet').split(' ')[1]}\0`);
 const SIGNATURE_BYTES = Buffer.from(`${SIGNATURE}\0`);

@@ -1,7 +1,6 @@
-import { closeSync, existsSync, openSync, readSync } from 'node:fs';
-import { ifExists } from '../../os/index.ts';
+import { closeSync, existsSync, readSync } from 'node:fs';
+import { ifExists, openInNetwork } from '../../os/index.ts';
 import { HOST_NAMESPACE } from '../plan/names.ts';
-import type { Follow } from './follow.ts';
 
 /** An open file under /proc/sys/net. It stays bound to its original namespace but does not keep it alive. */
 export interface OpenSysctl {
@@ -19,55 +18,23 @@ export interface Sysctls {
 }
 
 const DIRECTORY = '/proc/sys/net';
-/** The file descriptors that every POSIX shell can redirect. */
-const DESCRIPTORS = [3, 4, 5, 6, 7, 8, 9];
 
-/**
- * Node.js cannot enter a network namespace, so a shell opens the files there. The shell is killed once this process has
- * reopened them through /proc.
- */
-export function kernelSysctls(follow: Follow): Sysctls {
+/** @param hostPath The path of the host's namespace. */
+export function kernelSysctls(hostPath = '/proc/self/ns/net'): Sysctls {
   return {
     has: (directory) => existsSync(`${DIRECTORY}/${directory}`),
     async open(namespace, names) {
+      const namespacePath = namespace === HOST_NAMESPACE ? hostPath : `/run/netns/${namespace}`;
+      const paths = names.map((name) => `${DIRECTORY}/${name}`);
+      const descriptors = await openInNetwork(namespacePath, paths);
       const opened = new Map<string, OpenSysctl>();
-      try {
-        for (let index = 0; index < names.length; index += DESCRIPTORS.length) {
-          const chunk = names.slice(index, index + DESCRIPTORS.length);
-          await withProcess(follow, openSysctlsCommand(namespace, chunk), (pid) => {
-            for (const [index, name] of chunk.entries()) {
-              const descriptor = ifExists(() => openSync(`/proc/${pid}/fd/${DESCRIPTORS[index]}`, 'r'));
-              if (descriptor !== undefined) opened.set(name, sysctlFromDescriptor(descriptor));
-            }
-          });
-        }
-      } catch (error) {
-        for (const sysctl of opened.values()) sysctl.close();
-        throw error;
+      for (const [index, name] of names.entries()) {
+        const descriptor = descriptors[index];
+        if (descriptor !== undefined) opened.set(name, sysctlFromDescriptor(descriptor));
       }
       return opened;
     },
   };
-}
-
-/**
- * Returns a shell command that opens the sysctls, prints its PID and stops itself. It must not start another program,
- * which would reuse the descriptors that stayed free.
- */
-function openSysctlsCommand(namespace: string, names: readonly string[]): readonly string[] {
-  const lines = names.map((name, index) => `command exec ${DESCRIPTORS[index]}< ${DIRECTORY}/${name}`);
-  const inside = namespace === HOST_NAMESPACE ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
-  return [...inside, 'sh', '-c', [...lines, 'echo $$', 'kill -STOP $$'].join('\n')];
-}
-
-async function withProcess(follow: Follow, command: readonly string[], use: (pid: number) => void): Promise<void> {
-  const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
-  const stop = follow(command, { data: resolve, end: (reason) => reject(new Error(reason)) });
-  try {
-    use(Number(String(await promise)));
-  } finally {
-    stop();
-  }
 }
 
 /** Planned values are small numbers, so the first bytes are enough to detect a difference. */

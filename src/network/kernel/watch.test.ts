@@ -19,6 +19,10 @@ async function setUp(missingTask?: string) {
       monitors.push(data);
       return () => undefined;
     },
+    followRules: ({ data }) => {
+      monitors.push(data);
+      return () => undefined;
+    },
     sysctls: { has: () => false, open: async () => new Map() },
     run: async () => '[{"nsid":0,"name":"r-net-demo"},{"nsid":1,"name":"r-web1"},{"nsid":2}]',
     isMissingTask: (namespace) => namespace === missingTask,

@@ -5,9 +5,9 @@ import { HOST_NAMESPACE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { DriftPoller } from './drift-poller.ts';
 import { expectedChanges, parseEvent } from './events.ts';
-import type { Follow } from './follow.ts';
+import type { Follow, FollowHandlers } from './follow.ts';
 import type { RunWithInput } from './kernel.ts';
-import { detectForeignChanges, RULES_MONITOR } from './nft-events.ts';
+import { detectForeignChanges } from './nft-events.ts';
 import type { Sysctls } from './sysctls.ts';
 
 /** The delay between the first sign of drift and the report. Both manual and Ruche's changes take several steps. */
@@ -22,6 +22,7 @@ const MONITOR = ['ip', '-o', 'monitor', 'all-nsid', 'link', 'address', 'route', 
 
 export interface KernelWatchOptions {
   readonly follow: Follow;
+  readonly followRules: (handlers: FollowHandlers) => Cancel;
   readonly sysctls: Sysctls;
   readonly run: RunWithInput;
   readonly clock: Clock;
@@ -50,7 +51,7 @@ export class KernelWatch {
   /** Set when nft rules changed in an unknown namespace. The shared namespaces are checked first, and then all. */
   #lostRules: 'shared' | 'everywhere' | undefined;
   #isChanging = false;
-  readonly #monitors = new Map<readonly string[], Cancel>();
+  readonly #monitors = new Map<string, Cancel>();
   #cancelReport: Cancel | undefined;
 
   constructor(options: KernelWatchOptions) {
@@ -69,8 +70,9 @@ export class KernelWatch {
       this.#lostRules = 'shared';
       this.#scheduleReport();
     };
-    this.#startMonitor(MONITOR, () => byLine((line) => this.#handleLine(line)));
-    this.#startMonitor(RULES_MONITOR, () => detectForeignChanges(onLost));
+    const { follow, followRules } = this.#options;
+    this.#startMonitor('links', (end) => follow(MONITOR, { data: byLine((line) => this.#handleLine(line)), end }));
+    this.#startMonitor('rules', (end) => followRules({ data: detectForeignChanges(onLost), end }));
   }
 
   /**
@@ -113,16 +115,16 @@ export class KernelWatch {
     this.#lostRules = undefined;
   }
 
-  #startMonitor(command: readonly string[], reader: () => (chunk: Buffer) => void): void {
-    const { clock, follow, log } = this.#options;
+  #startMonitor(monitor: string, start: (end: FollowHandlers['end']) => Cancel): void {
+    const { clock, log } = this.#options;
     const end = (reason: string) => {
-      log.warn({ program: command[0], reason }, 'network monitor exited; drift detection may be delayed');
+      log.warn({ monitor, reason }, 'network monitor exited; drift detection may be delayed');
       this.#monitors.set(
-        command,
-        clock.after(RETRY_MS, () => this.#startMonitor(command, reader)),
+        monitor,
+        clock.after(RETRY_MS, () => this.#startMonitor(monitor, start)),
       );
     };
-    this.#monitors.set(command, follow(command, { data: reader(), end }));
+    this.#monitors.set(monitor, start(end));
   }
 
   #handleLine(line: string): void {

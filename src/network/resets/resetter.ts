@@ -1,10 +1,10 @@
 import { type Log, messageOf, Semaphore } from '../../base/index.ts';
-import { readScript } from '../../os/index.ts';
 import { inNamespace, type RunWithInput } from '../kernel/kernel.ts';
 import type { DesiredNetwork } from '../plan/desired-state.ts';
 import { familyOf, HOST_NAMESPACE, isIpv4, sandboxName, stripPrefixLength } from '../plan/names.ts';
 import { NAME_SERVER, UPLINK_SUBNET } from '../plan/uplink.ts';
 import { type BalancedFlow, type Connection, parseFlows, parseSockets } from './listings.ts';
+import { solicitAcks } from './solicit-acks.ts';
 
 /** A node with hundreds of tasks runs one command for each of them. */
 const MAX_COMMANDS = 8;
@@ -116,22 +116,24 @@ export class ConnectionResetter {
 
   async #solicitAcks(namespace: string, connections: readonly Connection[]): Promise<void> {
     if (connections.length === 0) return;
-    const lines = connections.map(
-      ({ local, remote }) => `${local.address} ${local.port} ${remote.address} ${remote.port}\n`,
-    );
-    // The program comes from standard input too, which keeps it out of error messages.
-    await this.#run(namespace, ['perl', '-'], `${readScript('solicit-acks.pl')}__END__\n${lines.join('')}`);
+    await this.#attempt(namespace, () => solicitAcks(`/run/netns/${namespace}`, connections));
   }
 
-  /** Returns the command's output, or nothing if it failed. A task that has not started or has exited has no namespace. */
-  async #run(namespace: string, command: readonly string[], input = ''): Promise<string> {
-    const { hasNamespace, log, run } = this.#options;
-    const isHost = namespace === HOST_NAMESPACE;
+  /** Returns the command's output, or nothing if it failed. */
+  async #run(namespace: string, command: readonly string[]): Promise<string> {
+    const prefix = inNamespace(namespace === HOST_NAMESPACE ? undefined : namespace);
+    return (await this.#attempt(namespace, () => this.#options.run([...prefix, ...command], ''))) ?? '';
+  }
+
+  /** Logs a failure, unless the namespace is missing. A task that has not started or has exited has none. */
+  async #attempt<Result>(namespace: string, work: () => Promise<Result>): Promise<Result | undefined> {
+    const { hasNamespace, log } = this.#options;
     try {
-      return await this.#commands.run(() => run([...inNamespace(isHost ? undefined : namespace), ...command], input));
+      return await this.#commands.run(work);
     } catch (error) {
-      if (isHost || hasNamespace(namespace)) log.warn({ error: messageOf(error) }, 'failed to reset connections');
-      return '';
+      if (namespace === HOST_NAMESPACE || hasNamespace(namespace))
+        log.warn({ error: messageOf(error) }, 'failed to reset connections');
+      return undefined;
     }
   }
 }

@@ -220,7 +220,7 @@ export class ActiveMember {
       const agent = createAgent({
         ...agentOptions,
         network: withIngressProxy(context.node.network, proxy),
-        prober: new NamespaceProber(context.clock),
+        prober: new NamespaceProber(),
         onCertificates: (update) => proxy.updateCertificates(update),
         nodeId: member.nodeId,
         address: member.usesObservedAddress === true ? undefined : member.advertiseHost,

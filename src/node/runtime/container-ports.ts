@@ -1,16 +1,17 @@
 import { readFile } from 'node:fs/promises';
-import { createInterface } from 'node:readline';
-import type { Duplex, Readable } from 'node:stream';
+import { isIPv4, Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { ContainersPort } from '../../api/index.ts';
+import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
-import { errorCode, spawn } from '../../os/index.ts';
+import { errorCode, NativeSocket } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 
-/** The limit of forwarded connections on a node, because each one needs a process. */
+/** The limit of forwarded connections on a node, because each one holds buffers in the daemon. */
 const MAX_CONNECTIONS = 256;
-const CONNECT_TIMEOUT_SECONDS = 10;
+const CONNECT_TIMEOUT_MS = 10_000;
 /** How long a connection may be idle after one side has ended. */
-const HALF_CLOSED_SECONDS = 3600;
+const HALF_CLOSED_MS = 3_600_000;
 /** The state of a listening socket in `/proc/net/tcp`. */
 const TCP_LISTEN = '0A';
 
@@ -56,7 +57,7 @@ async function listenAddress(container: ContainerInspect, port: number): Promise
   throw failure(container, port, `nothing listens on that TCP port${hint}`);
 }
 
-/** Returns an address that reaches each listening socket in `/proc/net/tcp` or `tcp6`. IPv6 hosts have brackets. */
+/** Returns an address that reaches each listening socket in `/proc/net/tcp` or `tcp6`. */
 export function parseListeners(table: string): Array<{ readonly host: string; readonly port: number }> {
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state] = line.trim().split(/\s+/);
@@ -71,29 +72,20 @@ function parseHost(address: string): string {
   if (/^0+$/.test(address)) return '127.0.0.1';
   // The kernel prints 32-bit words in host order, which is little-endian on all supported platforms.
   const bytes = Buffer.from(address.replace(/^0{16}FFFF0000/, ''), 'hex').swap32();
-  return bytes.length === 4 ? bytes.join('.') : `[${bytes.toString('hex').replace(/.{4}(?!$)/g, '$&:')}]`;
+  return bytes.length === 4 ? bytes.join('.') : bytes.toString('hex').replace(/.{4}(?!$)/g, '$&:');
 }
 
-/** Node.js cannot open a socket in another network namespace, so the host's socat does it. The image needs no tools. */
-function connectInside(container: ContainerInspect, host: string, port: number): Promise<Duplex> {
-  const target = `TCP:${host}:${port},nodelay,connect-timeout=${CONNECT_TIMEOUT_SECONDS}`;
-  const socat = ['socat', '-d', '-d', '-b65536', `-t${HALF_CLOSED_SECONDS}`, 'FD:3,shut-down', target];
-  const child = spawn('nsenter', [`--net=/proc/${container.State.Pid}/ns/net`, ...socat], {
-    stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
-  });
-  return new Promise((resolve, reject) => {
-    child.once('error', (error) => reject(failure(container, port, error.message)));
-    // Each `pipe` is one end of a socket pair.
-    const socket = child.stdio[3] as Duplex;
-    socket.allowHalfOpen = true;
-    socket.on('error', () => socket.destroy());
-    socket.once('close', () => (socket.writableFinished && socket.readableEnded ? undefined : child.kill()));
-    let problem = 'socat exited';
-    createInterface(child.stderr as Readable)
-      .on('line', (line) => {
-        if (line.includes('starting data transfer loop')) resolve(socket);
-        else if (!line.includes('] N ')) problem = line.replace(/^.*\] E /, '');
-      })
-      .once('close', () => reject(failure(container, port, problem)));
-  });
+async function connectInside(container: ContainerInspect, host: string, port: number): Promise<Duplex> {
+  const namespace = `/proc/${container.State.Pid}/ns/net`;
+  try {
+    using connecting = await NativeSocket.open({ family: isIPv4(host) ? 'ipv4' : 'ipv6', type: 'stream', namespace });
+    connecting.closeAfter(CONNECT_TIMEOUT_MS);
+    await connecting.connect({ host, port });
+    const socket = new Socket({ fd: connecting.release(), allowHalfOpen: true }).setNoDelay();
+    const destroy = () => socket.destroy();
+    const limitIdleTime = () => socket.setTimeout(HALF_CLOSED_MS);
+    return socket.on('error', destroy).on('timeout', destroy).once('end', limitIdleTime).once('finish', limitIdleTime);
+  } catch (error) {
+    throw failure(container, port, errorCode(error) === 'ECANCELED' ? 'the connection timed out' : messageOf(error));
+  }
 }

@@ -9,6 +9,7 @@ import {
   externalLinks,
   Firewall,
   followProcess,
+  followRules,
   HostLock,
   HostPortProber,
   hostRanges,
@@ -100,10 +101,11 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
   const kernel = new NetworkKernel({ run: runWithInput, list, isSandbox });
   const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
-  const sysctls = kernelSysctls(followProcess);
+  const sysctls = kernelSysctls();
   const isMissingTask = (name: string) => name !== '' && !isSandbox(name) && !namespaces.has(name);
   const watch = new KernelWatch({
     follow: followProcess,
+    followRules,
     sysctls,
     run: runWithInput,
     clock,

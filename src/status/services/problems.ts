@@ -231,7 +231,7 @@ function probeCauseOf({ Status, Internal }: Task, now: Instant): Cause | undefin
   const Message = probeProblem(Status);
   if (Message === undefined) return undefined;
   if (Object.values(Status.Probes ?? {}).some(({ CannotRun }) => CannotRun))
-    return { Reason: 'probe', Message, Hint: 'Probes need Perl on the node, and a daemon that runs as root.' };
+    return { Reason: 'probe', Message, Hint: 'Probes need a daemon that runs as root.' };
   const isStarting = Status.State !== 'running' && now - Internal.AppliedAt < SLOW_START_MS;
   if (isStarting) return { Reason: 'waiting', Message };
   if (closedPortProblem(Status) !== undefined)

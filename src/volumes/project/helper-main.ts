@@ -1,7 +1,7 @@
 /** The entry module of the helper that accesses the volumes of project directories. */
 import { fstatSync, mkdirSync, writeFileSync } from 'node:fs';
 import { unreachable } from '../../base/index.ts';
-import { execOutput, serveTask } from '../../os/index.ts';
+import { bindMountSync, serveTask } from '../../os/index.ts';
 import type { BindRequest, HelperRequest } from './helper-client.ts';
 import { findConflicts, grantAccess, merge } from './merge.ts';
 import { openInside } from './open-inside.ts';
@@ -9,13 +9,13 @@ import { openInside } from './open-inside.ts';
 const ROOT = '/volume';
 
 /** A container can replace the path with a link at any time, so this mounts the very file that it has opened. */
-async function bind({ directory, subpath, target }: BindRequest): Promise<void> {
+function bind({ directory, subpath, target }: BindRequest): void {
   const fd = openInside(directory, subpath);
   const stats = fstatSync(fd);
   if (stats.isDirectory()) mkdirSync(target);
   else if (stats.isFile() || stats.isSocket()) writeFileSync(target, '');
   else throw new Error(`${subpath} is not a directory, a regular file or a socket`);
-  await execOutput('mount', ['-n', '--no-canonicalize', '--bind', '/proc/self/fd/3', target], { inheritFds: [fd] });
+  bindMountSync(fd, target);
 }
 
 serveTask<HelperRequest, readonly string[]>(async (request, channel) => {
@@ -27,7 +27,7 @@ serveTask<HelperRequest, readonly string[]>(async (request, channel) => {
     case 'grant':
       return grantAccess(ROOT, request);
     case 'bind':
-      return await bind(request);
+      return bind(request);
     default:
       return unreachable(request);
   }

@@ -172,13 +172,6 @@ test('a client without input that disconnects does not end the input of another 
   expect(await ok(`${input} | ${RUN} -i --name counter busybox wc -l`)).toBe('2');
 });
 
-test('run fails if its output is lost', async () => {
-  const relay = `$(for pid in $(pgrep -f 'socat .*STDOUT'); do readlink /proc/$pid/cwd | grep -q $id && echo $pid; done)`;
-  const reader = `{ read line; id=$(docker inspect -f {{.Id}} lost); kill -9 ${relay}; docker kill -s USR1 lost; cat; }`;
-  const script = 'trap "echo two; exit 0" USR1; echo one; sleep 999 & wait';
-  expect(await failure(`${RUN} --name lost busybox sh -c '${script}' | ${reader}`)).toContain('output is incomplete');
-});
-
 test('logs --follow says that lines were skipped when it falls behind the rotation', async () => {
   const script = 'trap "seq 3000000; exit" USR1; echo ready; sleep 999 & wait';
   await ok(`docker run -d --name chatty --network none --log-opt max-size=1m busybox sh -c '${script}'`);

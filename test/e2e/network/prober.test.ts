@@ -1,11 +1,10 @@
-// The probe helper against real servers in network namespaces.
+// Probes against real servers in network namespaces.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ProbeRequest } from '../../../src/agent/index.ts';
 import type { ProbeTarget, TaskId } from '../../../src/model/index.ts';
 import { NamespaceProber } from '../../../src/node/runtime/prober/namespace-prober.ts';
-import { ManualClock } from '../../support/base/manual-clock.ts';
 import { succeed } from '../../support/command.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 
@@ -39,8 +38,7 @@ require('node:http').createServer(({ headers }, response) => {
 net.createServer().listen(81, '127.0.0.1');
 `;
 
-const clock = new ManualClock(0);
-const prober = new NamespaceProber(clock);
+const prober = new NamespaceProber();
 const servers: ChildProcess[] = [];
 let namespaces: readonly NetworkNamespace[];
 let task: NetworkNamespace;
@@ -69,12 +67,9 @@ afterAll(async () => {
 
 const http = (path: string): ProbeTarget => ({ protocol: 'http', port: 80, path });
 
-async function probe(
-  target: ProbeRequest['target'],
-  { timeoutMs = 20_000, path = `/run/netns/${task.name}`, via = prober } = {},
-) {
+async function probe(target: ProbeRequest['target'], { timeoutMs = 20_000, path = `/run/netns/${task.name}` } = {}) {
   const sandbox = { path, address: task.host ?? '' };
-  const { outcome, message } = await via.probe({ taskId: 'task1' as TaskId, sandbox, target, timeoutMs });
+  const { outcome, message } = await prober.probe({ taskId: 'task1' as TaskId, sandbox, target, timeoutMs });
   return `${outcome}: ${message}`;
 }
 
@@ -117,12 +112,20 @@ test('servers that hang time out, and do not hold up other probes', async () => 
   expect(new Set(await Promise.all(hanging))).toEqual(new Set(['failure: no response from port 80 within 1 s']));
 });
 
-test("refuses the node's own namespace, and reports a missing namespace or interpreter as an error", async () => {
+test("refuses the node's own namespace, and reports a missing namespace as an error", async () => {
   expect(await probe(http('/ok'), { path: `/proc/${process.pid}/ns/net` })).toMatch(/^error: .* the node's network/);
   expect(await probe(http('/ok'), { path: '/run/netns/ruche-missing' })).toMatch(/^error: cannot open/);
-  expect(await probe(http('/ok'), { path: '/etc/passwd' })).toMatch(/^error: cannot enter/);
-  const via = new NamespaceProber(clock, 'ruche-no-perl');
-  expect(await probe(http('/ok'), { via })).toMatch(/^error: .*check that Perl is installed/);
+  expect(await probe(http('/ok'), { path: '/etc/passwd' })).toMatch(/^error: cannot open .*setns/);
+});
+
+test('a daemon that is busy for longer than the timeout fails no probe', async () => {
+  const stall = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600), 1);
+  const result = await probe(http('/ok'), { timeoutMs: 500 }).finally(() => clearInterval(stall));
+  expect(result).toBe('success: HTTP status 204');
+});
+
+test('names the listeners of the task if a port is closed', async () => {
+  expect(await probe({ protocol: 'h2c', port: 81 })).toContain('the task listens on 127.0.0.1:81, 0.0.0.0:80, [::]:82');
 });
 
 test('a task cannot send a probe elsewhere with a redirect, NAT or a route', async () => {

@@ -1,14 +1,11 @@
-import type { Readable } from 'node:stream';
 import { messageOf } from '../../../base/index.ts';
-import { type ChildProcessByStdio, isAlive, osError, spawn, TOOL_ENVIRONMENT } from '../../../os/index.ts';
+import { isAlive, type NativeSocket, osError } from '../../../os/index.ts';
 import type { OutputFrame } from '../../interface/exec.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
 import type { AttachedRun } from './attached-run.ts';
-import { PacketDecoder } from './monitor-packets.ts';
+import { connectToMonitor, readFrames } from './monitor-socket.ts';
 
-/** Larger than the monitor's packets, which contain up to 8 KiB and one byte that identifies the stream. */
-const PACKET_BYTES = 65_536;
 /** The container is blocked while this much output is waiting for the client. */
 const QUEUE_BYTES = 1024 * 1024;
 /** The limit after the container has exited. It covers two pipes of 1 MiB and the socket buffers. */
@@ -18,11 +15,8 @@ const FRAME_OVERHEAD_BYTES = 256;
 /** How often a blocked container is checked for an exit. */
 const EXIT_POLL_MS = 200;
 
-type Relay = ChildProcessByStdio<null, Readable, Readable>;
-
 /**
- * Reads a container's output from its monitor's socket, so that it does not depend on the log. Node.js does not support
- * SOCK_SEQPACKET, so socat relays the data.
+ * Reads a container's output from its monitor's socket, so that it does not depend on the log.
  *
  * A slow client blocks the monitor, and thereby the container, as a pipe would. A blocked monitor cannot report an exit,
  * so the rest of the output is queued in memory once the container's process has ended. `docker stop` and `docker rm`
@@ -31,19 +25,17 @@ type Relay = ChildProcessByStdio<null, Readable, Readable>;
 export class AttachedOutput {
   readonly #container: Container;
   readonly #run: AttachedRun;
-  readonly #decoder = new PacketDecoder();
   readonly #queue: OutputFrame[] = [];
-  /** Resolves when the relay has connected or ended. */
-  readonly #ready = Promise.withResolvers<void>();
   readonly #release: () => void;
   #queuedBytes = 0;
-  #relay: Relay | undefined;
+  #connecting: Promise<void> | undefined;
+  #socket: NativeSocket | undefined;
   /** Set once no more output can arrive. */
   #end: { readonly failure: string | undefined } | undefined;
   #hasProcessExited = false;
   #isClosed = false;
-  /** Set while the relay is paused. */
-  #exitPoll: NodeJS.Timeout | undefined;
+  /** Set while the socket is not read. */
+  #pause: { readonly ended: PromiseWithResolvers<void>; readonly exitPoll: NodeJS.Timeout } | undefined;
   #wake: (() => void) | undefined;
 
   /** If the container is not running, the client connects once the monitor is up and before the init process starts. */
@@ -55,19 +47,18 @@ export class AttachedOutput {
 
   /** Resolves once no later output can be missed. Rejects if the monitor of a live process refuses the connection. */
   async connect(): Promise<void> {
-    try {
-      this.#relay ??= this.#startRelay();
-    } catch (cause) {
-      this.#finish(messageOf(cause));
-    }
-    await this.#ready.promise;
-    if (this.#decoder.isConnected) return;
+    this.#connecting ??= connectToMonitor(this.#container.bundle).then(
+      (socket) => void this.#receive(socket),
+      (cause: unknown) => this.#finish(messageOf(cause)),
+    );
+    await this.#connecting;
+    if (this.#socket !== undefined) return;
     if (await this.#isProcessGone()) {
       this.#end = { failure: undefined };
       return;
     }
     const reason = `the monitor did not accept the connection: ${this.#end?.failure}`;
-    throw osError('engine-tool-failed', { tool: 'socat', reason });
+    throw osError('engine-tool-failed', { tool: 'attach', reason });
   }
 
   /**
@@ -76,7 +67,7 @@ export class AttachedOutput {
    * @throws {RucheError} `container-output-incomplete` after the last frame, if any output was lost.
    */
   async *frames(signal: AbortSignal): AsyncGenerator<OutputFrame> {
-    const hasTriedToConnect = () => this.#relay !== undefined || this.#end !== undefined;
+    const hasTriedToConnect = () => this.#connecting !== undefined;
     await this.#container.waitUntil(() => hasTriedToConnect() || this.#run.hasEnded, signal);
     if (!hasTriedToConnect()) return;
     while (!this.#isClosed) {
@@ -105,50 +96,39 @@ export class AttachedOutput {
     this.#queuedBytes = 0;
     this.#regulate();
     this.#wake?.();
+    this.#disconnect();
+  }
+
+  #disconnect(): void {
     // With `StdinOnce`, the monitor closes the container's input when any connection ends, which would cut off the input
-    // of another client. The relay then stays until the container exits, and its output is discarded.
+    // of another client. The connection then stays until the container exits, and its output is discarded.
     const { OpenStdin, StdinOnce, Tty } = this.#container.record.create;
     const wouldCloseInput = OpenStdin === true && StdinOnce === true && Tty !== true;
-    if (!wouldCloseInput) this.#relay?.kill('SIGKILL');
+    if (!wouldCloseInput) this.#socket?.close();
   }
 
-  #startRelay(): Relay {
-    const args = ['-d', '-d', '-d', '-u', '-b', String(PACKET_BYTES), 'UNIX-CONNECT:attach,type=5', 'STDOUT'];
-    // Run in the bundle directory, because the absolute path may be too long for a socket address.
-    const relay = spawn('socat', args, {
-      cwd: this.#container.bundle,
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: TOOL_ENVIRONMENT,
-    });
-    relay.on('error', (cause) => this.#finish(cause.message));
-    relay.on('close', (code) => {
-      const isComplete = code === 0 && this.#decoder.isAtBoundary;
-      this.#finish(isComplete ? undefined : (this.#decoder.error ?? 'the relay process ended unexpectedly'));
-    });
-    relay.stdout.on('data', (chunk: Buffer) => {
-      this.#decoder.pushData(chunk);
-      this.#enqueue();
-    });
-    relay.stderr.setEncoding('latin1').on('data', (text: string) => {
-      this.#decoder.pushLog(text);
-      if (this.#decoder.isConnected) this.#ready.resolve();
-      this.#enqueue();
-    });
-    return relay;
+  async #receive(socket: NativeSocket): Promise<void> {
+    this.#socket = socket;
+    if (this.#isClosed) this.#disconnect();
+    try {
+      for await (const frame of readFrames(socket)) {
+        if (!this.#isClosed) this.#enqueue(frame);
+        // Only a process that outlives the init process can write this much, as with `--pid host`.
+        if (this.#queuedBytes > FINAL_QUEUE_BYTES)
+          return this.#finish('the container has exited, and the client did not read its remaining output');
+        await this.#pause?.ended.promise;
+      }
+      this.#finish(undefined);
+    } catch (cause) {
+      this.#finish(messageOf(cause));
+    } finally {
+      socket.close();
+    }
   }
 
-  #enqueue(): void {
-    const frames = this.#decoder.takeFrames();
-    if (this.#isClosed || this.#end !== undefined) return;
-    for (const frame of frames) {
-      this.#queue.push(frame);
-      this.#queuedBytes += frame.bytes.length + FRAME_OVERHEAD_BYTES;
-    }
-    // Only a process that outlives the init process can write this much, as with `--pid host`.
-    if (this.#queuedBytes > FINAL_QUEUE_BYTES) {
-      this.#finish('the container has exited, and the client did not read its remaining output');
-      this.#relay?.kill('SIGKILL');
-    }
+  #enqueue(frame: OutputFrame): void {
+    this.#queue.push(frame);
+    this.#queuedBytes += frame.bytes.length + FRAME_OVERHEAD_BYTES;
     this.#regulate();
     this.#wake?.();
   }
@@ -156,22 +136,21 @@ export class AttachedOutput {
   #finish(failure: string | undefined): void {
     this.#end ??= { failure };
     this.#regulate();
-    this.#ready.resolve();
     this.#wake?.();
   }
 
-  /** Pauses the relay while the queue is full and the container's process is alive, and resumes it otherwise. */
+  /** Stops reading while the queue is full and the container's process is alive, and resumes otherwise. */
   #regulate(): void {
     const mustPause = this.#queuedBytes >= QUEUE_BYTES && !this.#hasProcessExited && this.#end === undefined;
-    const isPaused = this.#exitPoll !== undefined;
-    if (mustPause === isPaused) return;
     if (mustPause) {
-      this.#relay?.stdout.pause();
-      this.#exitPoll = setInterval(() => void this.#checkForExit(), EXIT_POLL_MS).unref();
-    } else {
-      this.#relay?.stdout.resume();
-      clearInterval(this.#exitPoll);
-      this.#exitPoll = undefined;
+      this.#pause ??= {
+        ended: Promise.withResolvers(),
+        exitPoll: setInterval(() => void this.#checkForExit(), EXIT_POLL_MS).unref(),
+      };
+    } else if (this.#pause !== undefined) {
+      this.#pause.ended.resolve();
+      clearInterval(this.#pause.exitPoll);
+      this.#pause = undefined;
     }
   }
 

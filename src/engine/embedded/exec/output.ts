@@ -55,36 +55,6 @@ async function* readSources(
   }
 }
 
-/**
- * Splits the first line off a terminal's output. That line is read eagerly, because input cannot be sent until it
- * arrives. `line` is `undefined` if the output ends first.
- */
-export function splitFirstLine(frames: AsyncIterable<OutputFrame>): {
-  readonly line: Promise<string | undefined>;
-  readonly rest: AsyncGenerator<OutputFrame>;
-} {
-  const iterator = frames[Symbol.asyncIterator]();
-  const head = readHead(iterator);
-  async function* rest(): AsyncGenerator<OutputFrame> {
-    const { remainder } = await head;
-    if (remainder.length > 0) yield { stream: 'stdout', bytes: remainder };
-    for (let next = await iterator.next(); !next.done; next = await iterator.next()) yield next.value;
-  }
-  return { line: head.then(({ line }) => line), rest: rest() };
-}
-
-async function readHead(
-  iterator: AsyncIterator<OutputFrame>,
-): Promise<{ readonly line: string | undefined; readonly remainder: Uint8Array }> {
-  let text = Buffer.alloc(0);
-  for (let next = await iterator.next(); !next.done; next = await iterator.next()) {
-    text = Buffer.concat([text, next.value.bytes]);
-    const end = text.indexOf(0x0a);
-    if (end >= 0) return { line: text.subarray(0, end).toString().trim(), remainder: text.subarray(end + 1) };
-  }
-  return { line: undefined, remainder: text };
-}
-
 const CARRIAGE_RETURN = 0x0d;
 
 /**

@@ -6,11 +6,10 @@ import {
   type ChildProcess,
   identify,
   killNow,
-  osError,
   type ProcessIdentity,
   readIfExists,
-  runCommand,
   spawn,
+  Terminal,
   TOOL_ENVIRONMENT,
 } from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
@@ -18,7 +17,7 @@ import { embeddedError } from '../errors.ts';
 import { runcMessage } from '../runtime/runc-message.ts';
 import { watchForBackgroundChildren } from './background-children.ts';
 import { repeatMissedExit } from './missed-exit.ts';
-import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
+import { mergeOutput, withCarriageReturns } from './output.ts';
 
 const SIGNAL_BASE = 128;
 const SIGKILL = 9;
@@ -41,8 +40,6 @@ export interface SessionOptions {
   readonly startTimeoutMs?: number;
 }
 
-const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
-
 /** A process normally starts within tens of milliseconds. After this long, runc is assumed to be hung. */
 export const START_TIMEOUT_MS = 30_000;
 
@@ -53,8 +50,7 @@ export const START_FAILED_EXIT_CODE = 126;
  * One exec process in a running container, with the container's seccomp filter, capabilities and groups. Starting it
  * costs 16 ms of CPU.
  *
- * It runs `runc exec` with pipes. For a terminal it runs runc under script(1), because Node.js cannot create a
- * pseudo-terminal.
+ * It runs `runc exec` with pipes. For a terminal, runc relays between one of the node and one in the container.
  *
  * If a background child inherits the pipes, the session ends about two seconds after the process, and later output is
  * discarded. If the process cannot start, the output contains only the reason.
@@ -65,7 +61,7 @@ export class ExecSession {
   readonly exitCode: Promise<number>;
   readonly #options: SessionOptions;
   readonly #child: ChildProcess;
-  readonly #terminal: Promise<string | undefined>;
+  readonly #terminal: Terminal | undefined;
   readonly #output: AsyncIterable<OutputFrame>;
   #watcher: FSWatcher | undefined;
   #hasExited = false;
@@ -75,7 +71,8 @@ export class ExecSession {
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.#child = options.tty ? this.#spawnWithTerminal() : this.#spawnWithPipes();
+    this.#terminal = options.tty ? new Terminal() : undefined;
+    this.#child = this.#terminal ? this.#spawnWithTerminal(this.#terminal) : this.#spawnWithPipes();
     const exited = Promise.withResolvers<number>();
     this.#child.once('exit', (code, signal) => {
       this.#hasExited = true;
@@ -90,17 +87,14 @@ export class ExecSession {
     this.exitCode = this.#resolveExitCode(exited.promise);
     const frames = mergeOutput(
       [
-        { stream: 'stdout' as const, readable: this.#child.stdout },
+        { stream: 'stdout' as const, readable: this.#terminal?.output ?? this.#child.stdout },
         { stream: 'stderr' as const, readable: this.#child.stderr },
       ].flatMap(({ stream, readable }) => (readable === null ? [] : [{ stream, readable }])),
       this.#leftInBackground.signal,
     );
     if (options.tty) {
-      const split = splitFirstLine(frames);
-      this.#terminal = split.line;
-      this.#output = this.#outputOrFailure(withCarriageReturns(split.rest));
+      this.#output = this.#outputOrFailure(withCarriageReturns(frames));
     } else {
-      this.#terminal = Promise.resolve(undefined);
       this.#output = this.#outputOrFailure(frames);
       // The wait is aborted when runc exits. If it fails for another reason, the session also lasts until then.
       this.#endDespiteBackgroundChildren(exited.resolve).catch(() => undefined);
@@ -132,16 +126,14 @@ export class ExecSession {
   }
 
   async resize(rows: number, columns: number): Promise<void> {
-    const path = await this.#terminal;
-    if (path === undefined || this.#hasExited) return;
-    const { code, stderr } = await runCommand('stty', ['-F', path, 'rows', String(rows), 'cols', String(columns)]);
-    if (code !== 0 && !this.#hasExited) throw osError('engine-tool-failed', { tool: 'stty', reason: stderr.trim() });
+    this.#terminal?.resize(rows, columns);
   }
 
   /** Kills the process and discards unread output. Killing only `runc exec` would leave the process running. */
   async kill(): Promise<void> {
     this.#child.stdin?.end();
     if (!this.#hasExited) await this.#killProcess();
+    this.#terminal?.close();
     this.#child.stdout?.destroy();
     this.#child.stderr?.destroy();
   }
@@ -198,32 +190,26 @@ export class ExecSession {
     });
   }
 
-  /**
-   * Puts the outer terminal in raw mode without echo before any input arrives, because runc forwards everything to the
-   * inner terminal. The first line of output is the outer terminal's path.
-   */
-  #spawnWithTerminal(): ChildProcess {
-    const { size, runcPath } = this.#options;
-    const [rows, columns] = size ?? [0, 0];
-    const sizing = rows > 0 && columns > 0 ? ` rows ${rows} cols ${columns}` : '';
-    const line = `stty raw -echo -onlcr${sizing}; tty; exec ${[runcPath, ...this.#runcArguments()].map(quote).join(' ')}`;
-    return spawn('script', ['--quiet', '--return', '--flush', '--command', line, '/dev/null'], {
-      // Keep stdin open even without input. At EOF, script(1) would type an end-of-file character.
-      stdio: ['pipe', 'pipe', 'ignore'],
-      env: { ...TOOL_ENVIRONMENT, SHELL: '/bin/sh', TERM: 'xterm' },
-    });
+  #spawnWithTerminal(terminal: Terminal): ChildProcess {
+    const [rows, columns] = this.#options.size ?? [0, 0];
+    if (rows > 0 && columns > 0) terminal.resize(rows, columns);
+    return terminal.spawn(this.#options.runcPath, this.#runcArguments(), TOOL_ENVIRONMENT);
   }
 
-  /** Does nothing for a terminal, which has no EOF. script(1) would exit and lose the output and the exit code. */
+  /** Does nothing for a terminal, which has no EOF. */
   #endInput(): void {
-    if (!this.#options.tty) this.#child.stdin?.end();
+    this.#child.stdin?.end();
   }
 
   async #write(bytes: Uint8Array): Promise<void> {
-    await this.#terminal; // Input sent before the terminal is in raw mode would be echoed twice.
+    if (!this.#options.stdin || this.#hasExited) throw embeddedError('exec-input-closed');
+    if (this.#terminal !== undefined) {
+      return await this.#terminal.write([bytes], this.#runcExit.signal).catch((cause: unknown) => {
+        throw embeddedError('exec-input-closed', { cause });
+      });
+    }
     const { stdin } = this.#child;
-    if (!this.#options.stdin || stdin === null || stdin.destroyed || this.#hasExited)
-      throw embeddedError('exec-input-closed');
+    if (stdin === null || stdin.destroyed) throw embeddedError('exec-input-closed');
     await new Promise<void>((resolve, reject) => {
       stdin.write(bytes, (cause) => (cause ? reject(embeddedError('exec-input-closed', { cause })) : resolve()));
     });

@@ -1,6 +1,9 @@
 import { messageOf } from '../../../base/index.ts';
 import { HelperSupervisor, osError, startHelperThread } from '../../../os/index.ts';
 
+/** The thread takes 7 MB, which a node needs only while its containers change. */
+const IDLE_MS = 30_000;
+
 /** One file system operation. The steps of a request run in order, and the first failure ends the request. */
 export type FileStep =
   | { readonly kind: 'directory'; readonly path: string; readonly mode: number }
@@ -36,8 +39,10 @@ export interface FileFailure {
  * than all other work for the container. Synchronous calls would block it while the disk is busy.
  */
 export class FileWorker {
-  readonly #helper = new HelperSupervisor<readonly FileStep[], FileFailure | undefined>('file-worker', () =>
-    startHelperThread('file-worker', { env: {}, resourceLimits: { maxYoungGenerationSizeMb: 1 } }),
+  readonly #helper = new HelperSupervisor<readonly FileStep[], FileFailure | undefined>(
+    'file-worker',
+    () => startHelperThread('file-worker', { env: {}, resourceLimits: { maxYoungGenerationSizeMb: 1 } }),
+    IDLE_MS,
   );
 
   /** Performs the steps in order. Rejects at the first failure, and does not undo the steps before it. */

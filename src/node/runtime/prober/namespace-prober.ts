@@ -1,157 +1,148 @@
+import { statSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
-import { createInterface } from 'node:readline';
-import { getSystemErrorMessage } from 'node:util';
 import type { ProbeRequest, ProbeResult, Prober } from '../../../agent/index.ts';
-import { type Cancel, type Clock, formatMs, messageOf } from '../../../base/index.ts';
+import { formatMs, messageOf, unreachable } from '../../../base/index.ts';
 import { isRouteHost } from '../../../model/index.ts';
-import {
-  type ChildProcess,
-  describeExit,
-  type ExecError,
-  readScript,
-  spawn,
-  TOOL_ENVIRONMENT,
-  waitForExit,
-} from '../../../os/index.ts';
-import { describeListeners } from './listeners.ts';
+import { type FilterInstruction, NativeSocket, SystemCallError } from '../../../os/index.ts';
+import { type Answer, type Exchange, exchangeOf } from './exchange.ts';
+import { describeListeners, readListeners } from './listeners.ts';
 
-/** The number of the setns system call on each architecture that Ruche supports. */
-const SETNS: Readonly<Partial<Record<NodeJS.Architecture, number>>> = { x64: 308, arm64: 268 };
-/** The helper enforces the timeouts. It is killed if it takes this much longer to answer, in milliseconds. */
-const HANG_MARGIN_MS = 30_000;
-/** The pause before a helper that has failed is started again, in milliseconds. */
-const RESTART_DELAY_MS = 2_000;
-const MAX_STDERR_BYTES = 200;
+/**
+ * Accepts only packets from the loopback device. No other machine can then complete a connection, even if the task changes its routes
+ * or adds NAT rules. SO_BINDTODEVICE would lose the resets of closed ports.
+ */
+const LOOPBACK_ONLY: readonly FilterInstruction[] = [
+  [0x20, 0, 0, 0xfffff008], // Load the index of the packet's device.
+  [0x15, 0, 1, 1], // Skip the next instruction unless it is 1.
+  [0x06, 0, 0, 0xffffffff], // Accept.
+  [0x06, 0, 0, 0], // Drop.
+];
 
-interface Pending {
-  readonly request: ProbeRequest;
-  readonly resolve: (result: ProbeResult) => void;
-  readonly cancelTimer: Cancel;
-}
+const READ_BYTES = 2_048;
+/** The limit for a head, and again for a body. A server that sends single bytes must not keep the daemon busy. */
+const MAX_READS = 64;
+const BODY_WAIT_MS = 1_000;
 
-/** Runs probes inside the network namespaces of tasks. One helper process serves all tasks, and it starts on demand. */
+type Sandbox = NonNullable<ProbeRequest['sandbox']>;
+
+/** Runs probes through sockets inside the network namespaces of tasks. See docs/decisions/65-probes.md. */
 export class NamespaceProber implements Prober {
-  readonly #clock: Clock;
-  readonly #program: string;
-  readonly #pending = new Map<string, Pending>();
-  #helper: ChildProcess | undefined;
-  #failure: { readonly message: string; readonly until: number } | undefined;
-  #lastId = 0;
+  /** The sockets of the probes since the last `release` that have no result yet. */
+  #sockets = new Set<NativeSocket>();
 
-  /** @param program The Perl interpreter. */
-  constructor(clock: Clock, program = 'perl') {
-    this.#clock = clock;
-    this.#program = program;
-  }
-
-  probe(request: ProbeRequest): Promise<ProbeResult> {
-    const { sandbox, target, origin, timeoutMs } = request;
-    if (sandbox === undefined || !/^\/[\x20-\x7e]+$/.test(sandbox.path) || !isIPv4(sandbox.address))
-      return Promise.resolve(error('the engine reports no network namespace for the task'));
-    if (origin !== undefined && !isRouteHost(origin.Host))
-      return Promise.resolve(error('the host name of the route is invalid'));
-    if (this.#failure !== undefined && this.#clock.now() < this.#failure.until)
-      return Promise.resolve(error(this.#failure.message));
+  async probe(request: ProbeRequest): Promise<ProbeResult> {
+    const { sandbox, origin } = request;
+    if (sandbox === undefined || !sandbox.path.startsWith('/') || !isIPv4(sandbox.address))
+      return error('the engine reports no network namespace for the task');
+    if (origin !== undefined && !isRouteHost(origin.Host)) return error('the host name of the route is invalid');
+    const sockets = this.#sockets;
+    let socket: NativeSocket | undefined;
     try {
-      this.#helper ??= this.#start();
+      if (statSync(sandbox.path).ino === statSync('/proc/self/ns/net').ino)
+        return error("the task uses the node's network");
+      socket = await NativeSocket.open({ family: 'ipv4', type: 'stream', namespace: sandbox.path });
+      socket.attachFilter(LOOPBACK_ONLY);
     } catch (cause) {
-      return Promise.resolve(error(this.#fail(messageOf(cause))));
+      socket?.close();
+      return error(`cannot open a socket in the task's network namespace: ${messageOf(cause)}`);
     }
-    const id = String(++this.#lastId);
-    const { promise, resolve } = Promise.withResolvers<ProbeResult>();
-    // The timeout applies to the connection, and again to the response.
-    const cancelTimer = this.#clock.after(2 * timeoutMs + HANG_MARGIN_MS, () => this.#fail('it does not respond'));
-    this.#pending.set(id, { request, resolve, cancelTimer });
-    const modes = { tcp: request.namesListeners ? '+' : '-', h2c: 'h2c' };
-    const path = target.protocol === 'http' ? target.path : modes[target.protocol];
-    const originUrl = origin === undefined ? '-' : `${origin.Scheme}://${origin.Host}`;
-    const { stdin } = this.#helper;
-    // The probes of one turn of the event loop share a write.
-    if (stdin?.writableCorked === 0) {
-      stdin.cork();
-      setImmediate(() => stdin.uncork());
-    }
-    stdin?.write(`${id} ${timeoutMs} ${sandbox.address} ${target.port} ${path} ${originUrl} ${sandbox.path}\n`);
-    return promise;
+    sockets.add(socket);
+    const result = await ask(socket, sandbox, request).then(
+      (answer) => describeAnswer(request, answer),
+      (cause: unknown) => describeError(request, sandbox, cause),
+    );
+    sockets.delete(socket);
+    return sockets === this.#sockets ? result : error('the probe was canceled');
   }
 
   release(): void {
-    this.#stop('the probe was canceled');
-  }
-
-  #start(): ChildProcess {
-    const setns = SETNS[process.arch];
-    if (setns === undefined) throw new Error(`it does not support ${process.arch}`);
-    const helper = spawn(this.#program, ['-e', readScript('prober.pl'), String(setns)], {
-      env: TOOL_ENVIRONMENT,
-      cwd: '/',
-    });
-    void waitForExit(helper, MAX_STDERR_BYTES)
-      .then(describeExit, (cause: ExecError) => `${cause.reason}: check that Perl is installed`)
-      .then((reason) => {
-        if (this.#helper === helper) this.#fail(reason);
-      });
-    // A write fails only if the helper has exited, and the exit reports why.
-    helper.stdin?.on('error', () => undefined);
-    // A process that could not be started for lack of file descriptors has no streams.
-    if (helper.stdout) createInterface({ input: helper.stdout }).on('line', (line) => this.#onAnswer(line));
-    return helper;
-  }
-
-  #onAnswer(line: string): void {
-    const [id = '', kind = '', ...words] = line.split(' ');
-    const pending = this.#pending.get(id);
-    if (pending === undefined) return;
-    this.#pending.delete(id);
-    pending.cancelTimer();
-    pending.resolve(toResult(pending.request, kind, words.join(' ')));
-  }
-
-  #fail(reason: string): string {
-    const message = `the probe helper failed: ${reason.replaceAll('\n', ' ')}`;
-    this.#failure = { message, until: this.#clock.now() + RESTART_DELAY_MS };
-    this.#stop(message);
-    return message;
-  }
-
-  #stop(message: string): void {
-    if (this.#helper?.pid !== undefined) this.#helper.kill('SIGKILL');
-    this.#helper = undefined;
-    for (const { resolve, cancelTimer } of this.#pending.values()) {
-      cancelTimer();
-      resolve(error(message));
-    }
-    this.#pending.clear();
+    for (const socket of this.#sockets) socket.close();
+    this.#sockets = new Set();
   }
 }
 
-function error(message: string): ProbeResult {
-  return { outcome: 'error', message };
+/** Takes ownership of the socket. The timeout applies to the connection, and again to the response. */
+async function ask(socket: NativeSocket, sandbox: Sandbox, request: ProbeRequest): Promise<Answer> {
+  const { target, timeoutMs } = request;
+  const exchange = exchangeOf(request);
+  let answer: Answer | undefined;
+  try {
+    socket.bind({ host: '127.0.0.1', port: 0 });
+    socket.closeAfter(timeoutMs);
+    await socket.connect({ host: sandbox.address, port: target.port });
+    if (exchange === undefined) return 'connected';
+    socket.closeAfter(timeoutMs);
+    await socket.write([Buffer.from(exchange.request)]);
+    answer = await readAnswer(socket, exchange);
+    return answer;
+  } catch (cause) {
+    if (socket.isClosed) return 'timeout';
+    throw cause;
+  } finally {
+    if (typeof answer === 'number') void discardBody(socket);
+    else socket.close();
+  }
 }
 
-function toResult({ target: { port, protocol }, timeoutMs }: ProbeRequest, kind: string, detail: string): ProbeResult {
-  const failure = (message: string): ProbeResult => ({ outcome: 'failure', message });
-  if (protocol === 'h2c' && ['invalid', 'closed', 'timeout'].includes(kind))
+async function readAnswer(socket: NativeSocket, { judge }: Exchange): Promise<Answer> {
+  const buffer = Buffer.allocUnsafe(READ_BYTES);
+  let received = '';
+  for (let reads = 0; reads < MAX_READS; reads++) {
+    const length = await socket.read(buffer);
+    if (length === 0) return 'closed';
+    received += buffer.toString('latin1', 0, length);
+    const answer = judge(received);
+    if (answer !== undefined) return answer;
+  }
+  return 'invalid';
+}
+
+/** Servers log an error if the client disconnects before the end of the response. */
+async function discardBody(socket: NativeSocket): Promise<void> {
+  const buffer = Buffer.allocUnsafe(READ_BYTES);
+  socket.closeAfter(BODY_WAIT_MS);
+  for (let reads = 0; reads < MAX_READS; reads++) {
+    // The status has decided the probe, so an error only ends the body.
+    const length = await socket.read(buffer).catch(() => 0);
+    if (length === 0) break;
+  }
+  socket.close();
+}
+
+function describeAnswer({ target: { port, protocol }, timeoutMs }: ProbeRequest, answer: Answer): ProbeResult {
+  if (typeof answer === 'number')
+    return { outcome: answer < 400 ? 'success' : 'failure', message: `HTTP status ${answer}` };
+  if (answer === 'connected') return { outcome: 'success', message: `port ${port} accepts connections` };
+  if (protocol === 'h2c')
     return failure(
       `port ${port} does not respond with HTTP/2; if it serves HTTP/1.1, remove the protocol h2c from the route`,
     );
-  switch (kind) {
-    case 'connected':
-      return { outcome: 'success', message: `port ${port} accepts connections` };
-    case 'status':
-      return { outcome: Number(detail) < 400 ? 'success' : 'failure', message: `HTTP status ${detail}` };
+  switch (answer) {
     case 'invalid':
       return failure(`the response from port ${port} is not HTTP/1.1`);
     case 'closed':
       return failure(`port ${port} closed the connection without an HTTP response`);
     case 'timeout':
       return failure(`no response from port ${port} within ${formatMs(timeoutMs)}`);
-    case 'errno': {
-      const [errno, marker, ...listeners] = detail.split(' ');
-      const reason = `${getSystemErrorMessage(-Number(errno))} on port ${port}`;
-      return failure(marker === undefined ? reason : `${reason}; ${describeListeners(listeners, port)}`);
-    }
     default:
-      return error(detail);
+      return unreachable(answer);
   }
+}
+
+async function describeError(request: ProbeRequest, sandbox: Sandbox, cause: unknown): Promise<ProbeResult> {
+  if (!(cause instanceof SystemCallError)) return error(messageOf(cause));
+  const { port, protocol } = request.target;
+  const reason = `${cause.reason} on port ${port}`;
+  const namesListeners = protocol === 'h2c' || (protocol === 'tcp' && request.namesListeners);
+  // The listeners are only a hint, and the namespace may be gone by now.
+  const listeners = namesListeners ? await readListeners(sandbox.path).catch(() => undefined) : undefined;
+  return failure(listeners === undefined ? reason : `${reason}; ${describeListeners(listeners, port)}`);
+}
+
+function error(message: string): ProbeResult {
+  return { outcome: 'error', message };
+}
+
+function failure(message: string): ProbeResult {
+  return { outcome: 'failure', message };
 }

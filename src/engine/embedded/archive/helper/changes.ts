@@ -148,7 +148,7 @@ export async function writeChangeLayer(
     // A layer cannot hold a socket, but it must hide the file that the socket has replaced.
     if (entry === undefined || entry.stats.isSocket()) {
       const whiteout = parent.childPath(WHITEOUT_PREFIX + name).slice(1);
-      if (kind !== 'added') await writer.addHeader({ ...BARE_HEADER, name: whiteout });
+      if (kind !== 'added') writer.addHeader({ ...BARE_HEADER, name: whiteout });
     } else if (name.startsWith(WHITEOUT_PREFIX)) {
       const reason = `an image cannot have a name that starts with "${WHITEOUT_PREFIX}"; rename or delete the file`;
       throw embeddedError('container-file-failed', { path: displayName(path), reason });
@@ -156,5 +156,5 @@ export async function writeChangeLayer(
       await writer.add(parent, name, path.slice(1), { withContents: false });
     }
   }).run();
-  await writer.finish();
+  writer.finish();
 }

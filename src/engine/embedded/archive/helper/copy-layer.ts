@@ -155,7 +155,7 @@ class CopyLayer {
       using target = this.#image.resolve(destination, { followLast: true });
       await writer.add(location.directory, location.name, target?.path ?? destination);
     }
-    await writer.drain();
+    writer.drain();
   }
 
   /** `prefix` is the directory's path within the source. Symlinks are copied as they are. */

@@ -49,7 +49,7 @@ async function performOperation(
           path: displayName(entry.path),
           reason: 'it is a socket or was removed',
         });
-      return await writer.finish();
+      return writer.finish();
     }
     case 'copy':
       return await writeCopyLayer(tree, operation, channel.sendData);
@@ -60,7 +60,7 @@ async function performOperation(
     case 'export': {
       using root = tree.ensureDirectory('/', () => undefined);
       await writer.addContents(root, '');
-      return await writer.finish();
+      return writer.finish();
     }
     case 'write': {
       using directory = tree.find(operation.path);

@@ -4,21 +4,19 @@ import {
   END_OF_ARCHIVE,
   encodeHeader,
   padding,
-  readTar,
   type TarHeader,
   type TarKind,
 } from '../../../../images/tar/index.ts';
-import { reportProgress } from '../../../../os/index.ts';
+import { readAttributeSync, reportProgress } from '../../../../os/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { embeddedError } from '../../errors.ts';
 import { descriptorPath, displayName } from '../../rootfs/descriptors.ts';
 import type { Entry, FileTree } from './file-tree.ts';
-import { fileError, runTool, toolPath } from './tools.ts';
+import { fileError } from './tools.ts';
 
 /** The size of reads, and of the pieces in which the archive is sent. */
 const CHUNK_BYTES = 256 * 1024;
-/** The number of files that stay open so that one run of tar can read their capabilities. */
-const BATCH_FILES = 512;
+const CAPABILITIES = 'security.capability';
 /** The largest time that a tar header can hold, in Unix seconds. */
 const MAX_MODIFIED_AT = 0o77777777777;
 
@@ -32,8 +30,6 @@ export class ArchiveWriter {
   readonly #tree: FileTree;
   readonly #send: (bytes: Buffer) => void;
   readonly #encode: (header: TarHeader) => Buffer;
-  /** Entries that are not written yet. Those with content keep their file open. */
-  #batch: Array<{ readonly header: TarHeader; readonly file?: Entry }> = [];
   /** The first name of each file with several hard links, by device and inode. */
   readonly #linkedNames = new Map<string, string>();
   #output: Buffer[] = [];
@@ -50,20 +46,19 @@ export class ArchiveWriter {
   async add(directory: Entry, name: string, archiveName: string, { withContents = true } = {}): Promise<boolean> {
     reportProgress();
     try {
-      const entry = this.#tree.open(directory, name);
+      using entry = this.#tree.open(directory, name);
       if (entry?.stats.isFile()) {
-        await this.#addFile(entry, archiveName);
+        this.#addFile(entry, archiveName);
         return true;
       }
-      using other = entry;
-      const header = other && headerOf(other.stats, archiveName);
-      if (other === undefined || header === undefined) return false;
+      const header = entry && headerOf(entry.stats, archiveName);
+      if (entry === undefined || header === undefined) return false;
       const linkName = header.kind === 'symlink' ? this.#tree.readLink(directory, name) : '';
-      if (linkName === undefined) throw changedError(other);
-      await this.#enqueue({ ...header, linkName });
+      if (linkName === undefined) throw changedError(entry);
+      this.addHeader({ ...header, linkName });
       // As in Docker, an archive of the root has the directories /dev, /proc and /sys but not their contents.
-      const isVirtual = other.isKernelFile || (other.path === '/dev' && archiveName === '/dev');
-      if (header.kind === 'directory' && withContents && !isVirtual) await this.addContents(other, header.name);
+      const isVirtual = entry.isKernelFile || (entry.path === '/dev' && archiveName === '/dev');
+      if (header.kind === 'directory' && withContents && !isVirtual) await this.addContents(entry, header.name);
       return true;
     } catch (cause) {
       throw fileError(cause, directory.childPath(name));
@@ -71,12 +66,14 @@ export class ArchiveWriter {
   }
 
   /** Adds an entry that has no content and no counterpart in the tree. */
-  addHeader(header: TarHeader): Promise<void> {
-    return this.#enqueue(header);
+  addHeader(header: TarHeader): void {
+    this.#write(this.#encode(header));
   }
 
   /** Adds everything in a directory. `prefix` is empty or ends in a slash. */
   async addContents(directory: Entry, prefix: string): Promise<void> {
+    // This empties the call stack, which a deep tree would overflow.
+    await Promise.resolve();
     let names: string[] = [];
     try {
       names = this.#tree.list(directory);
@@ -86,50 +83,28 @@ export class ArchiveWriter {
     for (const name of names) await this.add(directory, name, prefix + name);
   }
 
-  /** Writes the remaining entries and the end of the archive. */
-  async finish(): Promise<void> {
-    await this.#writeBatch();
+  /** Writes the end of the archive. */
+  finish(): void {
     this.#write(END_OF_ARCHIVE);
     this.#flush();
   }
 
-  /** Writes the remaining entries, so that another writer can continue the archive. */
-  async drain(): Promise<void> {
-    await this.#writeBatch();
+  /** Sends the buffered output, so that another writer can continue the archive. */
+  drain(): void {
     this.#flush();
   }
 
-  /** Takes ownership of `file`. */
-  async #addFile(file: Entry, name: string): Promise<void> {
+  #addFile(file: Entry, name: string): void {
     const { stats } = file;
     const header = { ...BARE_HEADER, ...metadataOf(stats), name };
     const inode = `${stats.dev}:${stats.ino}`;
     const linkName = this.#linkedNames.get(inode);
-    if (linkName === undefined && !file.isKernelFile) {
+    if (linkName !== undefined) {
+      this.addHeader({ ...header, kind: 'hardLink', linkName });
+    } else if (!file.isKernelFile) {
       if (stats.nlink > 1) this.#linkedNames.set(inode, name);
-      return await this.#enqueue({ ...header, sizeBytes: Number(stats.size) }, file);
-    }
-    file[Symbol.dispose]();
-    if (linkName !== undefined) await this.#enqueue({ ...header, kind: 'hardLink', linkName });
-  }
-
-  async #enqueue(header: TarHeader, file?: Entry): Promise<void> {
-    if (this.#batch.push({ header, ...(file && { file }) }) >= BATCH_FILES) await this.#writeBatch();
-  }
-
-  async #writeBatch(): Promise<void> {
-    const batch = this.#batch.splice(0);
-    const files = batch.flatMap(({ file }) => file ?? []);
-    try {
-      const xattrs = await readCapabilities(
-        files.filter(({ stats }) => (stats.mode & 0o111n) !== 0n && stats.size > 0),
-      );
-      for (const { header, file } of batch) {
-        this.#write(this.#encode({ ...header, xattrs: (file && xattrs.get(file)) ?? header.xattrs }));
-        if (file !== undefined) this.#writeContent(file, header.sizeBytes);
-      }
-    } finally {
-      for (const file of files) file[Symbol.dispose]();
+      this.addHeader({ ...header, sizeBytes: Number(stats.size), xattrs: readCapabilities(file) });
+      this.#writeContent(file, Number(stats.size));
     }
   }
 
@@ -174,28 +149,11 @@ function changedError({ path }: Entry): Error {
   });
 }
 
-/** Returns the capabilities of executables, which programs such as ping depend on. Node.js cannot read extended attributes. */
-async function readCapabilities(files: readonly Entry[]): Promise<Map<Entry, TarHeader['xattrs']>> {
-  const capabilities = new Map<Entry, TarHeader['xattrs']>();
-  if (files.length === 0) return capabilities;
-  const byPath = new Map(files.map((file, index) => [toolPath(index), file]));
-  const flags = ['--dereference', '--hard-dereference', '--absolute-names', '--numeric-owner', '--format=posix'];
-  const args = [
-    ...flags,
-    '--xattrs',
-    '--xattrs-include=security.capability',
-    '-b',
-    '128',
-    '-cf',
-    '-',
-    ...byPath.keys(),
-  ];
-  // tar exits with 1 if a file changed. Its copy of the content is not used.
-  for await (const { header } of readTar(runTool('tar', args, files, [0, 1]))) {
-    const file = byPath.get(header.name);
-    if (file !== undefined) capabilities.set(file, header.xattrs);
-  }
-  return capabilities;
+/** Returns the capabilities of executables, which programs such as ping depend on. */
+function readCapabilities({ fd, stats }: Entry): TarHeader['xattrs'] {
+  const isExecutable = (stats.mode & 0o111n) !== 0n && stats.size > 0;
+  const value = isExecutable ? readAttributeSync(fd, CAPABILITIES) : undefined;
+  return new Map(value === undefined ? [] : [[CAPABILITIES, value]]);
 }
 
 function metadataOf(stats: BigIntStats): Pick<TarHeader, 'mode' | 'uid' | 'gid' | 'modifiedAt'> {

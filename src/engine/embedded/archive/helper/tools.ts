@@ -14,15 +14,10 @@ export function toolPath(index: number): string {
 }
 
 /**
- * Runs one of the host's tools for what Node.js cannot do, and yields its output. The tool receives `files` as descriptors, so `args`
+ * Runs one of the host's tools, and yields its output. The tool receives `files` as descriptors, so `args`
  * never needs a name from a container.
  */
-export async function* runTool(
-  tool: string,
-  args: readonly string[],
-  files: readonly Entry[],
-  successCodes: readonly number[] = [0],
-): AsyncGenerator<Buffer> {
+export async function* runTool(tool: string, args: readonly string[], files: readonly Entry[]): AsyncGenerator<Buffer> {
   // Ignoring a stream would require /dev/null, which a jail lacks.
   const child = spawn(tool, args, {
     env: TOOL_ENVIRONMENT,
@@ -37,7 +32,7 @@ export async function* runTool(
     yield chunk;
   }
   const status = await exited;
-  if (successCodes.includes(status.code)) return;
+  if (status.code === 0) return;
   const pathOf = (fd: string): string => displayName(files[Number(fd) - 3]?.path ?? '');
   const reason = describeExit(status).replaceAll(/\/proc\/self\/fd\/(\d+)/g, (_match, fd: string) => pathOf(fd));
   throw osError('engine-tool-failed', { tool, reason });
@@ -45,11 +40,6 @@ export async function* runTool(
 
 /** Converts a system error to one that names the file as the container knows it. Returns other errors unchanged. */
 export function fileError(cause: unknown, path: string): unknown {
-  if (cause instanceof RucheError && cause.code === 'engine-tool-failed' && cause.params.tool === 'mknod') {
-    // mknod names the temporary file.
-    const reason = cause.message.replace(/.*: /s, '');
-    return embeddedError('container-file-failed', { path: displayName(path), reason, cause });
-  }
   if (cause instanceof RucheError || !(cause instanceof Error && 'errno' in cause)) return cause;
   const code = systemErrorCode(cause);
   if (code === 'EROFS') return embeddedError('container-path-read-only', { what: 'the file system', cause });

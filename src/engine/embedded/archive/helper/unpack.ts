@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { invalidArchive } from '../../../../images/index.ts';
 import type { TarHeader } from '../../../../images/tar/index.ts';
 import { readTar, type TarEntry } from '../../../../images/tar/index.ts';
-import { reportProgress } from '../../../../os/index.ts';
+import { makeSpecialFileSync, reportProgress } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { descriptorPath, displayName, pathAt, splitPath } from '../../rootfs/descriptors.ts';
 import { type Entry, type FileTree, makeDirectory } from './file-tree.ts';
@@ -17,8 +17,6 @@ export interface ExtractOptions {
   /** Throws if an entry must not be written to `path`, in which symlinks are already resolved. */
   readonly check?: (path: string, isDirectory: boolean) => void;
 }
-
-const MKNOD_TYPES = { fifo: 'p', characterDevice: 'c', blockDevice: 'b' } as const;
 
 /**
  * Unpacks a tar archive into a directory of a tree like `docker cp`: existing files are replaced and directories are merged.
@@ -121,14 +119,12 @@ class Extractor implements Disposable {
 
   /** Creates anything but a directory. An existing file is replaced only once the new one is complete. */
   async #extractFile(directory: Entry, name: string, entry: TarEntry, existing: Entry | undefined): Promise<void> {
-    // mknod gets the name as an argument, so that name must not come from the archive.
-    const needsTemporaryName = existing !== undefined || entry.header.kind in MKNOD_TYPES;
-    if (!needsTemporaryName) return await this.#create(directory, name, entry);
+    if (existing === undefined) return await this.#create(directory, name, entry);
     const temporaryName = `.ruche-${randomUUID()}`;
     const temporaryPath = pathAt(directory.fd, temporaryName);
     try {
       await this.#create(directory, temporaryName, entry);
-      if (existing?.stats.isDirectory()) {
+      if (existing.stats.isDirectory()) {
         // The dots that find prints show that it makes progress.
         const args = [`${toolPath(0)}/.`, '-xdev', '-mindepth', '1', '-delete', '-printf', '.'];
         await drain(runTool('find', args, [existing]));
@@ -152,8 +148,7 @@ class Extractor implements Disposable {
       fs.symlinkSync(Buffer.from(header.linkName, 'latin1'), path);
       fs.lchownSync(path, uid, gid);
     } else if (kind !== 'directory') {
-      const numbers = kind === 'fifo' ? [] : [String(header.deviceMajor), String(header.deviceMinor)];
-      await drain(runTool('mknod', [`${toolPath(0)}/${name}`, MKNOD_TYPES[kind], ...numbers], [directory]));
+      makeSpecialFileSync(directory.fd, Buffer.from(name, 'latin1'), { ...header, kind });
       this.#setOwnerAndMode(directory, name, header);
     }
     fs.lutimesSync(path, time, time);

@@ -7,7 +7,7 @@ import { unreachable } from '../../../../base/index.ts';
 import { parseLogFlag } from '../../../../model/index.ts';
 import { errorCode, readHostFile, requireResponsivePath, statHostPath } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
-import type { DatagramRelays } from './datagram-relays.ts';
+import type { DatagramSockets } from './datagram-sockets.ts';
 import type { EncodedBatch } from './formats.ts';
 import type { ShippingSettings } from './target.ts';
 
@@ -35,12 +35,12 @@ export interface Connection {
 /** Connects to a collector. The connection is released when `signal` aborts. */
 export async function connect(
   { address, options }: ShippingSettings,
-  relays: DatagramRelays,
+  datagrams: DatagramSockets,
   signal: AbortSignal,
 ): Promise<Connection> {
   switch (address.protocol) {
     case 'unixgram':
-      return { send: ({ frames }) => relays.send(address.path, frames), end: async () => 'orderly' };
+      return { send: ({ frames }) => datagrams.send(address.path, frames, signal), end: async () => 'orderly' };
     case 'udp':
       return openUdp(address.host, address.port, signal);
     case 'unix':

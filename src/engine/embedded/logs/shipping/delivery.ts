@@ -3,7 +3,7 @@ import { type Cancel, type Clock, type Semaphore, sleep, withTimeout } from '../
 import { parseLogFlag } from '../../../../model/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { type CloseKind, type Connection, connect } from './connection.ts';
-import type { DatagramRelays } from './datagram-relays.ts';
+import type { DatagramSockets } from './datagram-sockets.ts';
 import { createEncoder, type Encoder } from './formats.ts';
 import type { LogMessage } from './messages.ts';
 import type { ShippingTarget } from './target.ts';
@@ -22,7 +22,7 @@ const BATCH_MESSAGES = 256;
 
 export interface DeliveryContext {
   readonly clock: Clock;
-  readonly relays: DatagramRelays;
+  readonly datagrams: DatagramSockets;
   /** All deliveries take turns to encode, so that many backlogs together cannot stall the event loop. */
   readonly turns: Semaphore;
 }
@@ -129,7 +129,7 @@ export class Delivery {
   }
 
   #connect(): Promise<Connection> {
-    return this.#limit(CONNECT_TIMEOUT_MS, () => connect(this.#target, this.#context.relays, this.#closed.signal));
+    return this.#limit(CONNECT_TIMEOUT_MS, () => connect(this.#target, this.#context.datagrams, this.#closed.signal));
   }
 
   async #end(connection: Connection, timeoutMs: number): Promise<CloseKind | 'timeout'> {

@@ -8,7 +8,7 @@ import type { Container } from '../../containers/container.ts';
 import { parseRecord } from '../../host/parse-record.ts';
 import { contentSize, type LogFile, listLogFiles } from '../files.ts';
 import type { LogSource } from '../reader.ts';
-import { DatagramRelays } from './datagram-relays.ts';
+import { DatagramSockets } from './datagram-sockets.ts';
 import { readPosition, startOfFile } from './position.ts';
 import { endedSource, Shipper, type ShippingCounters } from './shipper.ts';
 import type { ShippingTarget } from './target.ts';
@@ -39,7 +39,7 @@ const zero = (): ShippingCounters => ({ shippedLines: 0, droppedBytes: 0, unconf
 export class LogShipping {
   readonly counters = { fluentd: zero(), gelf: zero(), journald: zero(), syslog: zero() };
   readonly #options: LogShippingOptions;
-  readonly #relays: DatagramRelays;
+  readonly #datagrams: DatagramSockets;
   readonly #turns = new Semaphore(1);
   readonly #shippers = new Map<string, Shipper>();
   /** The size in bytes of each removed container's log, oldest first. */
@@ -48,7 +48,7 @@ export class LogShipping {
 
   constructor(options: LogShippingOptions) {
     this.#options = options;
-    this.#relays = new DatagramRelays(options.clock);
+    this.#datagrams = new DatagramSockets();
   }
 
   /** Resumes the logs of all containers, including removed ones, and deletes leftover files. */
@@ -122,7 +122,7 @@ export class LogShipping {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(Array.from(this.#shippers.values(), (shipper) => shipper.stop(STOP_GRACE_MS)));
-    await this.#relays.close();
+    this.#datagrams.close();
   }
 
   async #shipperFor(target: ShippingTarget, source: LogSource): Promise<Shipper> {
@@ -135,7 +135,7 @@ export class LogShipping {
       return startOfFile(0);
     });
     const counters = this.counters[target.driver];
-    const shared = { clock, log, relays: this.#relays, turns: this.#turns };
+    const shared = { clock, log, datagrams: this.#datagrams, turns: this.#turns };
     const shipper = new Shipper({ ...shared, target, counters, positionFile }, source, position);
     this.#shippers.set(target.id, shipper);
     return shipper;

@@ -9,7 +9,7 @@ import { ManualClock } from '../../../../../test/support/base/manual-clock.ts';
 import { Semaphore } from '../../../../base/index.ts';
 import { listLogFiles } from '../files.ts';
 import { LogRotator } from '../rotator.ts';
-import { DatagramRelays } from './datagram-relays.ts';
+import { DatagramSockets } from './datagram-sockets.ts';
 import { createEncoder } from './formats.ts';
 import { toMessages } from './messages.ts';
 import { readPosition } from './position.ts';
@@ -45,7 +45,7 @@ function setUp(overrides: Partial<ShippingTarget> = {}) {
         target,
         counters,
         positionFile,
-        relays: new DatagramRelays(clock),
+        datagrams: new DatagramSockets(),
         turns: new Semaphore(1),
       };
       const source = { ...endedSource(directory), hasEnded: () => hasEnded };

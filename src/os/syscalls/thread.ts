@@ -1,0 +1,45 @@
+import { startHelperThread } from '../helper-programs.ts';
+import { HelperSupervisor } from '../helper-supervisor.ts';
+import { SystemCallError } from './native.ts';
+import type { Operations, ThreadRequest, ThreadResponse } from './thread-main.ts';
+
+/** A thread takes 7 MB, and 30 ms of CPU time to start. This is longer than the usual intervals of probes. */
+const IDLE_MS = 15_000;
+
+type Thread = HelperSupervisor<ThreadRequest, ThreadResponse>;
+
+/** A slow disk must not delay probes, so each purpose has a thread of its own. */
+const threads: { namespaces?: Thread; disk?: Thread } = {};
+
+function startThread() {
+  // A worker would otherwise close the files that it has opened when it ends.
+  const options = { env: {}, trackUnmanagedFds: false, resourceLimits: { maxYoungGenerationSizeMb: 1 } };
+  return startHelperThread('system-calls', options);
+}
+
+/** Runs one of the operations of thread-main.ts. All threads share their descriptors. */
+export async function callOnThread<Name extends keyof Operations>(
+  purpose: keyof typeof threads,
+  operation: Name,
+  ...args: Parameters<Operations[Name]>
+): Promise<ReturnType<Operations[Name]>> {
+  threads[purpose] ??= new HelperSupervisor('system-calls', startThread, IDLE_MS);
+  const response = await threads[purpose].call({ operation, args });
+  if ('errno' in response) throw new SystemCallError(response.syscall, response.errno);
+  return response.result as ReturnType<Operations[Name]>;
+}
+
+/**
+ * Opens files below /proc/sys/net or /proc/thread-self/net for reading, as a network namespace sees them.
+ *
+ * @param namespace The path of the namespace.
+ * @returns A descriptor for each path, or `undefined` if that file does not exist. The caller closes them.
+ */
+export function openInNetwork(namespace: string, paths: readonly string[]): Promise<ReadonlyArray<number | undefined>> {
+  return callOnThread('namespaces', 'open', namespace, paths);
+}
+
+/** Returns an extended attribute of an open file as Latin-1 text, if the file has it. */
+export function readAttribute(fd: number, name: string): Promise<string | undefined> {
+  return callOnThread('disk', 'readAttribute', fd, name);
+}
