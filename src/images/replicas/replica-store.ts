@@ -219,7 +219,7 @@ export class ReplicaStore {
     }
     const unused = this.#blobs.list().filter((digest) => !kept.has(digest) && !this.#pins.has(digest));
     const freedBytes = unused.reduce((sum, digest) => sum + (this.#blobs.sizeOf(digest) ?? 0), 0);
-    for (const path of unused.map((digest) => this.#detach(digest))) await rm(path, { force: true });
+    await this.#remove(unused);
     return freedBytes;
   }
 
@@ -251,16 +251,16 @@ export class ReplicaStore {
       const isCorrupt = error instanceof RucheError && error.code === 'image-blob-damaged';
       if (!isCorrupt && errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EIO') throw error;
       if (this.hasBlob(digest)) {
-        await rm(this.#detach(digest), { force: true });
+        await this.#remove([digest]);
         this.#options.onDamaged(digest);
       }
       throw imageError('image-copy-damaged', { digest, cause: error });
     }
   }
 
-  #detach(digest: Digest): string {
-    this.#configs.delete(digest);
-    return this.#blobs.detach(digest);
+  #remove(digests: readonly Digest[]): Promise<void> {
+    for (const digest of digests) this.#configs.delete(digest);
+    return this.#blobs.remove(digests);
   }
 
   /** @param expected Its size is an upper bound. */

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { renameSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert, formatBytes } from '../../base/index.ts';
-import { errorCode, syncDirectory } from '../../os/index.ts';
+import { assert, formatBytes, Semaphore } from '../../base/index.ts';
+import { syncDirectory } from '../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
@@ -24,6 +24,8 @@ export class BlobStore {
   readonly #temporary: string;
   readonly #sizes = new Map<Digest, number>();
   readonly #isShared: boolean;
+  /** Keeps a removal from deleting the file of a blob that was added again. */
+  readonly #fileChanges = new Semaphore(1);
   #nextTemporaryId = 0;
 
   private constructor(directory: string, temporary: string, isShared: boolean) {
@@ -121,26 +123,19 @@ export class BlobStore {
     await this.#cleanUpOnError(path, async () => {
       const handle = await open(path, 'r+');
       await handle.sync().finally(() => handle.close());
-      await rename(path, this.pathOf(digest));
+      await this.#fileChanges.run(() => rename(path, this.pathOf(digest)));
       await syncDirectory(this.directory);
     });
     this.#sizes.set(digest, sizeBytes);
   }
 
-  /**
-   * Moves a blob out of the store and returns its temporary path, which the caller must delete. The move is
-   * synchronous, so that a later lookup or commit cannot race with the removal.
-   */
-  detach(digest: Digest): string {
-    assert(this.#sizes.delete(digest), 'cannot detach a blob that is not in the store', { digest });
-    const path = this.temporaryPath();
-    try {
-      renameSync(this.pathOf(digest), path);
-    } catch (error) {
-      // Someone has deleted the file, which is the same outcome.
-      if (errorCode(error) !== 'ENOENT') throw error;
-    }
-    return path;
+  /** Deletes blobs. Lookups miss them as soon as this is called, and a later commit waits until the files are gone. */
+  async remove(digests: readonly Digest[]): Promise<void> {
+    for (const digest of digests)
+      assert(this.#sizes.delete(digest), 'cannot remove a blob that is not in the store', { digest });
+    await this.#fileChanges.run(async () => {
+      for (const digest of digests) await rm(this.pathOf(digest), { force: true });
+    });
   }
 
   async #cleanUpOnError<T>(path: string, work: () => Promise<T>): Promise<T> {

@@ -1,5 +1,5 @@
-import { readFileSync, renameSync, rmSync } from 'node:fs';
-import { chmod, mkdir, readdir, stat } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { chmod, mkdir, readdir, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert, messageOf, type RucheError } from '../../base/index.ts';
 import { removeTree } from '../../os/index.ts';
@@ -180,8 +180,9 @@ export class ContentStore {
       const unused = new Set(unusedLayers.map(([diffId]) => diffId));
       return { ...state, layers: new Map([...state.layers].filter(([diffId]) => !unused.has(diffId))) };
     });
-    const trash = [...unusedLayers.map(([, layer]) => this.#detachLayer(layer)), ...this.#detachBlobs()];
-    for (const path of trash) await removeTree(path);
+    await this.#removeUnusedBlobs();
+    // A layer that is added again gets a new directory, and the next start removes what a crash leaves here.
+    for (const [, { directory }] of unusedLayers) await removeTree(join(this.root, 'l', directory));
     return {
       layers: unusedLayers.map(([diffId]) => diffId),
       sizeBytes: unusedLayers.reduce((sum, [, { sizeBytes }]) => sum + sizeBytes, 0),
@@ -214,13 +215,13 @@ export class ContentStore {
     source: LayerSource,
     { diffId, sizeBytes, isOpaque, compression }: UnpackedLayer,
   ): Promise<void> {
-    await this.metadata.update((state) => {
+    await this.metadata.update(async (state) => {
       if (state.layers.has(diffId)) return state;
       const directory = state.nextLayer.toString(36);
       const path = join(this.root, 'l', directory);
       // The directory may be left over from a failed metadata write. Nothing references it.
-      rmSync(path, { recursive: true, force: true });
-      renameSync(from, path);
+      await removeTree(path);
+      await rename(from, path);
       const record: LayerRecord = { directory, sizeBytes, hidesBelow: isOpaque, blob: source.blob, compression };
       return { ...state, nextLayer: state.nextLayer + 1, layers: new Map([...state.layers, [diffId, record]]) };
     });
@@ -230,21 +231,14 @@ export class ContentStore {
     return new Set([...state.images.keys()].flatMap((id) => this.config(id).diffIds));
   }
 
-  /** Moves the layer synchronously, like `BlobStore.detach`, so that a later lookup cannot race with the removal. */
-  #detachLayer(layer: LayerRecord): string {
-    const path = this.blobs.temporaryPath();
-    renameSync(join(this.root, 'l', layer.directory), path);
-    return path;
-  }
-
-  #detachBlobs(): string[] {
+  #removeUnusedBlobs(): Promise<void> {
     const live = new Set<Digest>([
       ...this.state.images.keys(),
       ...[...this.state.layers.values()].map(({ blob }) => blob),
     ]);
     for (const id of this.#configs.keys()) if (!this.state.images.has(id)) this.#configs.delete(id);
     const unused = this.blobs.list().filter((digest) => !live.has(digest) && !this.#pins.has(digest));
-    return unused.map((digest) => this.blobs.detach(digest));
+    return this.blobs.remove(unused);
   }
 
   /** Loads the image configs and drops images with missing or corrupt content. They are pulled again when needed. */

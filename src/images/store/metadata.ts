@@ -90,13 +90,15 @@ export class Metadata {
   }
 
   /** Applies `change` to the state after all earlier updates. Nothing is written if it returns the same state. */
-  async update(change: (state: StoreState) => StoreState): Promise<void> {
+  async update(change: (state: StoreState) => StoreState | Promise<StoreState>): Promise<void> {
     await this.#mutex.run(() => this.#locks.withLock('list', undefined, () => this.#apply(change)));
   }
 
-  async #apply(change: (state: StoreState) => StoreState): Promise<void> {
+  async #apply(change: (state: StoreState) => StoreState | Promise<StoreState>): Promise<void> {
     const before = this.state;
-    const after = change(before);
+    const changed = change(before);
+    // A synchronous change takes effect at once, so that nothing can pin a layer after it was found to be unused.
+    const after = changed instanceof Promise ? await changed : changed;
     if (after === before) return;
     this.#state = after;
     try {
