@@ -1,8 +1,10 @@
 import {
+  close,
   createReadStream,
   createWriteStream,
   type FSWatcher,
   linkSync,
+  openSync,
   renameSync,
   rmSync,
   statSync,
@@ -80,13 +82,29 @@ export class LogRotator {
       const afterGap = older && newer && hasGapBetween(older, newer) ? newer : undefined;
       for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#retention.maxFiles))) {
         this.#retention.onExpire?.(old);
-        for (const oldPath of [old.path, compressedPath(old), gapMarkerPath(old)]) rmSync(oldPath, { force: true });
+        for (const oldPath of [old.path, compressedPath(old), gapMarkerPath(old)]) this.#remove(oldPath);
       }
       this.#queueCompression(this.#retained.at(-2));
       // This comes last, because it can fail on a full disk.
       if (afterGap !== undefined) writeFileSync(gapMarkerPath(afterGap), '');
     } catch (cause) {
       this.#onError(cause);
+    }
+  }
+
+  /** The name disappears at once. Freeing the blocks is the slow part, and it happens when another thread closes the file. */
+  #remove(path: string): void {
+    let fd: number | undefined;
+    try {
+      fd = openSync(path, 'r');
+    } catch (cause) {
+      // Without a free descriptor, the file must still be removed.
+      if (systemErrorCode(cause) === 'ENOENT') return;
+    }
+    try {
+      rmSync(path, { force: true });
+    } finally {
+      if (fd !== undefined) close(fd, (cause) => cause && this.#onError(cause));
     }
   }
 
@@ -113,9 +131,9 @@ export class LogRotator {
       );
       if (!isRetained()) return;
       renameSync(partial, compressedPath(file));
-      rmSync(file.path);
+      this.#remove(file.path);
     } finally {
-      rmSync(partial, { force: true });
+      this.#remove(partial);
     }
   }
 
