@@ -11,7 +11,7 @@ export { internetChecksum } from './checksum.ts';
 export { DeviceLinks } from './device-links.ts';
 export { hasOnlyLocalNameServers, hostNameServers } from './dns/resolv-conf.ts';
 export { networkError } from './errors.ts';
-export { Firewall } from './firewall/firewall.ts';
+export { Firewall, hasLegacyRules } from './firewall/firewall.ts';
 export type { Follow } from './kernel/follow.ts';
 export { followProcess } from './kernel/follow.ts';
 export { HostLock } from './kernel/host-lock.ts';

@@ -15,6 +15,7 @@ import type { LogDefaults } from './logs/settings.ts';
 import type { LogShipping } from './logs/shipping/log-shipping.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';
+import type { ProgramCheck } from './runtime/program-check.ts';
 import type { Runc } from './runtime/runc.ts';
 import type { StartProbe } from './runtime/start-probe.ts';
 import type { AccountFiles } from './spec/user.ts';
@@ -60,6 +61,7 @@ export interface EngineContext {
   readonly logShipping: LogShipping;
   readonly logArchive?: LogArchive | undefined;
   readonly startLimiter: Semaphore;
+  readonly programCheck: ProgramCheck;
   readonly startProbe: StartProbe;
   /** See `EmbeddedEngineOptions`. */
   readonly secretsDirectory?: string | undefined;

@@ -20,6 +20,7 @@ import { LogShipping } from './logs/shipping/log-shipping.ts';
 import { Cgroups } from './runtime/cgroups.ts';
 import { ExitDirectory } from './runtime/exit-directory.ts';
 import { MONITOR_OOM_SCORE } from './runtime/monitor.ts';
+import { ProgramCheck } from './runtime/program-check.ts';
 import { Runc } from './runtime/runc.ts';
 import { StartProbe } from './runtime/start-probe.ts';
 import { Volumes } from './volumes/volumes.ts';
@@ -118,6 +119,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log }),
     logArchive: options.logArchive,
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
+    programCheck: new ProgramCheck([host.runcPath, host.conmonPath], launcher, clock),
     startProbe: new StartProbe(join(stateDirectory, 'start-probe')),
     autoRemover: new AutoRemover(),
     restarter: new Restarter(),

@@ -1,7 +1,6 @@
 import { type Cancel, wallTime } from '../../base/index.ts';
 import type { Images, ResolvedImage } from '../../images/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
-import { osError } from '../../os/index.ts';
 import { abortable } from '../abortable.ts';
 import type { BuildLimits } from '../build-limits.ts';
 import { engineError } from '../errors.ts';
@@ -405,11 +404,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   async checkRuntime(timeoutMs: number): Promise<void> {
-    const { host, launcher } = this.#context;
-    for (const tool of [host.runcPath, host.conmonPath]) {
-      const { code, stderr } = await launcher.run(tool, ['--version'], timeoutMs);
-      if (code !== 0) throw osError('engine-tool-failed', { tool, reason: stderr.trim() || `exit code ${code}` });
-    }
+    await this.#context.programCheck.check(timeoutMs);
     await this.#context.startProbe.check(this.#context);
   }
 

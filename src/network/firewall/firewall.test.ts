@@ -36,6 +36,44 @@ test('assumes a firewall until the first check and remembers one that was detect
   expect(changes).toEqual([false, true]);
 });
 
+test('starts programs only after a transaction of another program, after a failure, or every two minutes', async () => {
+  const clock = new ManualClock();
+  const host = { transactions: 0, checks: 0, duringCheck: (): unknown => undefined };
+  const run = async (command: readonly string[]) => {
+    if (command.includes('-f')) host.transactions++;
+    if (!command.includes('chains')) return '';
+    host.checks++;
+    host.duringCheck();
+    return '{"nftables":[]}';
+  };
+  const checksWithin = async (seconds: number) => {
+    host.checks = 0;
+    for (let second = 0; second < seconds; second += 5) {
+      clock.advance(5_000);
+      await new Promise(setImmediate);
+    }
+    return host.checks;
+  };
+  const ignore = () => undefined;
+  await new Firewall({
+    run,
+    clock,
+    log: { warn: ignore },
+    countTransactions: () => host.transactions,
+    onChange: ignore,
+  }).open();
+  expect([await checksWithin(115), await checksWithin(5)]).toEqual([0, 1]);
+  host.transactions++;
+  expect([await checksWithin(5), await checksWithin(60)]).toEqual([1, 0]);
+  host.transactions++;
+  host.duringCheck = () => host.transactions++;
+  expect(await checksWithin(15)).toBe(3);
+  host.duringCheck = () => {
+    throw new Error('the table is locked');
+  };
+  expect(await checksWithin(15)).toBe(3);
+});
+
 test.each([
   ['-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n-A FORWARD -j DOCKER\n-A INPUT_OLD -j DROP\n', false],
   ['-P INPUT DROP\n', true],

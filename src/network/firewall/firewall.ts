@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { ifExists } from '../../os/index.ts';
 import type { RunWithInput } from '../kernel/kernel.ts';
 import {
   acceptCommands,
@@ -21,11 +23,20 @@ import {
 
 /** The interval at which Ruche restores rules that a firewall reload removed. A check costs 5 ms of CPU per chain. */
 const CHECK_INTERVAL_MS = 5_000;
+/** Without a change of any rule, a check runs only this often. The kernel drops notifications when their queue is full. */
+const UNCHANGED_CHECK_INTERVAL_MS = 120_000;
 
 /** These files list the iptables-legacy tables, which nft cannot see. */
 const LEGACY_TABLES_PATHS = { iptables: '/proc/net/ip_tables_names', ip6tables: '/proc/net/ip6_tables_names' };
 
+/** Reports whether the host has filter rules of iptables-legacy. The kernel does not announce their changes. */
+export function hasLegacyRules(): boolean {
+  return Object.values(LEGACY_TABLES_PATHS).some((path) => ifExists(() => readFileSync(path))?.includes('filter'));
+}
+
 export interface FirewallOptions {
+  /** Returns the number of nft transactions so far, or `undefined` if the rules can change unnoticed. */
+  readonly countTransactions?: () => number | undefined;
   readonly run: RunWithInput;
   readonly clock: Clock;
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
@@ -45,6 +56,8 @@ export class Firewall {
   /** The error of the last check, so that it is logged only once. */
   #loggedError = '';
   #isPresent: boolean | undefined;
+  /** The rules need no check while the number of transactions has this value. */
+  #verified: { readonly transactions: number; readonly until: number } | undefined;
   #cancelCheck: Cancel = () => undefined;
   #opened: Promise<void> = Promise.resolve();
   #lastCheck: Promise<void> = Promise.resolve();
@@ -66,7 +79,10 @@ export class Firewall {
     if (!this.#isOpen) {
       this.#isOpen = true;
       this.#hasRules = true;
-      this.#opened = this.#lastCheck.then(() => this.#check());
+      this.#opened = this.#lastCheck.then(() => {
+        this.#verified = undefined;
+        return this.#check();
+      });
       this.#lastCheck = this.#opened;
     }
     return this.#opened;
@@ -92,8 +108,7 @@ export class Firewall {
   async #check(): Promise<void> {
     const { clock, log } = this.#options;
     try {
-      await this.#nft(createUserChain);
-      await this.#updateChains(acceptCommands, legacyAcceptCommands);
+      await this.#restoreRules();
       this.#loggedError = '';
     } catch (error) {
       const message = messageOf(error);
@@ -105,6 +120,19 @@ export class Firewall {
     this.#cancelCheck = clock.after(CHECK_INTERVAL_MS, () => {
       this.#lastCheck = this.#check();
     });
+  }
+
+  async #restoreRules(): Promise<void> {
+    const now = this.#options.clock.now();
+    const transactions = this.#options.countTransactions?.();
+    const verified = this.#verified;
+    if (verified !== undefined && verified.transactions === transactions && now < verified.until) return;
+    this.#verified = undefined;
+    await this.#nft(createUserChain);
+    await this.#updateChains(acceptCommands, legacyAcceptCommands);
+    // The user chain takes exactly one transaction. Any other, even a repair by this check, leads to another check.
+    if (transactions !== undefined)
+      this.#verified = { transactions: transactions + 1, until: now + UNCHANGED_CHECK_INTERVAL_MS };
   }
 
   async #updateChains(

@@ -4,21 +4,10 @@ import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import { hostLimits } from '../plan/kernel-defaults.ts';
 import { type NodePlan, planNode } from '../plan/plan.ts';
-import { tunnelAddress } from '../plan/wireguard.ts';
 import { DriftPoller } from './drift-poller.ts';
 import { sysctlItems } from './read-state.ts';
 
 const plain = planNode(demoDesiredState(demoNetwork()));
-
-const keyOf = (letter: string) => `${letter.repeat(42)}A=`;
-const encrypted = (...letters: readonly string[]) =>
-  planNode({
-    ...demoDesiredState(
-      demoNetwork({ peers: letters.map((letter) => ({ slot: 0, publicKey: keyOf(letter), node: '192.0.2.2' })) }),
-    ),
-    tunnels: [{ slot: 0, publicKey: keyOf('a'), keyFile: '/run/key', isSending: true }],
-  });
-const peer = (letter: string) => `${keyOf(letter)} ${tunnelAddress(keyOf(letter))}/128,`;
 
 const LOCALNET = ' ipv4/conf/ruche.demo/route_localnet';
 const REDIRECTS = 'r-net-demo ipv4/conf/all/send_redirects';
@@ -35,10 +24,9 @@ function setUp(plan: NodePlan) {
     for (const { name, value } of sysctlItems(items)) files.set(`${namespace} ${name}`, { value });
   const kernel = {
     open: 0,
-    processes: 0,
+    requests: 0,
     hasBridges: true,
     hasNeighborLimits: true,
-    tunnels: async () => `4790 ${peer('y')}${peer('x')}\n`,
   };
   const reports: (readonly string[])[] = [];
   const warnings: unknown[] = [];
@@ -50,15 +38,11 @@ function setUp(plan: NodePlan) {
     clock,
     log: { warn: (fields) => warnings.push(fields) },
     onDrift: (namespaces) => reports.push(namespaces),
-    run: () => {
-      kernel.processes += 1;
-      return kernel.tunnels();
-    },
     sysctls: {
       has: (directory) =>
         directory.endsWith('/neigh/default') ? kernel.hasNeighborLimits : directory !== 'bridge' || kernel.hasBridges,
       open: async (namespace, names) => {
-        kernel.processes += 1;
+        kernel.requests += 1;
         if (![...files.keys()].some((path) => path.startsWith(`${namespace} `))) throw new Error('no namespace');
         return new Map(
           names.flatMap((name) => {
@@ -113,23 +97,23 @@ test('reports a sysctl that changed before the first read', async () => {
   expect(reports).toEqual([['r-net-demo']]);
 });
 
-test('opens sysctls with one process per namespace and starts no more, even if some are missing', async () => {
+test('opens sysctls with one request per namespace and makes no more, even if some are missing', async () => {
   const { kernel, reports, applyPlan, advanceSeconds } = setUp(plain);
   kernel.hasBridges = false;
   await advanceSeconds(60);
   applyPlan(plain);
   await advanceSeconds(60);
-  expect([kernel.processes, reports]).toEqual([2, []]);
+  expect([kernel.requests, reports]).toEqual([2, []]);
 });
 
-test('starts no process after a change if the host is a namespace without the limits of the neighbor table', async () => {
+test('opens nothing after a change if the host is a namespace without the limits of the neighbor table', async () => {
   const { files, kernel, applyPlan, advanceSeconds } = setUp(new Map([['', hostLimits]]));
   for (const path of files.keys()) if (path.includes('/neigh/')) files.delete(path);
   kernel.hasNeighborLimits = false;
   await advanceSeconds(1);
   applyPlan(new Map([['', hostLimits]]));
   await advanceSeconds(1);
-  expect(kernel.processes).toBe(1);
+  expect(kernel.requests).toBe(1);
 });
 
 test('starts reading sysctls that appear when a module is loaded', async () => {
@@ -148,7 +132,7 @@ test('retries the sysctl of a removed device only after the next change', async 
   await advanceSeconds(1);
   files.delete(LOCALNET);
   await advanceSeconds(60);
-  expect([kernel.processes, reports]).toEqual([3, []]);
+  expect([kernel.requests, reports]).toEqual([3, []]);
   files.set(LOCALNET, { value: '0' });
   applyPlan(plain);
   await advanceSeconds(1);
@@ -216,44 +200,4 @@ test('closes files that are still being opened on close', async () => {
   poller.close();
   await advanceSeconds(1);
   expect(kernel.open).toBe(0);
-});
-
-test('checks unchanged tunnels once per second with one script', async () => {
-  const { kernel, reports, advanceSeconds } = setUp(encrypted('x', 'y'));
-  await advanceSeconds(1);
-  const before = kernel.processes;
-  await advanceSeconds(10);
-  expect([kernel.processes - before, reports]).toEqual([10, []]);
-});
-
-test.each([
-  ['a peer is missing', async () => `4790 ${peer('x')}\n`],
-  ['an unknown peer is present', async () => `4790 ${peer('x')}${peer('y')}${peer('z')}\n`],
-  ['a peer has lost its address', async () => `4790 ${peer('x')}${keyOf('y')} (none),\n`],
-  ['the port has changed', async () => `5000 ${peer('x')}${peer('y')}\n`],
-  ['the query fails', () => Promise.reject(new Error('no namespace'))],
-])('reports tunnel drift when %s', async (_what, tunnels) => {
-  const { kernel, reports, advanceSeconds } = setUp(encrypted('x', 'y'));
-  await advanceSeconds(3);
-  kernel.tunnels = tunnels;
-  await advanceSeconds(1);
-  expect(reports).toEqual([['r-net-tunnels']]);
-});
-
-test('queries a slow tunnel once, keeps polling sysctls, and accepts a result that matches a newer plan', async () => {
-  const { kernel, reports, applyPlan, advanceSeconds, write } = setUp(encrypted('x', 'y'));
-  await advanceSeconds(1);
-  const output = Promise.withResolvers<string>();
-  kernel.tunnels = () => output.promise;
-  const before = kernel.processes;
-  await advanceSeconds(5);
-  expect(kernel.processes - before).toBe(1);
-  applyPlan(encrypted('x'));
-  write(REDIRECTS, '1');
-  await advanceSeconds(1);
-  const earlierReports = [...reports];
-  output.resolve(`4790 ${peer('x')}\n`);
-  await turn();
-  expect(earlierReports).toContainEqual(['r-net-demo']);
-  expect(reports).toEqual(earlierReports);
 });

@@ -1,8 +1,7 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
-import type { Item, Sysctl } from '../plan/items.ts';
+import type { Sysctl } from '../plan/items.ts';
 import type { NodePlan } from '../plan/plan.ts';
-import { commandLine, type RunWithInput } from './kernel.ts';
-import { sysctlItems, tunnelLinks, tunnelsMatchPlan, tunnelsScript } from './read-state.ts';
+import { sysctlItems } from './read-state.ts';
 import type { OpenSysctl, Sysctls } from './sysctls.ts';
 
 /** The polling interval. Drift should be repaired within two seconds, which leaves one second for the repair. */
@@ -12,28 +11,18 @@ const READ_FAILED_MESSAGE = 'failed to read sysctls; drift detection may be dela
 
 export interface DriftPollerOptions {
   readonly sysctls: Sysctls;
-  readonly run: RunWithInput;
   readonly clock: Clock;
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
   /** Called when these namespaces no longer match the plan. */
   readonly onDrift: (namespaces: readonly string[]) => void;
 }
 
-/** The state that each poll reads. */
-interface Watched {
-  /** The planned sysctls, by namespace and name. */
-  readonly sysctls: ReadonlyMap<string, ReadonlyMap<string, Sysctl>>;
-  /** The plans of the namespaces that have tunnels. */
-  readonly tunnels: NodePlan;
-}
+/** The planned sysctls, by namespace and name. */
+type Watched = ReadonlyMap<string, ReadonlyMap<string, Sysctl>>;
 
 type Unopened = ReadonlyArray<readonly [namespace: string, names: readonly string[]]>;
 
-/**
- * Polls once per second for drift that the kernel sends no events for: sysctls, and the ports and peers of WireGuard
- * tunnels. Sysctls are read from files that stay open. Only tunnels need child processes on each poll: one shell, plus
- * two `wg` and one `tr` per tunnel.
- */
+/** Polls the sysctls once per second, because the kernel sends no events for most of them. Their files stay open. */
 export class DriftPoller {
   readonly #options: DriftPollerOptions;
   #plan: NodePlan = new Map();
@@ -48,7 +37,6 @@ export class DriftPoller {
   /** Whether a poll was postponed because a change was in progress. */
   #isDue = false;
   #isOpening = false;
-  #isCheckingTunnels = false;
   #cancelPoll: Cancel | undefined;
 
   constructor(options: DriftPollerOptions) {
@@ -84,20 +72,19 @@ export class DriftPoller {
     const drifted = this.#readSysctls();
     // Skip the namespaces that are about to be repaired, so that they are not reported twice.
     if (!this.#isOpening) void this.#openSysctls(this.#unopened().filter(([namespace]) => !drifted.has(namespace)));
-    if (!this.#isCheckingTunnels) void this.#checkTunnels();
   }
 
   #currentWatched(): Watched {
     if (this.#watched !== undefined) return this.#watched;
     const watched = watchedState(this.#plan);
-    this.#closeSysctls((namespace, name, sysctl) => sysctl === undefined || !watched.sysctls.get(namespace)?.has(name));
+    this.#closeSysctls((namespace, name, sysctl) => sysctl === undefined || !watched.get(namespace)?.has(name));
     this.#watched = watched;
     return watched;
   }
 
   /** Reports and returns the namespaces in which a sysctl differs from the plan. */
   #readSysctls(): ReadonlySet<string> {
-    const { sysctls } = this.#currentWatched();
+    const sysctls = this.#currentWatched();
     const drifted = new Set<string>();
     // A sysctl that differs is also reopened, because its namespace may have been replaced by one with the same name.
     this.#closeSysctls((namespace, name, sysctl) => {
@@ -154,27 +141,10 @@ export class DriftPoller {
       if (!directories.has(directory)) directories.set(directory, this.#options.sysctls.has(directory));
       return directories.get(directory);
     };
-    return [...this.#currentWatched().sysctls].flatMap(([namespace, planned]) => {
+    return [...this.#currentWatched()].flatMap(([namespace, planned]) => {
       const names = [...planned.keys()].filter((name) => !this.#open.get(namespace)?.has(name) && isInKernel(name));
       return names.length === 0 ? [] : [[namespace, names] as const];
     });
-  }
-
-  async #checkTunnels(): Promise<void> {
-    const { onDrift, run } = this.#options;
-    this.#isCheckingTunnels = true;
-    for (const [namespace, planned] of this.#currentWatched().tunnels) {
-      const [result] = await Promise.allSettled([
-        run(commandLine({ program: 'sh', namespace }), tunnelsScript(planned)),
-      ]);
-      // A failed query counts as drift. The reconciler then finds and reports the cause.
-      const matches = (items: readonly Item[]) =>
-        result.status === 'fulfilled' && tunnelsMatchPlan(result.value, items);
-      // The plan may have changed during the query.
-      const current = this.#plan.get(namespace);
-      if (current !== undefined && !matches(planned) && !matches(current)) onDrift([namespace]);
-    }
-    this.#isCheckingTunnels = false;
   }
 }
 
@@ -196,8 +166,5 @@ function watchedState(plan: NodePlan): Watched {
     const values = sysctlItems(items).map((sysctl) => [sysctl.name, sysctl] as const);
     return values.length === 0 ? [] : [[namespace, new Map(values)] as const];
   });
-  return {
-    sysctls: new Map(sysctls),
-    tunnels: new Map([...plan].filter(([, items]) => tunnelLinks(items).length > 0)),
-  };
+  return new Map(sysctls);
 }

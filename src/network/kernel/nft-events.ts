@@ -46,11 +46,11 @@ const MAX_OPEN_TRANSACTIONS = 1_024;
 
 /**
  * Returns a parser for the monitor's output. It calls `onChanged` when another process's transaction has changed one of
- * Ruche's tables. Each message is aligned to 4 bytes:
+ * Ruche's tables, and `onCommit` for every transaction. Each message is aligned to 4 bytes:
  *
  *   | u32 length | u16 type | u16 flags | u32 sequence | u32 port | u8 family … attributes |
  */
-export function detectForeignChanges(onChanged: () => void): (chunk: Buffer) => void {
+export function detectForeignChanges(onChanged: () => void, onCommit: () => void): (chunk: Buffer) => void {
   let buffered: Buffer = Buffer.alloc(0);
   /**
    * Whether each open transaction has Ruche's signature, by the sender's netlink port. Transactions from different
@@ -62,6 +62,7 @@ export function detectForeignChanges(onChanged: () => void): (chunk: Buffer) => 
     if (type === NEW_GENERATION) {
       if (open.get(port) === false) onChanged();
       open.delete(port);
+      onCommit();
     } else if (open.get(port) !== true && message.includes(MANAGED_TABLE)) {
       if (open.size >= MAX_OPEN_TRANSACTIONS) open.clear();
       open.set(port, type === NEW_CHAIN && message.includes(SIGNATURE_BYTES));

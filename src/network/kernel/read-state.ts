@@ -6,7 +6,6 @@ import {
   type Link,
   type Route,
   type Sysctl,
-  textOf,
   type Wireguard,
 } from '../plan/items.ts';
 import { FAMILIES, type RuleSet, type TableFamily, tableName } from '../plan/rules.ts';
@@ -46,21 +45,10 @@ function hasLocalRoutes(planned: readonly Item[]): boolean {
 }
 
 /** Returns a shell script that prints one line per tunnel, with its port and its peers. */
-export function tunnelsScript(planned: readonly Item[]): string {
+function tunnelsScript(planned: readonly Item[]): string {
   return tunnelLinks(planned)
     .map(({ name }) => `echo "$(wg show ${name} listen-port) $(wg show ${name} allowed-ips | tr '\\t\\n' ' ,')"\n`)
     .join('');
-}
-
-/** Whether the output of `tunnelsScript` has exactly the planned ports and peers. */
-export function tunnelsMatchPlan(text: string, planned: readonly Item[]): boolean {
-  const lines = text.split('\n');
-  const texts = (peers: readonly Item[]) => peers.map(textOf).sort().join();
-  return tunnelLinks(planned).every(({ name, port }, index) => {
-    const line = lines[index] ?? '';
-    const peers = planned.filter((item) => item.kind === 'peer' && item.device === name);
-    return Number.parseInt(line, 10) === port && texts(parsePeers(name, line, planned)) === texts(peers);
-  });
 }
 
 /** The fields that Ruche uses from the JSON output of `ip` and `bridge`. */
@@ -174,7 +162,7 @@ export function sysctlItems(planned: readonly Item[]): readonly Sysctl[] {
   return planned.filter((item) => item.kind === 'setting');
 }
 
-export function tunnelLinks(planned: readonly Item[]): readonly Wireguard[] {
+function tunnelLinks(planned: readonly Item[]): readonly Wireguard[] {
   return planned.filter((item) => item.kind === 'link').filter((link) => link.type === 'wireguard');
 }
 

@@ -35,7 +35,7 @@ export interface KernelWatchOptions {
 
 /**
  * Detects drift from the plan by watching kernel events. Ruche's own changes end in the planned state, so they are not
- * reported. A `DriftPoller` covers what the kernel sends no events for, and is the only work done while nothing
+ * reported. A `DriftPoller` covers the sysctls, and is the only work done while nothing
  * changes.
  */
 export class KernelWatch {
@@ -50,6 +50,7 @@ export class KernelWatch {
   readonly #drifted = new Map<string, Set<string>>();
   /** Set when nft rules changed in an unknown namespace. The shared namespaces are checked first, and then all. */
   #lostRules: 'shared' | 'everywhere' | undefined;
+  #ruleTransactions = 0;
   #isChanging = false;
   readonly #monitors = new Map<string, Cancel>();
   #cancelReport: Cancel | undefined;
@@ -70,9 +71,10 @@ export class KernelWatch {
       this.#lostRules = 'shared';
       this.#scheduleReport();
     };
+    const onCommit = () => void this.#ruleTransactions++;
     const { follow, followRules } = this.#options;
     this.#startMonitor('links', (end) => follow(MONITOR, { data: byLine((line) => this.#handleLine(line)), end }));
-    this.#startMonitor('rules', (end) => followRules({ data: detectForeignChanges(onLost), end }));
+    this.#startMonitor('rules', (end) => followRules({ data: detectForeignChanges(onLost, onCommit), end }));
   }
 
   /**
@@ -103,6 +105,11 @@ export class KernelWatch {
   /** The namespaces that are being watched. */
   get namespaces(): readonly string[] {
     return [...this.#plan.keys()];
+  }
+
+  /** The number of nft transactions that the kernel has announced, from any program and in any watched namespace. */
+  get ruleTransactions(): number {
+    return this.#ruleTransactions;
   }
 
   close(): void {

@@ -12,6 +12,7 @@ import {
   followRules,
   HostLock,
   HostPortProber,
+  hasLegacyRules,
   hostRanges,
   KernelWatch,
   kernelSysctls,
@@ -116,9 +117,10 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
   const isNftMissing = options.unsupportedReason !== undefined;
   const markerPath = forwardingMarkerPath(runDirectory, owner);
   const hostLock = new HostLock({ run: runWithInput, owner, ...(!isNftMissing && { markerPath }) });
+  const countTransactions = () => (hasLegacyRules() ? undefined : watch.ruleTransactions);
   const firewall = isNftMissing
     ? noopFirewall
-    : new Firewall({ run: runWithInput, clock, log, onChange: () => onDrift([]) });
+    : new Firewall({ run: runWithInput, clock, log, countTransactions, onChange: () => onDrift([]) });
   const hasTproxy = tproxyProbe({ run: (command, input = '') => runWithInput(command, input), clock, log });
   const dependencies = {
     namespaces,

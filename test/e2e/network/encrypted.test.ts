@@ -155,7 +155,7 @@ test('sends no plaintext while the tunnel is down, and recreates the tunnel', as
   expect(await readCapture('task1')).not.toContain('task3');
 });
 
-test("automatically repairs external changes to a tunnel's peers and listen port", async () => {
+test("a resync repairs external changes to a tunnel's peers and listen port", async () => {
   const tunnels = `${nodes.owner(1)}-net-tunnels`;
   const [device] = /ruche\.\w+/.exec(await succeed('ip', ['-n', tunnels, '-o', 'link'])) ?? [];
   const [member, unknownPeer] = [keys.get(2)?.[0]?.publicKey, (await newKey(9, 0)).publicKey];
@@ -165,10 +165,11 @@ test("automatically repairs external changes to a tunnel's peers and listen port
     `peer ${unknownPeer} allowed-ips fd00::2/128`,
     'listen-port 5000',
   ];
-  await nodes.injectDrift(
-    1,
-    changes.map((change) => [tunnels, `wg set ${device} ${change}`]),
-  );
+  for (const change of changes) {
+    await succeed('ip', `netns exec ${tunnels} wg set ${device} ${change}`.split(' '));
+    await nodes.resync(1);
+    for (const { actual, planned } of await nodes.compare(1)) expect(actual).toEqual(planned);
+  }
   await waitFor('traffic flows again', () => nodes.pings(1, '10.78.2.12', 1));
 });
 

@@ -1,5 +1,5 @@
 // Entry module of the launcher process. See `Launcher` for its purpose.
-import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, statSync, writeFileSync } from 'node:fs';
 import {
   ExecError,
   type ExecResult,
@@ -22,6 +22,7 @@ function initialize(): void {
 
 async function handle(request: LaunchRequest): Promise<ExecResult | CheckResult> {
   if (request.kind === 'check') return await runCheck(request.check);
+  if (request.kind === 'fingerprint') return { code: 0, stdout: request.files.map(fingerprint).join(), stderr: '' };
   if (request.kind === 'supervise')
     return { code: 0, stdout: await supervise(request.program, request.timeoutMs), stderr: '' };
   try {
@@ -30,6 +31,11 @@ async function handle(request: LaunchRequest): Promise<ExecResult | CheckResult>
     // The daemon adds the name of the program.
     throw cause instanceof ExecError ? new Error(cause.reason) : cause;
   }
+}
+
+function fingerprint(file: string): string {
+  const stats = statSync(file, { throwIfNoEntry: false });
+  return stats === undefined ? 'missing' : `${stats.dev} ${stats.ino} ${stats.size} ${stats.ctimeMs}`;
 }
 
 /** Starts a long-running program and returns the status line that it writes to descriptor 3. */

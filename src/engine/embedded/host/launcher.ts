@@ -37,6 +37,7 @@ interface RunOptions extends Pick<ExecOptions, 'timeoutMs' | 'maxOutputBytes'> {
 export type LaunchRequest =
   | { readonly kind: 'run'; readonly file: string; readonly args: readonly string[]; readonly options: RunOptions }
   | { readonly kind: 'supervise'; readonly program: SupervisedProgram; readonly timeoutMs: number }
+  | { readonly kind: 'fingerprint'; readonly files: readonly string[] }
   | { readonly kind: 'check'; readonly check: CheckRequest };
 
 /** The cgroups and OOM score of the launcher, which every program that it starts inherits. */
@@ -58,6 +59,7 @@ const INHERITED_PLACEMENT: LauncherPlacement = { groups: () => Promise.resolve([
 export class Launcher {
   readonly #owner: string;
   readonly #helper: HelperSupervisor<LaunchRequest, ExecResult | CheckResult>;
+  #starts = 0;
 
   /** `owner` is passed as a process argument, so that `killStale` can find the launchers of a previous daemon. */
   constructor(owner: string, placement = INHERITED_PLACEMENT) {
@@ -101,6 +103,15 @@ export class Launcher {
     return (await this.#call(what, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
   }
 
+  /**
+   * Returns a text that changes with each of the files, and with each start of a container or a health check. It also shows that the
+   * launcher responds. Rejects like `run`.
+   */
+  async fingerprint(files: readonly string[], timeoutMs: number): Promise<string> {
+    const { stdout } = await this.#call('the launcher', timeoutMs, { kind: 'fingerprint', files });
+    return `${this.#starts} ${stdout}`;
+  }
+
   /** Runs a health check command in a container. Rejects with a retryable `RucheError` if the launcher fails. */
   check(request: CheckRequest): Promise<CheckResult> {
     const check = { ...request, timeoutMs: Math.min(request.timeoutMs, MAX_CHECK_TIMEOUT_MS) };
@@ -118,6 +129,7 @@ export class Launcher {
     timeoutMs: number,
     request: LaunchRequest,
   ): Promise<Result> {
+    if (request.kind === 'supervise' || request.kind === 'check') this.#starts++;
     try {
       // The kind of the request determines the type of the result.
       return (await this.#helper.call(request, timeoutMs + RESPONSE_GRACE_MS)) as Result;
