@@ -97,7 +97,7 @@ export class Metadata {
   async #apply(change: (state: StoreState) => StoreState | Promise<StoreState>): Promise<void> {
     const before = this.state;
     const changed = change(before);
-    // A synchronous change takes effect at once, so that nothing can pin a layer after it was found to be unused.
+    // A synchronous change takes effect immediately, so that nothing can pin a layer after it was found to be unused.
     const after = changed instanceof Promise ? await changed : changed;
     if (after === before) return;
     this.#state = after;

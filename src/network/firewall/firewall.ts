@@ -130,7 +130,7 @@ export class Firewall {
     this.#verified = undefined;
     await this.#nft(createUserChain);
     await this.#updateChains(acceptCommands, legacyAcceptCommands);
-    // The user chain takes exactly one transaction. Any other, even a repair by this check, leads to another check.
+    // The user chain takes exactly one transaction. Any other, even a repair by this check, causes another check.
     if (transactions !== undefined)
       this.#verified = { transactions: transactions + 1, until: now + UNCHANGED_CHECK_INTERVAL_MS };
   }

@@ -92,7 +92,7 @@ export class LogRotator {
     }
   }
 
-  /** The name disappears at once. Freeing the blocks is the slow part, and it happens when another thread closes the file. */
+  /** The name disappears immediately. Freeing the blocks is the slow part, and it happens when another thread closes the file. */
   #remove(path: string): void {
     let fd: number | undefined;
     try {

@@ -1,4 +1,4 @@
-// What a probe sends, and how it judges the response. No text from the container leaves this file.
+// What a probe sends, and how it parses the response. No text from the container leaves this file.
 import type { ProbeRequest } from '../../../agent/index.ts';
 
 const MAX_HEAD_BYTES = 16_384;
@@ -12,26 +12,26 @@ const FRAME_TYPE_OFFSET = 3;
 const HTTP2_PREFACE = `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0${SETTINGS_FRAME}\0\0\0\0\0`;
 
 /** An HTTP status code, or what happened instead. */
-export type Answer = number | 'connected' | 'invalid' | 'closed' | 'timeout';
+export type Reply = number | 'connected' | 'invalid' | 'closed' | 'timeout';
 
 export interface Exchange {
   readonly request: string;
   /** Gets all that has been received, as Latin-1 text. Returns `undefined` if it needs more. */
-  readonly judge: (received: string) => Answer | undefined;
+  readonly parse: (received: string) => Reply | undefined;
 }
 
 /** Returns `undefined` for a probe that only connects. */
 export function exchangeOf({ target, origin }: ProbeRequest): Exchange | undefined {
-  if (target.protocol === 'h2c') return { request: HTTP2_PREFACE, judge: judgeHttp2 };
+  if (target.protocol === 'h2c') return { request: HTTP2_PREFACE, parse: parseHttp2 };
   if (target.protocol !== 'http') return undefined;
   const hostHeaders = origin
     ? [`Host: ${origin.Host}`, `X-Forwarded-Host: ${origin.Host}`, `X-Forwarded-Proto: ${origin.Scheme}`]
     : [`Host: localhost:${target.port}`];
   const headers = [...hostHeaders, 'User-Agent: ruche-probe', 'Accept: */*', 'Connection: close'];
-  return { request: `GET ${target.path} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`, judge: judgeHttp };
+  return { request: `GET ${target.path} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`, parse: parseHttp };
 }
 
-function judgeHttp(received: string): Answer | undefined {
+function parseHttp(received: string): Reply | undefined {
   let head = received;
   while (INFORMATIONAL_RESPONSE.test(head)) head = head.replace(INFORMATIONAL_RESPONSE, '');
   const status = FINAL_STATUS.exec(head)?.[1];
@@ -39,7 +39,7 @@ function judgeHttp(received: string): Answer | undefined {
   return received.length >= MAX_HEAD_BYTES || OTHER_FIRST_LINE.test(head) ? 'invalid' : undefined;
 }
 
-function judgeHttp2(received: string): Answer | undefined {
+function parseHttp2(received: string): Reply | undefined {
   if (received.length <= FRAME_TYPE_OFFSET) return undefined;
   return received[FRAME_TYPE_OFFSET] === SETTINGS_FRAME ? 'connected' : 'invalid';
 }

@@ -4,7 +4,7 @@ import type { ProbeRequest, ProbeResult, Prober } from '../../../agent/index.ts'
 import { formatMs, messageOf, unreachable } from '../../../base/index.ts';
 import { isRouteHost } from '../../../model/index.ts';
 import { type FilterInstruction, NativeSocket, SystemCallError } from '../../../os/index.ts';
-import { type Answer, type Exchange, exchangeOf } from './exchange.ts';
+import { type Exchange, exchangeOf, type Reply } from './exchange.ts';
 import { describeListeners, readListeners } from './listeners.ts';
 
 /**
@@ -47,8 +47,8 @@ export class NamespaceProber implements Prober {
       return error(`cannot open a socket in the task's network namespace: ${messageOf(cause)}`);
     }
     sockets.add(socket);
-    const result = await ask(socket, sandbox, request).then(
-      (answer) => describeAnswer(request, answer),
+    const result = await runProbe(socket, sandbox, request).then(
+      (reply) => describeReply(request, reply),
       (cause: unknown) => describeError(request, sandbox, cause),
     );
     sockets.delete(socket);
@@ -62,10 +62,10 @@ export class NamespaceProber implements Prober {
 }
 
 /** Takes ownership of the socket. The timeout applies to the connection, and again to the response. */
-async function ask(socket: NativeSocket, sandbox: Sandbox, request: ProbeRequest): Promise<Answer> {
+async function runProbe(socket: NativeSocket, sandbox: Sandbox, request: ProbeRequest): Promise<Reply> {
   const { target, timeoutMs } = request;
   const exchange = exchangeOf(request);
-  let answer: Answer | undefined;
+  let reply: Reply | undefined;
   try {
     socket.bind({ host: '127.0.0.1', port: 0 });
     socket.closeAfter(timeoutMs);
@@ -73,26 +73,26 @@ async function ask(socket: NativeSocket, sandbox: Sandbox, request: ProbeRequest
     if (exchange === undefined) return 'connected';
     socket.closeAfter(timeoutMs);
     await socket.write([Buffer.from(exchange.request)]);
-    answer = await readAnswer(socket, exchange);
-    return answer;
+    reply = await readReply(socket, exchange);
+    return reply;
   } catch (cause) {
     if (socket.isClosed) return 'timeout';
     throw cause;
   } finally {
-    if (typeof answer === 'number') void discardBody(socket);
+    if (typeof reply === 'number') void discardBody(socket);
     else socket.close();
   }
 }
 
-async function readAnswer(socket: NativeSocket, { judge }: Exchange): Promise<Answer> {
+async function readReply(socket: NativeSocket, { parse }: Exchange): Promise<Reply> {
   const buffer = Buffer.allocUnsafe(READ_BYTES);
   let received = '';
   for (let reads = 0; reads < MAX_READS; reads++) {
     const length = await socket.read(buffer);
     if (length === 0) return 'closed';
     received += buffer.toString('latin1', 0, length);
-    const answer = judge(received);
-    if (answer !== undefined) return answer;
+    const reply = parse(received);
+    if (reply !== undefined) return reply;
   }
   return 'invalid';
 }
@@ -109,15 +109,15 @@ async function discardBody(socket: NativeSocket): Promise<void> {
   socket.close();
 }
 
-function describeAnswer({ target: { port, protocol }, timeoutMs }: ProbeRequest, answer: Answer): ProbeResult {
-  if (typeof answer === 'number')
-    return { outcome: answer < 400 ? 'success' : 'failure', message: `HTTP status ${answer}` };
-  if (answer === 'connected') return { outcome: 'success', message: `port ${port} accepts connections` };
+function describeReply({ target: { port, protocol }, timeoutMs }: ProbeRequest, reply: Reply): ProbeResult {
+  if (typeof reply === 'number')
+    return { outcome: reply < 400 ? 'success' : 'failure', message: `HTTP status ${reply}` };
+  if (reply === 'connected') return { outcome: 'success', message: `port ${port} accepts connections` };
   if (protocol === 'h2c')
     return failure(
       `port ${port} does not respond with HTTP/2; if it serves HTTP/1.1, remove the protocol h2c from the route`,
     );
-  switch (answer) {
+  switch (reply) {
     case 'invalid':
       return failure(`the response from port ${port} is not HTTP/1.1`);
     case 'closed':
@@ -125,7 +125,7 @@ function describeAnswer({ target: { port, protocol }, timeoutMs }: ProbeRequest,
     case 'timeout':
       return failure(`no response from port ${port} within ${formatMs(timeoutMs)}`);
     default:
-      return unreachable(answer);
+      return unreachable(reply);
   }
 }
 
