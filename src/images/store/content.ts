@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert, messageOf, type RucheError } from '../../base/index.ts';
+import { assert, messageOf, type RucheError, Semaphore } from '../../base/index.ts';
 import { removeTree } from '../../os/index.ts';
 import type { Digest } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
@@ -61,6 +61,8 @@ export class ContentStore {
   readonly locks: KeyedLock;
   readonly #unpacking: SingleFlight<Digest, number>;
   readonly #pins = new Pins();
+  /** A collection ends only when the files that an earlier one has found are gone too. */
+  readonly #collections = new Semaphore(1);
 
   private constructor(deps: Pick<ContentStore, 'root' | 'blobs' | 'metadata' | 'locks'>, limits: LayerLimits) {
     this.root = deps.root;
@@ -172,6 +174,10 @@ export class ContentStore {
   /** Deletes layers and blobs that no image uses and no lease pins. Returns the deleted layers and their total size. */
   async collect(): Promise<{ readonly layers: readonly Digest[]; readonly sizeBytes: number }> {
     if (this.isShared) return { layers: [], sizeBytes: 0 };
+    return await this.#collections.run(() => this.#collect());
+  }
+
+  async #collect() {
     const unusedLayers: Array<readonly [Digest, LayerRecord]> = [];
     await this.metadata.update((state) => {
       const live = this.#liveLayers(state);
