@@ -43,6 +43,7 @@ const packages = {
   ],
   full: [
     ...imageTools,
+    ['btrfs-progs', 'manages the volume pool', ['/usr/bin/btrfs', '/bin/btrfs']],
     ['keepalived', 'moves the floating address of the ingress', ['/usr/sbin/keepalived']],
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
     ['prometheus', 'runs in the monitoring example', ['/usr/bin/prometheus']],

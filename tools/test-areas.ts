@@ -33,6 +33,7 @@ export const AREAS: readonly Area[] = [
   {
     folders: ['src/volumes/', 'src/control/volumes/', 'src/control/data/', 'src/cli/volume/'],
     tests: [
+      'embedded/volume-pool',
       'services/volume',
       'services/deploy-data',
       'services/dump',

@@ -144,6 +144,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     expected: 'a whole number of bytes, where 0 turns off disk pressure detection',
     accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
   },
+  volumePool: optionalPath(),
   sharedImages: optionalPath(),
   bootIdFile: optionalPath(),
   srvDirectory: optionalPath(),

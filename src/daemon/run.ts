@@ -26,6 +26,7 @@ import {
   openDocker,
   openEmbedded,
   openNodeVolumes,
+  openVolumePool,
   ownerName,
   requireSameEngine,
   requireSupportedLevel,
@@ -102,6 +103,8 @@ async function start(
   const socketFor = (caller: 'mounted' | 'viewer') =>
     new ContainerApiSocket({ ...context, groupId, caller, upstream: listenerFor(caller).path });
   const [apiSocket, viewerSocket] = [socketFor('mounted'), socketFor('viewer')];
+  const pool = await openVolumePool(context);
+  shutdown.add('volume pool', () => pool.close());
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
   const node = await openEngine(context, (source) =>
     apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),
@@ -122,6 +125,7 @@ async function start(
     leaderIo: { volumes: volumes.leaderIo, notifications: notifier },
     projectMounts: volumes.projectMounts,
     checkVolume: volumes.checkVolume,
+    pool,
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),
   });

@@ -36,6 +36,8 @@ export interface NodeConfig {
   /** The node is under disk pressure while its free space is below both limits. A limit of 0 turns this off. */
   readonly diskPressurePercent: number;
   readonly diskPressureBytes: number;
+  /** The btrfs mount for volumes with snapshots. If empty, they are in a file in the state directory. */
+  readonly volumePool: string;
   /** An image directory shared by the daemons on this host. If empty, images are in the state directory. */
   readonly sharedImages: string;
   /**

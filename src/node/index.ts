@@ -30,7 +30,7 @@ export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.
 export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } from './lifecycle/role-reconciler.ts';
 export { isManagerNow } from './lifecycle/role-requests.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
-export { openNodeVolumes } from './node-volumes.ts';
+export { openNodeVolumes, openVolumePool } from './node-volumes.ts';
 export { createNotifier } from './notifications/notifier.ts';
 export { ContainerApiSocket } from './runtime/api-socket/api-socket.ts';
 export { localContainers } from './runtime/container-ports.ts';

@@ -22,6 +22,7 @@ import {
   TaskMounts,
   TaskUsers,
   VolumeHost,
+  VolumePool,
   VolumeTransport,
 } from '../volumes/index.ts';
 import { backupPort } from './backup/backup.ts';
@@ -44,6 +45,11 @@ export interface NodeVolumes {
   /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
   attach(swarm: SwarmNode): void;
   close(): Promise<void>;
+}
+
+/** Call it before the engine opens, because that restarts containers, which may have volumes in the pool. */
+export function openVolumePool(context: EngineContext & NodeEnvironment): Promise<VolumePool> {
+  return VolumePool.open(context);
 }
 
 export async function openNodeVolumes(

@@ -35,6 +35,12 @@ export function findShortage(
   return isLow(usage.freeInodes, usage.totalInodes, ENOUGH_INODES) ? 'inodes' : undefined;
 }
 
+/** Returns how much can be written while a file system stays clear of disk pressure. It is negative if nothing can. */
+export function spareBytes(usage: DiskUsage, { diskPressurePercent, diskPressureBytes }: DiskThresholds): number {
+  const thresholdBytes = Math.min((usage.totalBytes * diskPressurePercent) / 100, diskPressureBytes);
+  return usage.freeBytes - thresholdBytes * RECOVERY_FACTOR;
+}
+
 export async function measureDisk(path: string): Promise<DiskUsage> {
   const { bsize, blocks, bavail, files, ffree } = await statfs(path);
   return { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };

@@ -29,6 +29,12 @@ export async function replaceFileWithoutSync(path: string, content: string): Pro
   await rename(tempPath, path);
 }
 
+/** Renames a file or a directory, and syncs both parents. */
+export async function renameDurably(from: string, to: string): Promise<void> {
+  await rename(from, to);
+  for (const path of [to, from]) await syncDirectory(dirname(path));
+}
+
 /** Syncs a directory, so that file creations, renames and deletions in it are durable. */
 export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r');

@@ -6,8 +6,8 @@
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
 export { systemClock } from './clock.ts';
-export { type DiskThresholds, type DiskUsage, findShortage, measureDisk } from './disk-space.ts';
-export { replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
+export { type DiskThresholds, type DiskUsage, findShortage, measureDisk, spareBytes } from './disk-space.ts';
+export { renameDurably, replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';
 export {
   type ChildProcess,

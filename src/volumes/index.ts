@@ -1,6 +1,7 @@
 /**
  * Moves, backs up and restores the data of volumes.
  * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
+ * - `pool/` keeps the btrfs file system for volumes with snapshots.
  * - `project/` puts the files of Compose projects into volumes.
  * - `operation-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
  */
@@ -12,6 +13,7 @@ export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';
+export { VolumePool } from './pool/volume-pool.ts';
 export { hasArchivedState } from './project/archived-state.ts';
 export { type OpenImage, openFileSet } from './project/file-set.ts';
 export { ProjectVolumes } from './project/project-volumes.ts';

@@ -7,7 +7,14 @@ import type { Finding } from '../findings.ts';
 import { type Run, runOnHost } from '../network/inspect.ts';
 import { checkNftFeatures } from '../network/nft-features.ts';
 import { checkSocketDestroy } from '../network/socket-destroy.ts';
-import { appArmorFinding, cgroupV1Finding, cgroupV2Finding, overlayFinding, wireguardFinding } from './kernel.ts';
+import {
+  appArmorFinding,
+  btrfsFinding,
+  cgroupV1Finding,
+  cgroupV2Finding,
+  overlayFinding,
+  wireguardFinding,
+} from './kernel.ts';
 import { checkDockerRunc, checkEmbeddedRunc } from './runc.ts';
 
 /** The daemon settings that determine what the host must provide. */
@@ -189,6 +196,14 @@ const overlay: Check = async () => {
   return overlayFinding(await readFile('/proc/filesystems', 'utf8'), modules);
 };
 
+const btrfs: Check = async () =>
+  btrfsFinding({
+    filesystems: await readFile('/proc/filesystems', 'utf8'),
+    modules: await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => ''),
+    hasTools: firstExisting([...binaryPaths('btrfs'), '/bin/btrfs']) !== undefined,
+    hasLoopDevices: existsSync('/dev/loop-control'),
+  });
+
 const cgroups: Check = async () => {
   const unified = await readFile('/sys/fs/cgroup/cgroup.controllers', 'utf8').catch(() => undefined);
   if (unified !== undefined) return cgroupV2Finding(unified);
@@ -278,7 +293,7 @@ export function checkHost(configuration: HostSettings, readDockerVersion: () => 
   const engine =
     configuration.engine === 'docker'
       ? [dockerEngine, dockerRunc, ...networkPrograms.map(program), wireguard]
-      : [runc, ...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
+      : [runc, ...programs.map(program), wireguard, overlay, btrfs, seccomp, appArmor, inotify];
   return Promise.all(
     [
       root,

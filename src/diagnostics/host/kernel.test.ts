@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { appArmorFinding, cgroupV1Finding, cgroupV2Finding, overlayFinding, wireguardFinding } from './kernel.ts';
+import {
+  appArmorFinding,
+  btrfsFinding,
+  cgroupV1Finding,
+  cgroupV2Finding,
+  overlayFinding,
+  wireguardFinding,
+} from './kernel.ts';
 
 describe('overlayfs', () => {
   const without = 'nodev\tsysfs\nnodev\ttmpfs\n\text4\n';
@@ -49,4 +56,13 @@ describe('cgroups', () => {
     expect(cgroupV1Finding(['cpu,cpuacct', 'memory', 'pids', 'systemd']).state).toBe('ok');
     expect(cgroupV1Finding(['cpu,cpuacct', 'systemd']).detail).toBe('version 1, missing controllers: memory, pids');
   });
+});
+
+test('names what a host is missing for a volume pool', () => {
+  const host = { filesystems: '\tbtrfs\n', modules: '', hasTools: true, hasLoopDevices: true };
+  expect(btrfsFinding(host).state).toBe('ok');
+  expect(btrfsFinding({ ...host, filesystems: '', modules: 'kernel/fs/btrfs/btrfs.ko.xz: a.ko' }).state).toBe('ok');
+  expect(btrfsFinding({ ...host, filesystems: '' })).toMatchObject({ state: 'note', fix: 'boot a kernel with btrfs' });
+  expect(btrfsFinding({ ...host, hasTools: false }).fix).toContain('btrfs-progs');
+  expect(btrfsFinding({ ...host, hasLoopDevices: false }).fix).toContain('modprobe loop');
 });

@@ -38,6 +38,32 @@ export function wireguardFinding(hasTool: boolean, modules: string, userspacePat
   };
 }
 
+/** What a host has of the things that a volume pool needs. */
+export interface PoolSupport {
+  /** The contents of `/proc/filesystems` and of `modules.dep`. */
+  readonly filesystems: string;
+  readonly modules: string;
+  readonly hasTools: boolean;
+  readonly hasLoopDevices: boolean;
+}
+
+/** Checks whether this host can create a volume pool. The daemon runs without one. */
+export function btrfsFinding({ filesystems, modules, hasTools, hasLoopDevices }: PoolSupport): Finding {
+  const name = 'btrfs';
+  const lacking = (what: string, fix: string): Finding => ({
+    name,
+    state: 'note',
+    detail: `${what}; this node cannot create a volume pool`,
+    fix,
+  });
+  const isInKernel = /\tbtrfs$/m.test(filesystems) || /(^|\/)btrfs\.ko(\.\w+)?:/m.test(modules);
+  if (!isInKernel) return lacking('not supported by the kernel', 'boot a kernel with btrfs');
+  if (!hasTools) return lacking('btrfs-progs was not found', 'apt-get install btrfs-progs');
+  if (!hasLoopDevices)
+    return lacking('there are no loop devices', 'modprobe loop, or set "volumePool" to a btrfs mount');
+  return { name, state: 'ok', detail: 'supported by the kernel' };
+}
+
 /** Checks for `apparmor_parser` if AppArmor is enabled. The engine does not start if it cannot load its profile. */
 export function appArmorFinding(isEnabled: boolean, parserPath: string | undefined): Finding {
   const name = 'AppArmor';

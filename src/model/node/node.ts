@@ -72,6 +72,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly Proxy?: ProxyReport;
     /** Read it with `recordingErrorOf`. It is not a condition either. */
     readonly RecordingErrors?: RecordingErrors;
+    /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
+    readonly PoolProblem?: string;
     /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
     readonly Devices?: readonly string[];
     readonly CdiAliases?: readonly CdiAlias[];

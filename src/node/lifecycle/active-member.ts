@@ -238,6 +238,7 @@ export class ActiveMember {
             conditions: active.#monitors.conditions,
             unreachablePeers: active.#monitors.unreachablePeers,
             proxy: proxy.report,
+            poolProblem: active.#monitors.poolProblem,
             recordingErrors: active.#monitors.recordingErrors,
             devices: active.#monitors.devices.report,
           });

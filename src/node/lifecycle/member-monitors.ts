@@ -82,6 +82,11 @@ export class MemberMonitors {
     };
   }
 
+  get poolProblem(): string | undefined {
+    const problem = this.#options.context.pool?.problem;
+    return problem === undefined ? undefined : toOneLine(problem);
+  }
+
   readUsage(): Promise<UsageReading> {
     return this.#sampler.read();
   }

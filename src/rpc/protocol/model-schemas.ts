@@ -201,6 +201,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
       Proxy: proxyReport,
       RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
+      PoolProblem: conditionMessage,
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
       Runc: object({ Version: matching('a version', RUNC_VERSION_PATTERN), Engine: oneOf('embedded', 'docker') }),

@@ -5,8 +5,7 @@
  * `NAME-before-ID`, and the staged one into its place. Nothing deletes the old data. Both steps can be repeated after a crash.
  */
 
-import { chmod, chown, mkdir, rename, stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { chmod, chown, mkdir, stat } from 'node:fs/promises';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { normalizeTar } from '../../images/tar/index.ts';
 import { derivedVolumeName, type ExpectedVolume, normalPath, type VolumeReference } from '../../model/index.ts';
@@ -14,8 +13,8 @@ import {
   execOutput,
   isEmptyHostDirectory,
   removeTree,
+  renameDurably,
   requireResponsivePath,
-  syncDirectory,
   TOOL_ENVIRONMENT,
   undefinedIfNotFound,
 } from '../../os/index.ts';
@@ -331,11 +330,6 @@ export async function adoptAnonymous(
   await renameDurably(source, existing ?? (await createVolume(engines, volume, signal)));
   await mkdir(source);
   return true;
-}
-
-async function renameDurably(from: string, to: string): Promise<void> {
-  await rename(from, to);
-  for (const path of [to, from]) await syncDirectory(dirname(path));
 }
 
 /** Creates a volume unless it exists, and returns its directory. */

@@ -1,0 +1,70 @@
+/** The calls of btrfs-progs, and what the kernel reports about a mounted btrfs. All paths are absolute, and the daemon chooses them. */
+import { existsSync } from 'node:fs';
+import { readdir, readFile, realpath } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { execOutput, readIfExists, TOOL_ENVIRONMENT, undefinedIfNotFound } from '../../os/index.ts';
+
+/** Most commands wait for a commit, which writes all dirty data of the pool. */
+const COMMAND_TIMEOUT_MS = 5 * 60_000;
+/** The top directory of every subvolume has this inode number. */
+const SUBVOLUME_INODE = '256';
+const SYSFS = '/sys/fs/btrfs';
+
+export function runTool(program: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
+  return execOutput(program, args, { env: TOOL_ENVIRONMENT, timeoutMs: COMMAND_TIMEOUT_MS, signal });
+}
+
+export interface MountEntry {
+  readonly device: string;
+  readonly type: string;
+  readonly options: readonly string[];
+}
+
+/** Returns the topmost mount on exactly this directory. */
+export async function findMount(directory: string): Promise<MountEntry | undefined> {
+  const path = await realpath(directory).catch(undefinedIfNotFound);
+  const decode = (text = '') => text.replaceAll(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(parseInt(octal, 8)));
+  const rows = (await readFile('/proc/self/mounts', 'utf8')).split('\n').map((line) => line.split(' '));
+  const row = rows.findLast(([, target]) => decode(target) === path);
+  if (row === undefined) return undefined;
+  const [device, , type = '', options = ''] = row;
+  return { device: decode(device), type, options: options.split(',') };
+}
+
+/** Reports whether the file system on a device has counted I/O errors or corruption. Linux shows the counters since version 5.14. */
+export async function hasDeviceErrors(device: string): Promise<boolean> {
+  const name = basename((await realpath(device).catch(undefinedIfNotFound)) ?? device);
+  const uuid = (await readdir(SYSFS)).find((entry) => existsSync(join(SYSFS, entry, 'devices', name)));
+  if (uuid === undefined) return false;
+  const devices = join(SYSFS, uuid, 'devinfo');
+  for (const id of (await readdir(devices).catch(undefinedIfNotFound)) ?? []) {
+    const counters = await readIfExists(join(devices, id, 'error_stats'));
+    if (counters !== undefined && / [1-9]/.test(counters)) return true;
+  }
+  return false;
+}
+
+/** The listing is not parsed, because a container chooses the names in it, and they can contain line breaks. */
+export async function hasNestedSubvolumes(subvolume: string, signal?: AbortSignal): Promise<boolean> {
+  return (await runTool('btrfs', ['subvolume', 'list', '-o', subvolume], signal)) !== '';
+}
+
+/** Deletes a subvolume that nothing uses, with any that are nested in it. It succeeds if there is none. The space returns later. */
+export async function deleteSubvolume(subvolume: string): Promise<void> {
+  if (!existsSync(subvolume)) return;
+  if (await hasNestedSubvolumes(subvolume)) {
+    const forEachNested = ['-mindepth', '1', '-type', 'd', '-inum', SUBVOLUME_INODE, '-execdir', 'btrfs', '-q'];
+    // Nothing can be deleted from a subvolume that its owner has made read-only.
+    await runTool('find', [subvolume, ...forEachNested, 'property', 'set', '-f', '-ts', '{}', 'ro', 'false', ';']);
+    await runTool('find', [subvolume, '-depth', ...forEachNested, 'subvolume', 'delete', '{}', ';']);
+  }
+  await runTool('btrfs', ['subvolume', 'delete', '--commit-after', subvolume]);
+}
+
+/** Resolves when the space of all deleted subvolumes is free. */
+export async function waitForFreedSpace(directory: string, signal: AbortSignal): Promise<void> {
+  // The first commit wakes the kernel's cleaner, and the second one releases what it has freed.
+  await runTool('btrfs', ['filesystem', 'sync', directory], signal);
+  await runTool('btrfs', ['subvolume', 'sync', directory], signal);
+  await runTool('btrfs', ['filesystem', 'sync', directory], signal);
+}

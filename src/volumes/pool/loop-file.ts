@@ -1,0 +1,86 @@
+import { existsSync } from 'node:fs';
+import { mkdir, open, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { type Log, messageOf } from '../../base/index.ts';
+import { syncDirectory } from '../../os/index.ts';
+import { findMount, runTool } from './btrfs.ts';
+
+/** docs/design/snapshots.md has the reasons for these options. */
+const MOUNT_OPTIONS = 'noatime,nodiscard,nodev,nodatacow,flushoncommit';
+/** Direct I/O needs sectors that are at least as large as those of the host's disk. */
+const SECTOR_BYTES = 4096;
+/** The unit of `Stats.blocks`. */
+const BLOCK_BYTES = 512;
+
+/**
+ * A btrfs file system in a file of the state directory.
+ *
+ * All blocks of the file are allocated. With a hole, a full host disk would fail a write of btrfs, which then turns read-only.
+ */
+export class LoopFile {
+  readonly path: string;
+  readonly mountPoint: string;
+
+  constructor(stateDirectory: string) {
+    this.path = join(stateDirectory, 'pool.img');
+    this.mountPoint = join(stateDirectory, 'pool');
+  }
+
+  get exists(): boolean {
+    return existsSync(this.path);
+  }
+
+  /** The file gets its name only when it is complete, so a file with that name is never formatted. */
+  async create(sizeBytes: number): Promise<void> {
+    const partial = `${this.path}.new`;
+    try {
+      await writeFile(partial, '', { mode: 0o600 });
+      await allocate(partial, sizeBytes);
+      await runTool('mkfs.btrfs', ['--quiet', '--nodiscard', '--metadata', 'dup', partial]);
+      await rename(partial, this.path);
+      await syncDirectory(dirname(this.path));
+    } finally {
+      await rm(partial, { force: true });
+    }
+  }
+
+  /** Mounts the file unless it is mounted. It completes an attempt that was interrupted. */
+  async mount(log: Pick<Log, 'warn'>): Promise<void> {
+    await mkdir(this.mountPoint, { recursive: true, mode: 0o700 });
+    // With --nooverlap, a device that already has the file is reused. Mounting it through two devices would destroy it.
+    const attachment = ['--find', '--show', '--nooverlap', `--sector-size=${SECTOR_BYTES}`, this.path];
+    const device = (await runTool('losetup', attachment)).trim();
+    try {
+      // fstrim ignores the option nodiscard, and it would punch holes into the file.
+      await writeFile(join('/sys/block', basename(device), 'queue/discard_max_bytes'), '0');
+      await runTool('losetup', ['--direct-io=on', device]).catch((error: unknown) =>
+        log.warn({ error: messageOf(error) }, 'the volume pool cannot use direct I/O, so its data is cached twice'),
+      );
+      if ((await findMount(this.mountPoint)) === undefined)
+        await runTool('mount', ['-t', 'btrfs', '-o', MOUNT_OPTIONS, device, this.mountPoint]);
+    } finally {
+      // The kernel defers this until the last mount is gone, so whatever unmounts the pool also frees the device.
+      await runTool('losetup', ['--detach', device]);
+    }
+  }
+
+  /** The file has holes if someone has made a sparse copy of the state directory. */
+  async measure(): Promise<{ readonly sizeBytes: number; readonly holeBytes: number }> {
+    const { size, blocks } = await stat(this.path);
+    return { sizeBytes: size, holeBytes: Math.max(0, size - blocks * BLOCK_BYTES) };
+  }
+
+  /** Allocates the file up to a size, and has the file system on the loop device use all of it. It never shrinks either. */
+  async grow(device: string, sizeBytes: number): Promise<void> {
+    await allocate(this.path, sizeBytes);
+    await runTool('losetup', ['--set-capacity', device]);
+    await runTool('btrfs', ['filesystem', 'resize', 'max', this.mountPoint]);
+  }
+}
+
+/** The size must be durable before btrfs learns of it, because btrfs refuses to mount a device that has become shorter. */
+async function allocate(path: string, sizeBytes: number): Promise<void> {
+  await runTool('fallocate', ['--length', String(sizeBytes), path]);
+  await using file = await open(path, 'r');
+  await file.sync();
+}

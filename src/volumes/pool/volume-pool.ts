@@ -1,0 +1,263 @@
+import { existsSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  type Clock,
+  formatBytes,
+  type Log,
+  messageOf,
+  type Random,
+  Semaphore,
+  sleep,
+  wallTime,
+} from '../../base/index.ts';
+import { type DiskThresholds, measureDisk, spareBytes } from '../../os/index.ts';
+import { failed, refused } from '../errors.ts';
+import { deleteSubvolume, findMount, hasDeviceErrors, type MountEntry, runTool, waitForFreedSpace } from './btrfs.ts';
+import { LoopFile } from './loop-file.ts';
+import { chooseForSpace, findObsolete } from './retention.ts';
+import { describeNestedSubvolume, SnapshotStore } from './snapshot-store.ts';
+
+const MIB = 1024 ** 2;
+/** The free space that a pool keeps. It must last until the next check has grown the pool. */
+const HEADROOM_BYTES = 1024 * MIB;
+/** A large pool keeps a share of its size instead, because btrfs allocates larger chunks in it. */
+const HEADROOM_SHARE = 0.05;
+/** The file grows in multiples of this, since btrfs cannot use small additions. */
+const GROWTH_UNIT_BYTES = 64 * MIB;
+/** The history is given up before the file takes this last share of the host's disk. */
+const HOST_RESERVE_SHARE = 0.1;
+/** This check is one system call. */
+const SPACE_CHECK_MS = 500;
+const MAINTENANCE_MS = 15_000;
+const ID_BYTES = 12;
+
+export interface VolumePoolOptions {
+  readonly configuration: DiskThresholds & { readonly stateDirectory: string; readonly volumePool: string };
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Pick<Log, 'info' | 'warn'>;
+  /** Overrides `HEADROOM_BYTES`, for tests. */
+  readonly headroomBytes?: number;
+}
+
+/** The btrfs file system for this node's volumes with snapshots. It is created on first use. See docs/design/snapshots.md. */
+export class VolumePool {
+  readonly snapshots: SnapshotStore;
+  readonly #options: VolumePoolOptions;
+  /** Undefined if the operator provides the file system. */
+  readonly #file: LoopFile | undefined;
+  readonly #mountPoint: string;
+  readonly #root: string;
+  /** Guards the creation, the mount and the size. */
+  readonly #lock = new Semaphore(1);
+  readonly #closing = new AbortController();
+  #watching: Promise<void> | undefined;
+  #isLoaded = false;
+  #problem: string | undefined;
+
+  private constructor(options: VolumePoolOptions) {
+    const { stateDirectory, volumePool } = options.configuration;
+    const file = new LoopFile(stateDirectory);
+    this.#options = options;
+    // A new setting must not cut volumes off from their data.
+    this.#file = volumePool === '' || file.exists ? file : undefined;
+    this.#mountPoint = this.#file?.mountPoint ?? volumePool;
+    this.#root = join(this.#mountPoint, 'ruche');
+    this.snapshots = new SnapshotStore(this.#root);
+  }
+
+  /** Mounts the pool if the node has one. A failure becomes its `problem`, because the node's other tasks must still run. */
+  static async open(options: VolumePoolOptions): Promise<VolumePool> {
+    const pool = new VolumePool(options);
+    if (pool.#file?.exists === false) return pool;
+    await pool.#mount().catch((error: unknown) => pool.#report(messageOf(error)));
+    pool.#watching = pool.#watch();
+    return pool;
+  }
+
+  /** What is wrong with the pool, and what to do. It has no amounts, because every change is a Raft write. */
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
+  /** The pool stays mounted, because containers outlive the daemon. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#watching;
+  }
+
+  /**
+   * Creates or grows the pool, so that it can take `sizeBytes` more. It deletes no snapshots, because that size comes from an untrusted source.
+   *
+   * @throws {RucheError} `volume-operation-refused` if there is not enough space.
+   */
+  requireSpace(sizeBytes: number): Promise<void> {
+    return this.#lock.run(async () => {
+      if (this.#file?.exists === false) await this.#create(this.#file, sizeBytes);
+      this.#watching ??= this.#watch();
+      const mount = await this.#mount();
+      const missingBytes = await this.#missingBytes(sizeBytes);
+      if (missingBytes <= 0) return;
+      // The file never shrinks, so it does not grow for data that would not fit anyway.
+      if (missingBytes > (await this.#hostSpareBytes(0))) throw lackOfSpace(missingBytes);
+      await this.#grow(mount, sizeBytes, 0);
+    });
+  }
+
+  /** Creates an empty subvolume, and returns its path. */
+  async createSubvolume(): Promise<string> {
+    await this.requireSpace(0);
+    const id = Buffer.from(this.#options.random.bytes(ID_BYTES)).toString('hex');
+    const subvolume = join(this.#root, 'volumes', id);
+    await mkdir(dirname(subvolume), { recursive: true, mode: 0o700 });
+    await runTool('btrfs', ['subvolume', 'create', subvolume]);
+    return subvolume;
+  }
+
+  /** Deletes a result of `createSubvolume`. Its snapshots stay. */
+  async deleteSubvolume(subvolume: string): Promise<void> {
+    // Without the mount, the subvolume would seem to be gone already.
+    if (!existsSync(subvolume) && this.#file?.exists !== false) await this.#lock.run(() => this.#mount());
+    await deleteSubvolume(subvolume);
+    this.snapshots.incomplete.delete(subvolume);
+  }
+
+  /** Frees space, thins the history and updates `problem`. It never rejects, and it starts no program unless there is work. */
+  async maintain(): Promise<void> {
+    this.#report(await this.#lock.run(() => this.#maintain()).catch(messageOf));
+  }
+
+  async #maintain(): Promise<string | undefined> {
+    const { clock, configuration } = this.#options;
+    const mount = await this.#mount();
+    if (mount.options.includes('ro'))
+      return `${this.#mountPoint} is read-only; check the kernel log and the disk, and then reboot the node`;
+    const isAllocated = await this.#repairFile(mount);
+    if (isAllocated) await this.#grow(mount, 0, HOST_RESERVE_SHARE);
+    await this.snapshots.prune(findObsolete(this.snapshots.list(), wallTime(clock)));
+    await this.#dropHistory();
+    if (isAllocated) await this.#grow(mount, 0, 0);
+
+    if (await hasDeviceErrors(mount.device))
+      return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
+    if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
+    if ((await this.#missingBytes(0)) > (await this.#hostSpareBytes(0)))
+      return 'it is nearly full, and no more snapshots can be deleted; delete data, or enlarge the disk';
+    const [incomplete] = this.snapshots.incomplete.values();
+    if (incomplete !== undefined) return describeNestedSubvolume(incomplete);
+    if (this.#file !== undefined && configuration.volumePool !== '')
+      return `the setting volumePool is not in effect, because ${this.#file.path} exists; move its volumes away, delete it, and reboot the node`;
+    return undefined;
+  }
+
+  async #watch(): Promise<void> {
+    const { clock } = this.#options;
+    const { signal } = this.#closing;
+    let dueAt = clock.now();
+    let isStuck = false;
+    // `maintain` reports why the pool cannot be measured.
+    const needsSpace = async () => (await this.#missingBytes(0).catch(() => 1)) > 0;
+    for (;;) {
+      await sleep(clock, SPACE_CHECK_MS, signal);
+      if (signal.aborted) return;
+      if (clock.now() < dueAt && (isStuck || !(await needsSpace()))) continue;
+      await this.maintain();
+      isStuck = this.#problem !== undefined && (await needsSpace());
+      dueAt = clock.now() + MAINTENANCE_MS;
+    }
+  }
+
+  #report(problem: string | undefined): void {
+    if (problem === this.#problem || this.#closing.signal.aborted) return;
+    this.#problem = problem;
+    if (problem === undefined) this.#options.log.info({}, 'the volume pool has recovered');
+    else this.#options.log.warn({ problem }, 'the volume pool has a problem');
+  }
+
+  async #create(file: LoopFile, dataBytes: number): Promise<void> {
+    const sizeBytes = roundUp(dataBytes + 2 * this.#headroomBytes(0));
+    if (sizeBytes > (await this.#hostSpareBytes(0))) throw lackOfSpace(sizeBytes);
+    await file.create(sizeBytes);
+  }
+
+  async #mount(): Promise<MountEntry> {
+    let mount = await findMount(this.#mountPoint);
+    if (this.#file !== undefined && (mount === undefined || !this.#isLoaded)) {
+      await this.#file.mount(this.#options.log);
+      mount = await findMount(this.#mountPoint);
+    }
+    if (mount?.type !== 'btrfs' || !mount.options.includes('nodatacow'))
+      throw failed(
+        `${this.#mountPoint} must be a btrfs mount with the option nodatacow; mount it, or change the setting volumePool`,
+      );
+    if (!this.#isLoaded) await this.snapshots.load();
+    this.#isLoaded = true;
+    return mount;
+  }
+
+  /** Fills holes in the file, and completes a growth that was interrupted. Returns false if holes remain. */
+  async #repairFile({ device }: MountEntry): Promise<boolean> {
+    if (this.#file === undefined) return true;
+    const { sizeBytes, holeBytes } = await this.#file.measure();
+    if (holeBytes > (await this.#hostSpareBytes(0))) return false;
+    const unusedBytes = sizeBytes - (await measureDisk(this.#mountPoint)).totalBytes;
+    if (holeBytes > 0 || unusedBytes >= GROWTH_UNIT_BYTES) await this.#file.grow(device, sizeBytes);
+    return true;
+  }
+
+  /** Grows the file if the pool has no space for `sizeBytes`, as far as the host allows. It adds extra, so that this is rare. */
+  async #grow({ device }: MountEntry, sizeBytes: number, reserveShare: number): Promise<void> {
+    const missingBytes = await this.#missingBytes(sizeBytes);
+    if (this.#file === undefined || missingBytes <= 0) return;
+    const desiredBytes = roundUp(missingBytes + this.#headroomBytes(0));
+    const addedBytes = Math.min(desiredBytes, await this.#hostSpareBytes(reserveShare));
+    if (addedBytes === 0) return;
+    const totalBytes = (await this.#file.measure()).sizeBytes + addedBytes;
+    await this.#file.grow(device, totalBytes);
+    this.#options.log.info({ totalBytes }, 'the volume pool has grown');
+  }
+
+  async #dropHistory(): Promise<void> {
+    const mustDrop = async () =>
+      (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
+      chooseForSpace(this.snapshots.list()).length > 0;
+    // Earlier deletions may be enough.
+    if (await mustDrop()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
+    while (await mustDrop()) {
+      const chosen = chooseForSpace(this.snapshots.list());
+      this.#options.log.warn(
+        { count: chosen.length },
+        'deleting snapshots early, because the volume pool is nearly full',
+      );
+      await this.snapshots.prune(chosen);
+      await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
+    }
+  }
+
+  /** The result is negative if there is more than enough space. btrfs reports none as free when it has no space for metadata. */
+  async #missingBytes(sizeBytes: number): Promise<number> {
+    const { totalBytes, freeBytes } = await measureDisk(this.#mountPoint);
+    return sizeBytes + this.#headroomBytes(totalBytes) - freeBytes;
+  }
+
+  #headroomBytes(totalBytes: number): number {
+    return Math.max(this.#options.headroomBytes ?? HEADROOM_BYTES, totalBytes * HEADROOM_SHARE);
+  }
+
+  /** Returns how much the file can grow without causing disk pressure, and without leaving less than a share of the disk free. */
+  async #hostSpareBytes(reserveShare: number): Promise<number> {
+    if (this.#file === undefined) return 0;
+    const { configuration } = this.#options;
+    const usage = await measureDisk(configuration.stateDirectory);
+    const bytes = Math.min(spareBytes(usage, configuration), usage.freeBytes - usage.totalBytes * reserveShare);
+    return Math.max(0, Math.floor(bytes / GROWTH_UNIT_BYTES) * GROWTH_UNIT_BYTES);
+  }
+}
+
+const roundUp = (bytes: number) => Math.ceil(bytes / GROWTH_UNIT_BYTES) * GROWTH_UNIT_BYTES;
+
+const lackOfSpace = (bytes: number) =>
+  refused(
+    `the volume pool needs ${formatBytes(bytes)} more, which its disk cannot spare; free up space, or enlarge the disk`,
+  );

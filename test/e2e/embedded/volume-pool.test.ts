@@ -1,0 +1,175 @@
+/** The volume pool on a real loop file, without a daemon. Its host disk is a small ext4 file system, so that the tests can fill it. */
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { systemEnvironment } from '../../../src/daemon/system.ts';
+import { exec, measureDisk } from '../../../src/os/index.ts';
+import { VolumePool } from '../../../src/volumes/index.ts';
+import { runTool } from '../../../src/volumes/pool/btrfs.ts';
+import { LoopFile } from '../../../src/volumes/pool/loop-file.ts';
+import { ManualClock } from '../../support/base/manual-clock.ts';
+import { skipUnless } from '../../support/skip.ts';
+
+const MIB = 1024 ** 2;
+const never = new AbortController().signal;
+const allocate = (path: string, bytes: number) => runTool('fallocate', ['--length', String(bytes), path]);
+const leaveFree = async (directory: string, bytes: number) =>
+  allocate(join(directory, 'filler'), (await measureDisk(directory)).freeBytes - bytes);
+
+async function createHost() {
+  const root = await mkdtemp(join(tmpdir(), 'ruche-pool-'));
+  const [disk, stateDirectory] = [join(root, 'disk'), join(root, 'state')];
+  await mkdir(stateDirectory);
+  await runTool('mkfs.ext4', ['-q', '-m0', '-Elazy_journal_init', disk, '1G']);
+  await runTool('mount', ['-o', 'loop,noinit_itable', disk, stateDirectory]);
+  const file = new LoopFile(stateDirectory);
+  const pools: VolumePool[] = [];
+  onTestFinished(async () => {
+    for (const pool of pools) await pool.close();
+    await runTool('umount', ['--lazy', stateDirectory]);
+    await rm(root, { recursive: true });
+  });
+  const clock = new ManualClock();
+  const open = async (settings = {}) => {
+    const configuration = {
+      stateDirectory,
+      volumePool: '',
+      diskPressurePercent: 2,
+      diskPressureBytes: 1024 * MIB,
+      ...settings,
+    };
+    const log = { info: () => undefined, warn: () => undefined };
+    const { random } = systemEnvironment();
+    const pool = await VolumePool.open({ configuration, clock, random, log, headroomBytes: 128 * MIB });
+    pools.push(pool);
+    return pool;
+  };
+  return { stateDirectory, file, clock, open };
+}
+
+async function createPool() {
+  const host = await createHost();
+  const pool = await host.open();
+  const subvolume = await pool.createSubvolume();
+  const note = join(subvolume, 'note');
+  await writeFile(note, 'first');
+  const take = async (day: number, holds: string[] = []) => {
+    const snapshot = {
+      id: `day${day}`,
+      volume: 'data',
+      takenAt: day * 86_400_000,
+      expiresAt: Number.MAX_SAFE_INTEGER,
+      holds,
+    };
+    await pool.snapshots.take(subvolume, snapshot, never);
+    return pool.snapshots.pathOf(snapshot);
+  };
+  return { ...host, pool, subvolume, note, take };
+}
+
+async function problemOf(pool: VolumePool): Promise<string | undefined> {
+  await pool.maintain();
+  return pool.problem;
+}
+
+describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-progs is not installed'), () => {
+  test('leaves no file unless it is needed and fits', async () => {
+    const { stateDirectory, open } = await createHost();
+    const pool = await open();
+    await expect(pool.requireSpace(900 * MIB)).rejects.toThrow('cannot spare');
+    expect(await readdir(stateDirectory)).toEqual(['lost+found']);
+  });
+
+  test('returns after a restart and a reboot, with its snapshots and their holds', async () => {
+    const { file, open, pool, note, take } = await createPool();
+    const snapshot = await take(1);
+    await pool.snapshots.setHold('day1', 'standby', true);
+    await writeFile(note, 'second');
+    expect(await problemOf(await open())).toBeUndefined();
+    await runTool('umount', [file.mountPoint]);
+    await expect.poll(() => runTool('losetup', ['--associated', file.path])).toBe('');
+    // The power has failed in the middle of a growth.
+    await allocate(file.path, 384 * MIB);
+
+    const rebooted = await open();
+    expect(await readFile(note, 'utf8')).toBe('second');
+    expect(await readFile(join(snapshot, 'note'), 'utf8')).toBe('first');
+    expect(rebooted.snapshots.list()).toMatchObject([{ id: 'day1', holds: ['standby'] }]);
+    expect(await problemOf(rebooted)).toBeUndefined();
+    expect((await measureDisk(file.mountPoint)).totalBytes).toBe(384 * MIB);
+  });
+
+  test('keeps its space despite fstrim, and stays writable on a full host', async () => {
+    const { stateDirectory, file, pool, note } = await createPool();
+    await exec('fstrim', [file.mountPoint]);
+    expect((await file.measure()).holeBytes).toBe(0);
+    await leaveFree(stateDirectory, MIB);
+    await writeFile(note, Buffer.alloc(20 * MIB, 1), { flush: true });
+    expect(await problemOf(pool)).toBeUndefined();
+  });
+
+  test('grows by itself, and keeps its history while it can', async () => {
+    const { clock, pool, subvolume, take } = await createPool();
+    await take(1);
+    await leaveFree(subvolume, 32 * MIB);
+    clock.advance(1_000);
+    await expect.poll(async () => (await measureDisk(subvolume)).freeBytes).toBeGreaterThan(128 * MIB);
+    expect(await problemOf(pool)).toBeUndefined();
+    expect(pool.snapshots.list()).toHaveLength(1);
+  });
+
+  test('drops only as much history as it must, and reports a problem instead of dropping a held snapshot', async () => {
+    const { stateDirectory, pool, subvolume, take } = await createPool();
+    const ids = () => pool.snapshots.list().map(({ id }) => id);
+    await leaveFree(stateDirectory, MIB);
+    await take(1, ['restore']);
+    await leaveFree(subvolume, 32 * MIB);
+    await take(2);
+    await rm(join(subvolume, 'filler'));
+    await take(3);
+    expect(await problemOf(pool)).toBeUndefined();
+    expect(ids()).toEqual(['day1', 'day3']);
+
+    await expect(writeFile(join(subvolume, 'filler'), Buffer.alloc(256 * MIB))).rejects.toThrow('ENOSPC');
+    await runTool('sync', ['--file-system', subvolume]);
+    expect(await problemOf(pool)).toContain('nearly full');
+    expect(ids()).toEqual(['day1']);
+    await rm(join(stateDirectory, 'filler'));
+    expect(await problemOf(pool)).toBeUndefined();
+  });
+
+  test('refuses a snapshot that would lack a nested subvolume, and can delete that', async () => {
+    const { pool, subvolume, take } = await createPool();
+    const nested = join(subvolume, '-a\nID 5');
+    for (const path of [nested, join(nested, 'inner')]) await runTool('btrfs', ['subvolume', 'create', path]);
+    await runTool('btrfs', ['property', 'set', nested, 'ro', 'true']);
+    await expect(take(1)).rejects.toThrow('has created a btrfs subvolume');
+    expect(await problemOf(pool)).toContain('volume data gets no snapshots');
+    await pool.deleteSubvolume(subvolume);
+    expect(existsSync(subvolume)).toBe(false);
+    expect(await problemOf(pool)).toBeUndefined();
+  });
+
+  test('reports a read-only or destroyed file system, and never formats it again', async () => {
+    const { file, open, pool } = await createPool();
+    await runTool('mount', ['-o', 'remount,ro', file.mountPoint]);
+    expect(await problemOf(pool)).toContain('read-only');
+    await runTool('umount', [file.mountPoint]);
+    await writeFile(file.path, Buffer.alloc(MIB), { flag: 'r+', flush: true });
+    const damaged = await open();
+    expect(damaged.problem).toContain('bad superblock');
+    await expect(damaged.createSubvolume()).rejects.toThrow('bad superblock');
+    expect(await readdir(file.mountPoint)).toEqual([]);
+  });
+
+  test("uses an operator's mount, but only one with btrfs and nodatacow", async () => {
+    const { stateDirectory, file, open } = await createPool();
+    const openOn = (volumePool: string) => open({ stateDirectory: join(stateDirectory, 'other'), volumePool });
+    expect(await (await openOn(file.mountPoint)).createSubvolume()).toContain(file.mountPoint);
+    expect((await openOn(stateDirectory)).problem).toContain('must be a btrfs mount');
+    await runTool('mount', ['-o', 'remount,datacow', file.mountPoint]);
+    expect((await openOn(file.mountPoint)).problem).toContain('nodatacow');
+  });
+});
