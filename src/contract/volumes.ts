@@ -221,7 +221,7 @@ const operationSchema = Type.Object(
   {
     ID: Type.String(),
     CreatedAt: time('When the operation started.'),
-    Kind: choice(['node', 'snapshot', 'dump', 'upload'], 'Where the data comes from.'),
+    Kind: choice(['node', 'snapshot', 'dump', 'upload', 'conversion'], 'Where the data comes from.'),
     Source: text('The hostname of the node, the short IDs of the snapshots, or "upload".'),
     Target: text('The hostname of the node that gets the data.'),
     Replica: Type.Optional(text('The replica that the request for a move named.')),

@@ -106,7 +106,8 @@ async function start(
   const pool = await openVolumePool(context);
   shutdown.add('volume pool', () => pool.close());
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
-  const node = await openEngine(context, (source) =>
+  const engineContext = { ...context, pool };
+  const node = await openEngine(engineContext, (source) =>
     apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),
   );
   shutdown.add('engine', () => node.close());
@@ -115,7 +116,7 @@ async function start(
   await viewerSocket.open(node.socketUsers);
   shutdown.add('read-only API socket', () => viewerSocket.close());
 
-  const volumes = await openNodeVolumes(context, node);
+  const volumes = await openNodeVolumes(context, node, pool);
   shutdown.add('volume operations', () => volumes.close());
 
   const notifier = createNotifier(context.clock);

@@ -561,6 +561,7 @@ export {
   dataNameOf,
   describeVolumes,
   hasRequiredData,
+  hasSnapshots,
   isHostPath,
   isIgnoredMount,
   isNodeLocal,

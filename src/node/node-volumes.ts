@@ -55,14 +55,15 @@ export function openVolumePool(context: EngineContext & NodeEnvironment): Promis
 export async function openNodeVolumes(
   context: EngineContext & NodeEnvironment,
   node: HostEngine,
+  pool: VolumePool,
 ): Promise<NodeVolumes> {
   const { clock, wall, random, log } = context;
   const { stateDirectory, runDirectory } = context.configuration;
   const locatePath = (path: string) => locateHostPath(context.configuration, path);
   const subpaths = new Subpaths(join(runDirectory, `${ownerName(stateDirectory)}${SUBPATHS_SUFFIX}`));
   await subpaths.recover();
-  const engines = { engine: node.engine, volumes: subpaths.extend(node.volumes), locatePath };
-  const limits = { clock, thresholds: context.configuration };
+  const engines = { engine: node.engine, volumes: subpaths.extend(node.volumes), locatePath, pool };
+  const limits = { clock, thresholds: context.configuration, pool };
   const host = await VolumeHost.open(engines, stateDirectory, limits, log);
   const attached = Promise.withResolvers<void>();
   let swarm: SwarmNode | undefined;
@@ -94,6 +95,8 @@ export async function openNodeVolumes(
       yield* projects.archivePrefix(request.volume, request.snapshot.hasUntracked, signal);
     if (request.operation === 'verify')
       return await projects.noteSnapshot(request.volume.Name, input, (all) => resultOf(host.run(request, all, signal)));
+    if (request.operation === 'swap' && request.isConversion)
+      for (const { volume, receipt } of request.volumes) await projects.noteCopy(volume, receipt, signal);
     if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
     const task = { ...request.task, bindSources: request.task.bindSources.map(locatePath) };
     return await prepareTask(task, (image) => requireSwarm().pullAhead(image, signal));

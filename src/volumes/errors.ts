@@ -13,6 +13,12 @@ export const volumeDataError = defineErrors({
     retryable: true,
     message: ({ node, reason }: { node: string; reason: string }) => `the connection to ${node} failed: ${reason}`,
   },
+  'volume-pool-unavailable': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ name }: { name: string }) =>
+      `volume ${name} is in a volume pool that is missing or not mounted; see "ruche status"`,
+  },
   'restic-missing': {
     kind: 'unavailable',
     message: ({ node }: { node: string }) => `restic is not installed on ${node}; install it on every manager`,

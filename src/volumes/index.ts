@@ -13,6 +13,7 @@ export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';
+export { removePooledData } from './pool/pooled-data.ts';
 export { VolumePool } from './pool/volume-pool.ts';
 export { hasArchivedState } from './project/archived-state.ts';
 export { type OpenImage, openFileSet } from './project/file-set.ts';

@@ -1,6 +1,6 @@
 import { type Clock, withTimeout } from '../base/index.ts';
 import { operationProgress, type StepInput, templatesOfMove, type VolumeOperationIo } from '../control/index.ts';
-import { sourceAs, type VolumeReference, volumesOfOperation } from '../model/index.ts';
+import { type VolumeReference, volumesOfOperation } from '../model/index.ts';
 import { withProgress } from './backups/progress.ts';
 import { failed } from './errors.ts';
 import type { ManagerPort } from './manager-port.ts';
@@ -30,7 +30,9 @@ export interface MoveRunnerOptions {
 
 const silenceLimitMs = (totalBytes: number) => MIN_STALL_MS + Math.ceil(totalBytes / SLOW_DISK_BYTES_PER_MS);
 
-/** Returns the steps that stage the volumes of another node. */
+const sourceOf = ({ Spec: { Source, Target } }: Pick<StepInput, 'Spec'>) => (Source.Kind === 'node' ? Source : Target);
+
+/** Returns the steps that stage a copy of volumes: those of another node for a move, or the target's own for a conversion. */
 export function moveRunner({
   clock,
   manager,
@@ -44,7 +46,7 @@ export function moveRunner({
     onBytes?: (bytes: number) => void,
   ) {
     const timeoutMs = silenceLimitMs(totalBytes);
-    const nodes = { from: sourceAs('node', { Spec }).NodeID, to: Spec.Target.NodeID };
+    const nodes = { from: sourceOf({ Spec }).NodeID, to: Spec.Target.NodeID };
     return (volume: VolumeReference, pass: SyncPass, sizeBytes?: number) =>
       withStallTimeout(clock, { timeoutMs, signal }, (inner, onProgress) => {
         const request = { operationId: ID, volume, pass, ...(sizeBytes !== undefined && { sizeBytes }) };
@@ -58,6 +60,7 @@ export function moveRunner({
 
   /** A task that cannot start is best noticed while it still runs on the source, and a pull must not lengthen the stop. */
   async function prepareTarget(move: StepInput, signal: AbortSignal): Promise<void> {
+    if (move.Spec.Source.Kind === 'conversion') return;
     const { NodeID, Hostname } = move.Spec.Target;
     const view = manager().view();
     const tasks = templatesOfMove(view, move).map((template) => previewOf(view, template));
@@ -72,7 +75,7 @@ export function moveRunner({
     return withStallTimeout(clock, { timeoutMs: silenceLimitMs(totalBytes), signal }, async (inner, onProgress) => {
       const [result, original, copy] = await Promise.all([
         passesOf(move, totalBytes, inner, onProgress)(volume, 'compare'),
-        transport.digest(sourceAs('node', move).NodeID, volume, inner),
+        transport.digest(sourceOf(move).NodeID, volume, inner),
         transport.digestStaged(move.Spec.Target.NodeID, { operationId: move.ID, volume }, inner),
       ]);
       return original === copy ? result : { difference: 'the checksums of the files' };
@@ -80,7 +83,7 @@ export function moveRunner({
   }
 
   function checkSource(move: StepInput, signal: AbortSignal) {
-    const { NodeID } = sourceAs('node', move);
+    const { NodeID } = sourceOf(move);
     return requireRecordedData({ clock, transport }, manager().view(), NodeID, volumesOfOperation(move), signal);
   }
 
@@ -88,7 +91,7 @@ export function moveRunner({
     async copy(move, signal) {
       await checkSource(move, signal);
       await prepareTarget(move, signal);
-      const source = sourceAs('node', move);
+      const source = sourceOf(move);
       const volumes = move.Spec.Volumes.map(({ Volume }) => Volume);
       const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: `measuring the data on ${source.Hostname}`, signal };
       const sizes: number[] = [];

@@ -65,7 +65,13 @@ export function operationRunner(options: Omit<RunnerOptions, 'exportImage' | 'ex
     async swap({ ID: operationId, Spec: { Source, Target, Volumes }, Receipts }, signal) {
       const volumes = Volumes.map(({ Volume: volume }, at) => ({ volume, receipt: Receipts[at] ?? '' }));
       const deadline = { timeoutMs: SWAP_TIMEOUT_MS, what: `replacing the data on ${Target.Hostname}`, signal };
-      const request = { operationId, volumes, startsEmpty: Source.Kind === 'dump' };
+      const isConversion = Source.Kind === 'conversion';
+      const request = {
+        operationId,
+        volumes,
+        startsEmpty: Source.Kind === 'dump',
+        ...(isConversion && { isConversion }),
+      };
       const response = await withTimeout(clock, deadline, (inner) => transport.swap(Target.NodeID, request, inner));
       return 'refusal' in response ? response : { KeptVolumes: response.keptVolumes };
     },

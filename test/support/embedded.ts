@@ -152,6 +152,7 @@ export function busyboxImages(root: string): DirectoryImages {
 export async function openEngine(
   directories: EngineDirectories,
   images: ImageSource = busyboxImages(directories.root),
+  options: Partial<Parameters<typeof createEmbeddedEngine>[0]> = {},
 ): Promise<EmbeddedEngine> {
   return await createEmbeddedEngine({
     stateDirectory: join(directories.root, 'state'),
@@ -162,6 +163,7 @@ export async function openEngine(
     log: { info: recordLog('info'), warn: recordLog('warn'), error: recordLog('error') },
     version: '0.0.0-test',
     cgroupParent: directories.cgroupParent,
+    ...options,
   });
 }
 

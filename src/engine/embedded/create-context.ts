@@ -23,6 +23,7 @@ import { MONITOR_OOM_SCORE } from './runtime/monitor.ts';
 import { ProgramCheck } from './runtime/program-check.ts';
 import { Runc } from './runtime/runc.ts';
 import { StartProbe } from './runtime/start-probe.ts';
+import type { RemoveLinkedData } from './volumes/volume-store.ts';
 import { Volumes } from './volumes/volumes.ts';
 
 /**
@@ -50,6 +51,7 @@ export interface EmbeddedEngineOptions {
   /** Receives the logs of task containers when they are removed. It must be on the file system of `stateDirectory`. */
   readonly logArchive?: LogArchive;
   readonly resolveBindSource?: ResolveBindSource;
+  readonly removeLinkedData?: RemoveLinkedData;
   /** The parent cgroup of all containers. Each engine on a host needs its own. */
   readonly cgroupParent?: string;
   /** Overrides the boot ID on a host that shares its kernel with other hosts. See `readBoot`. */
@@ -104,6 +106,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     containers,
     volumes: new Volumes({
       directory: join(stateDirectory, 'volumes'),
+      removeLinkedData: options.removeLinkedData,
       clock,
       random: options.random,
       launcher,

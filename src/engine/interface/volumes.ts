@@ -39,6 +39,8 @@ export type EngineFilters = ReadonlyMap<string, readonly string[]>;
 export interface LocalVolumes {
   list(filters: EngineFilters): readonly LocalVolume[];
   inspect(name: string): LocalVolume;
+  /** Returns the directory that a local volume has or will have. A new volume accepts a link that is already there. */
+  dataPath(name: string): string;
   /** Creates the volume, or returns the existing volume with that name. */
   create(options: VolumeCreate): Promise<LocalVolume>;
   /** Throws if a container uses the volume, even with `force`, which ignores a missing volume and a plugin's errors. */

@@ -128,7 +128,12 @@ export function hasRequiredData(spec: ServiceSpec): boolean {
 
 /** Returns how strongly the service's tasks are tied to the nodes that have their local volumes. */
 export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
-  return rebuildsVolumes(spec) ? 'require' : labelValue(spec, 'ruche.volume.affinity');
+  return rebuildsVolumes(spec) || hasSnapshots(spec) ? 'require' : labelValue(spec, 'ruche.volume.affinity');
+}
+
+/** Reports whether a service's volumes belong in the pool. The label is not registered yet, so the API rejects it. See docs/design/snapshots.md. */
+export function hasSnapshots(spec: ServiceSpec): boolean {
+  return spec.Labels?.['ruche.volume.snapshots'] !== undefined;
 }
 
 /** Reports whether a replica that starts with empty volumes copies its data from the others. */

@@ -63,11 +63,19 @@ export type VolumeSource =
   | DumpSource
   /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
   | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
+  /** The volumes on the target itself, which enter or leave its pool. */
+  | { readonly Kind: 'conversion' }
   /** An archive that a client sends to any manager. */
   | { readonly Kind: 'upload' };
 
 /** What users call an operation with each source. */
-export const OPERATION_NOUNS = { node: 'move', snapshot: 'restore', dump: 'restore', upload: 'import' } as const;
+export const OPERATION_NOUNS = {
+  node: 'move',
+  snapshot: 'restore',
+  dump: 'restore',
+  upload: 'import',
+  conversion: 'conversion',
+} as const;
 
 /** Puts data into volumes on one node, and starts their users there. The leader deletes it a day after it has ended. */
 export interface VolumeOperation extends Meta {

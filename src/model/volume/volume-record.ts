@@ -80,6 +80,8 @@ export interface VolumeRecord extends Meta {
   readonly OldCopies?: readonly NodeId[];
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
+  /** The data is in the node's pool, according to the last operation or check. */
+  readonly IsPooled?: true | undefined;
   /** What the node has reported at its last check. */
   readonly Problem?: VolumeProblem | undefined;
   readonly Internal: InternalMeta;
@@ -90,6 +92,8 @@ export interface ExpectedVolume
   extends Pick<VolumeRecord, 'ID' | 'Name' | 'Generation' | 'State' | 'IsRequired' | 'StartsEmpty'> {
   /** The task is about to load a dump, so it must initialize its data instead of waiting for other members. */
   readonly AwaitsDump?: true;
+  /** If the node creates the volume, it does so in its pool. */
+  readonly IsPooled?: true;
 }
 
 export function expectedVolumeOf({
@@ -108,6 +112,7 @@ export interface VolumeCheck {
   readonly problem?: VolumeProblem;
   /** The generation on the node. It is ahead of the record's after an older state of the cluster has been restored. */
   readonly generation?: number;
+  readonly isPooled?: true;
 }
 
 /** Returns the unique name of a record in the store. The store ignores the case of names, but engines do not. */

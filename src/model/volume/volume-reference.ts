@@ -8,4 +8,6 @@ export const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 export interface VolumeReference {
   readonly Name: string;
   readonly Labels: Readonly<Record<string, string>>;
+  /** Data that is staged for this volume goes into the node's pool. */
+  readonly IsPooled?: true;
 }

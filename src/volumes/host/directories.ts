@@ -7,11 +7,14 @@ import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import { STACK_LABEL, taskIdOf, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
 import { isEmptyHostDirectory, statHostPath } from '../../os/index.ts';
 import { refused } from '../errors.ts';
+import { createPooledData, requireReachable } from '../pool/pooled-data.ts';
+import type { VolumePool } from '../pool/volume-pool.ts';
 import type { VolumeEngine } from './volume-engine.ts';
 
 export interface HostEngines {
   readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer' | 'removeContainer'>;
   readonly volumes: VolumeEngine;
+  readonly pool?: VolumePool;
   /** Returns where this node has a host path. It differs only in a lab. */
   readonly locatePath?: (path: string) => string;
 }
@@ -40,7 +43,17 @@ export async function findDirectory(
   // The directory of such a volume is empty whenever no container uses it.
   if (found.driver !== 'local' || Object.keys(found.options).length > 0)
     throw refused(`volume ${Name} has a driver or driver options, and only plain local volumes can be copied`);
-  return await volumes.mountPoint(Name, signal);
+  const directory = await volumes.mountPoint(Name, signal);
+  await requireReachable(Name, directory);
+  return directory;
+}
+
+/** Arranges for a volume that does not exist yet to be created in the pool, with space for `sizeBytes`. */
+export async function reserveInPool({ volumes, pool }: HostEngines, name: string, sizeBytes = 0): Promise<void> {
+  if (!VOLUME_NAME.test(name)) throw refused(`${JSON.stringify(name)} is not the name of a volume`);
+  if (pool === undefined || volumes.dataPath === undefined)
+    throw refused('snapshots need the embedded engine, but this node uses the Docker Engine');
+  await createPooledData(pool, volumes.dataPath(name), sizeBytes);
 }
 
 /** Both engines still list a local volume whose directory someone has deleted, but no container can mount it. This makes it an empty one. */

@@ -5,6 +5,8 @@
 import { type Clock, formatBytes, sleep } from '../../base/index.ts';
 import { type DiskThresholds, findShortage, measureDisk } from '../../os/index.ts';
 import { refused } from '../errors.ts';
+import { isPooled } from '../pool/pooled-data.ts';
+import type { VolumePool } from '../pool/volume-pool.ts';
 
 /** A fast disk takes about 100 MB in this time, which is a small part of the default threshold. */
 export const SPACE_CHECK_MS = 100;
@@ -12,10 +14,12 @@ export const SPACE_CHECK_MS = 100;
 export interface SpaceLimits {
   readonly clock: Clock;
   readonly thresholds: DiskThresholds;
+  readonly pool?: VolumePool;
 }
 
 /** @throws {RucheError} `volume-operation-refused` if the file system of a directory cannot spare `sizeBytes` more. */
-export async function requireSpace({ thresholds }: SpaceLimits, directory: string, sizeBytes = 0): Promise<void> {
+export async function requireSpace({ thresholds, pool }: SpaceLimits, directory: string, sizeBytes = 0): Promise<void> {
+  if (pool !== undefined && (await isPooled(directory))) return await pool.requireSpace(Math.max(0, sizeBytes));
   const usage = await measureDisk(directory);
   const freeBytes = usage.freeBytes - Math.max(0, sizeBytes);
   const shortage = freeBytes < 0 ? 'space' : findShortage({ ...usage, freeBytes }, thresholds, false);

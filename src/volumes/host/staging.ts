@@ -6,6 +6,7 @@
  */
 
 import { chmod, chown, mkdir, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { normalizeTar } from '../../images/tar/index.ts';
 import { derivedVolumeName, type ExpectedVolume, normalPath, type VolumeReference } from '../../model/index.ts';
@@ -13,12 +14,12 @@ import {
   execOutput,
   isEmptyHostDirectory,
   removeTree,
-  renameDurably,
   requireResponsivePath,
   TOOL_ENVIRONMENT,
   undefinedIfNotFound,
 } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
+import { isPooled, moveData, removePooledData } from '../pool/pooled-data.ts';
 import {
   type AdoptionRequest,
   isReadOnlyPass,
@@ -37,6 +38,7 @@ import {
   inspectUsers,
   removeEndedTasks,
   requireDirectory,
+  reserveInPool,
 } from './directories.ts';
 import type { VolumeMarks } from './marks.ts';
 import { digest, measure, receive } from './rsync.ts';
@@ -92,6 +94,7 @@ async function createStaged(
   await findDirectory(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
+  if (staging.volume.IsPooled) await reserveInPool(engines, staged.Name, staging.sizeBytes);
   const directory = await createVolume(engines, staged, signal);
   await requireSpace(limits, directory, staging.sizeBytes);
   return directory;
@@ -125,6 +128,7 @@ export async function* receiveStaged(
   // A volume that the swap would refuse is not worth the transfer.
   await findDirectory(engines, request.volume, signal);
   const staged = stagedVolume(request);
+  if (pass === 'live' && request.volume.IsPooled) await reserveInPool(engines, staged.Name, sizeBytes);
   const directory = await (pass === 'live' ? createVolume : requireDirectory)(engines, staged, signal);
   if (sizeBytes !== undefined) await requireSpace(limits, directory, sizeBytes - (await measure(directory, signal)));
   // A verification writes nothing, so the sync of the previous pass can overlap with it.
@@ -193,8 +197,9 @@ export async function revert(
       await requireUnused(engines, volume.Name, signal);
       const directory = (await findDirectory(engines, volume, signal)) ?? (await createVolume(engines, volume, signal));
       // This comes before any write, because the disk may be full.
+      if (engines.pool !== undefined) await removePooledData(engines.pool, directory);
       await removeTree(directory);
-      await renameDurably(previous, directory);
+      await moveData(engines.pool, previous, directory);
     }
     await mkdir(previous, { recursive: true });
     await marks.protect(volume.Name, signal);
@@ -269,10 +274,10 @@ export async function setAside(
   expectedVolume: ExpectedVolume,
   signal: AbortSignal,
 ): Promise<void> {
-  const { ID: operationId, Name } = expectedVolume;
+  const { ID: operationId, Name, IsPooled } = expectedVolume;
   const found = await engines.engine.findVolume(Name, signal);
   if (found === undefined || (await marks.markOf(Name, signal))?.ID === expectedVolume.ID) return;
-  const volume = { Name, Labels: found.labels ?? {} };
+  const volume = { Name, Labels: found.labels ?? {}, ...(IsPooled && { IsPooled }) };
   const receipt = await stageEmpty(engines, limits, { operationId, volume, sizeBytes: 0 }, signal);
   const result = await swap(engines, marks, { operationId, volumes: [{ volume, receipt }], startsEmpty: true }, signal);
   if ('refusal' in result) throw refused(result.refusal);
@@ -286,19 +291,22 @@ async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal):
     throw refused(`volume ${stagedVolume(one).Name}, which had the new data, was removed`);
   await requireUnused(engines, Name, signal);
   if (one.directory === undefined || one.identity === undefined) return;
-  if ((await stat(one.directory)).dev !== (await stat(staged)).dev)
+  if (!(await isPooled(one.directory)) && (await stat(one.directory)).dev !== (await stat(dirname(staged))).dev)
     throw refused(`another file system is mounted on the directory of volume ${Name}`);
   const kept = await findDirectory(engines, keptVolume(one), signal);
-  if (kept !== undefined && !(await isEmptyHostDirectory(kept)) && (await hasData(one.directory)))
+  if (kept !== undefined && (await hasData(kept)) && (await hasData(one.directory)))
     throw refused(`volume ${keptVolume(one).Name} already exists`);
 }
 
-/** A rename replaces an empty directory atomically, and each new volume has one. */
 async function swapOne(engines: HostEngines, one: Found, signal: AbortSignal): Promise<void> {
   const staged = await requireDirectory(engines, stagedVolume(one), signal);
   const directory = one.directory ?? (await createVolume(engines, one.volume, signal));
-  if (await hasData(directory)) await renameDurably(directory, await createVolume(engines, keptVolume(one), signal));
-  await renameDurably(staged, directory);
+  if (await hasData(directory)) {
+    // After a crash, the kept volume may exist without a directory.
+    const kept = await findDirectory(engines, keptVolume(one), signal);
+    await moveData(engines.pool, directory, kept ?? (await createVolume(engines, keptVolume(one), signal)));
+  }
+  await moveData(engines.pool, staged, directory);
   // An engine expects the directory of a volume that it removes.
   await mkdir(staged);
 }
@@ -327,7 +335,7 @@ export async function adoptAnonymous(
   }
   // An earlier attempt may have moved an empty directory, which the container still has mounted.
   if (isDryRun || (existing !== undefined && !(await hasData(source)))) return true;
-  await renameDurably(source, existing ?? (await createVolume(engines, volume, signal)));
+  await moveData(engines.pool, source, existing ?? (await createVolume(engines, volume, signal)));
   await mkdir(source);
   return true;
 }

@@ -23,6 +23,8 @@ export interface VolumeEngine {
   /** Lists the volumes with their `UsageData`. It may omit those that have no known size. */
   usage(signal: AbortSignal): Promise<readonly LocalVolume[]>;
   mountPoint(name: string, signal: AbortSignal): Promise<string>;
+  /** Returns the directory that a local volume has or will have. Only the embedded engine accepts a link there. */
+  readonly dataPath?: (name: string) => string;
   create(name: string, labels: Readonly<Record<string, string>>): Promise<void>;
   /** Succeeds if the volume does not exist. */
   remove(name: string): Promise<void>;
@@ -57,6 +59,7 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
     list: async () => volumes.list(new Map()),
     usage: (signal) => volumes.usage(signal),
     mountPoint: async (name) => volumes.inspect(name).Mountpoint,
+    dataPath: (name) => volumes.dataPath(name),
     create: async (name, labels) => void (await volumes.create({ name, driver: 'local', options: {}, labels })),
     remove: (name) => volumes.remove(name, { force: true }),
     // The Engine API defines this shape.

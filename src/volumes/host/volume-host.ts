@@ -8,10 +8,12 @@ import {
   isNodeLocal,
   STACK_LABEL,
   VOLUME_CLAIM_LABEL,
+  VOLUME_NAME,
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
 import { failed, refused } from '../errors.ts';
+import { isPooled, requireReachable } from '../pool/pooled-data.ts';
 import { CONTENT_VOLUME } from '../project/task-mounts.ts';
 import { resultOf, withStallTimeout } from '../streams.ts';
 import {
@@ -30,6 +32,7 @@ import {
   recreateDeletedDirectory,
   removeEndedTasks,
   requireDirectory,
+  reserveInPool,
 } from './directories.ts';
 import { dump, load } from './dump.ts';
 import { openMarkFiles } from './mark-files.ts';
@@ -97,7 +100,7 @@ export class VolumeHost {
       case 'list':
         return await this.#list(request.withSizes, signal);
       case 'check':
-        return await Array.fromAsync(request.volumes, (volume) => this.marks.check(volume, signal));
+        return await Array.fromAsync(request.volumes, (volume) => this.#check(volume, signal));
       case 'probe':
         return await probeHostPath(engines, request.path);
       case 'adopt':
@@ -163,7 +166,21 @@ export class VolumeHost {
           setAside(this.#engines, this.#limits, this.marks, expectedVolume, inner),
         ),
       );
+    const { Name, State, IsPooled } = expectedVolume;
+    if (State === 'new' && IsPooled) await reserveInPool(this.#engines, Name);
+    const directory = this.#dataPath(Name);
+    if (directory !== undefined) await requireReachable(Name, directory);
     return await this.marks.check(expectedVolume, signal);
+  }
+
+  async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
+    const check = await this.marks.check(expectedVolume, signal);
+    const directory = this.#dataPath(expectedVolume.Name);
+    return directory !== undefined && (await isPooled(directory)) ? { ...check, isPooled: true } : check;
+  }
+
+  #dataPath(name: string): string | undefined {
+    return VOLUME_NAME.test(name) ? this.#engines.volumes.dataPath?.(name) : undefined;
   }
 
   /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */

@@ -181,6 +181,13 @@ export class ProjectVolumes {
     return identity;
   }
 
+  /** Notes that staged data is an exact copy of a volume. It would otherwise be assumed to have the files of its next task already. */
+  async noteCopy(volume: VolumeReference, identity: string, signal: AbortSignal): Promise<void> {
+    const directory = await findDirectory(this.#options.engines, volume, signal);
+    const state = await this.#find(volume.Name, await identityOf(directory));
+    if (state !== undefined) await this.#save(stagedKey(volume.Name, identity), { ...state, identity });
+  }
+
   /** Deletes a volume, unless `isUsed` returns true. No update runs in between. */
   removeUnless(name: string, isUsed: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     return this.#exclusively(name, signal, async () => {

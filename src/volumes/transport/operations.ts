@@ -23,6 +23,8 @@ export interface SwapRequest {
   readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
   /** The staged volumes are empty, and the next container must get the files and the owner from its image, as with a new volume. */
   readonly startsEmpty?: boolean;
+  /** The staged volumes have the same files as those that they replace. */
+  readonly isConversion?: true;
 }
 
 export interface LoadRequest {
@@ -132,6 +134,7 @@ export type NodeVolume = Type.Static<typeof nodeVolume>;
 const volumeCheck = Type.Object({
   problem: Type.Optional(Type.Union([Type.Literal('missing'), Type.Literal('replaced'), Type.Literal('superseded')])),
   generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
+  isPooled: Type.Optional(Type.Literal(true)),
 });
 
 const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });

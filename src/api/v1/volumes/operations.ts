@@ -109,7 +109,7 @@ export function describeOperation(operation: VolumeOperation): VolumeOperationIn
 
 function nameOfSource(source: VolumeSource): string {
   if (source.Kind === 'node') return source.Hostname;
-  if (source.Kind === 'upload') return 'upload';
+  if (source.Kind === 'upload' || source.Kind === 'conversion') return source.Kind;
   const snapshots = source.Kind === 'dump' ? [source.Snapshot] : source.Snapshots;
   return snapshots.map(({ ID }) => ID.slice(0, 8)).join(', ');
 }

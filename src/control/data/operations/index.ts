@@ -3,6 +3,7 @@
  * docs/design/volume-operations.md.
  */
 export { arrivalObstacle } from './capacity.ts';
+export { conversionLoop } from './conversion-loop.ts';
 export { impossible } from './errors.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';

@@ -197,7 +197,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
  * Returns the labels for the copy of a volume. The mount of the stack that owns it has precedence, because the target would reject that
  * stack's tasks if the copy belonged to another stack or to none.
  */
-function labelsOf(name: string, mounts: readonly Mount[]): Readonly<Record<string, string>> {
+export function labelsOf(name: string, mounts: readonly Mount[]): Readonly<Record<string, string>> {
   const declared = mounts.filter((mount) => sourceOf(mount) === name).map((mount) => mount.VolumeOptions?.Labels ?? {});
   const ofStacks = declared.filter((labels) => labels[STACK_LABEL] !== undefined);
   const ofOwner = ofStacks.find((labels) => name.startsWith(`${labels[STACK_LABEL]}_`));

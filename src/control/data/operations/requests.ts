@@ -12,6 +12,7 @@ import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { activeOperations, findOperation, operationPut, requireUnlocked } from '../../volumes/records/index.ts';
 import { findRepository, requireRepository } from '../backups/index.ts';
+import { withStorage } from './conversion.ts';
 import { impossible, operationError } from './errors.ts';
 import type { OperationPlan, Status } from './steps.ts';
 import { transitionOf } from './transitions.ts';
@@ -26,9 +27,10 @@ export const UPLOAD_LEASE_MS = 60_000;
 export function operationCreation(
   view: View,
   ID: string,
-  { spec: Spec, rejection }: OperationPlan,
+  { spec, node, rejection }: OperationPlan,
   now: Instant,
 ): Transaction {
+  const Spec = withStorage(view, spec, node);
   const locks = locksOf({ Spec });
   requireUnlocked(view, locks);
   if (rejection !== undefined) throw impossible(rejection);

@@ -3,6 +3,7 @@ import { assert, type Instant } from '../../../base/index.ts';
 import type { OperationPhase, VolumeOperation, VolumeSource } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
+import * as conversion from './conversion.ts';
 import * as dump from './dump.ts';
 import { whenStopped } from './holds.ts';
 import * as move from './move.ts';
@@ -37,6 +38,7 @@ const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'st
 const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
 /** A move never changes its source, so it can return there until the tasks are released. */
 const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
+const inPlace = { findLoss: conversion.findLoss, onFailure: 'abort' } as const;
 const awaitingLoader = { dueAt: dump.loaderDueAt, onFailure: 'revert' } as const;
 
 const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, Transition>>> = {
@@ -48,6 +50,14 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     finishing: { ...onSource, io: 'finish', attempts: 2, next: 'swapping' },
     swapping: { ...onSource, io: 'swap', attempts: 2, conclude: move.handOver, next: 'starting' },
     starting: { ...starting, dueAt: move.startDueAt, conclude: move.concludeStart },
+  },
+  conversion: {
+    staging: { ...inPlace, io: 'copy', attempts: 5, conclude: conversion.checkStop, next: 'stopping' },
+    stopping: { ...inPlace, dueAt: whenStopped, next: 'finishing' },
+    finishing: { findLoss: conversion.findOtherUser, io: 'finish', attempts: 2, next: 'swapping', onFailure: 'abort' },
+    // Unlike that of a move, this swap replaces the source.
+    swapping: { ...swapping, conclude: conversion.handOver },
+    starting,
   },
   snapshot: {
     staging: { io: 'unpack', attempts: 3, next: 'stopping', onFailure: 'abort' },

@@ -3,6 +3,7 @@ import type { RevisionService, Service, ServiceProgress } from '../../../model/i
 import { describeFailedUpdate } from '../../services/update/index.ts';
 import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './baseline.ts';
 import { matches, matchesDuringDeployment } from './compare.ts';
+import { withConversion } from './conversions.ts';
 import { withState } from './progress.ts';
 import { observeService, type Readiness } from './readiness.ts';
 import { desiredOf, mayRecover, RECOVERY_WAIT_MS, type RolloutState } from './rollout-state.ts';
@@ -29,13 +30,15 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
   if (!hasWrittenSpec(state, Name)) return { entry: withState(entry, 'failed', describeFailedUpdate(view, live)) };
 
   const version = Action === 'none' || Action === 'restart' ? 'current' : 'new';
-  const readiness = observeService(view, live, { since: StartedAt, now, version });
+  const ofTasks = observeService(view, live, { since: StartedAt, now, version });
+  const readiness = withConversion(view, live, ofTasks);
   const message = state.disconnections.get(Name);
   if (message !== undefined)
     return { entry: withState(entry, entry.State, { message }), readiness: { ...readiness, state: 'pending' } };
 
   const counted = { ...entry, Ready: Math.max(entry.Ready, readiness.ready), Desired: readiness.desired };
-  const fault = toleratedFault(state, entry, live, readiness);
+  const isConverting = readiness !== ofTasks;
+  const fault = isConverting ? undefined : toleratedFault(state, entry, live, readiness);
   if (fault !== undefined)
     return { entry: withState(counted, 'done', { message: fault }), readiness, isTolerated: true };
   // The flag is stored, because the task that proves it may be deleted before the deployment fails.

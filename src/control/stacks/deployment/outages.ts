@@ -23,6 +23,7 @@ import { hasCheck } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
 import { type Warning, warningsAbout } from '../../runtime/write-context.ts';
 import type { ServiceChange } from './compare.ts';
+import { conversionWarnings } from './conversions.ts';
 import { replicasAfter, taskEffects } from './effects.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
 import { claimedPorts, portReleases } from './port-handover.ts';
@@ -47,7 +48,12 @@ export function outageWarnings(view: View, stack: string, changes: readonly Serv
   const releases = servingChanges(view, portReleases(changes));
   return [
     ...warningsAbout(stack, {
-      outage: [...handoverWarnings(changes), ...routeGapWarnings(view, changes), ...tlsWarnings(serving, specs)],
+      outage: [
+        ...handoverWarnings(changes),
+        ...conversionWarnings(changes),
+        ...routeGapWarnings(view, changes),
+        ...tlsWarnings(serving, specs),
+      ],
     }),
     ...[...changed, ...releases].flatMap((change) =>
       warningsAbout(change.name, { outage: stopWarnings(view, change, changes) }),

@@ -141,7 +141,11 @@ function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
   });
 }
 
-function recordCheck(writes: RecordWrites, record: VolumeRecord, { problem, generation = 0 }: VolumeCheck): void {
+function recordCheck(
+  writes: RecordWrites,
+  record: VolumeRecord,
+  { problem, generation = 0, isPooled }: VolumeCheck,
+): void {
   const isDispensable = !record.IsRequired || record.State === 'new' || isLeftBehind(record);
   if (isDispensable && problem === 'missing') {
     if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
@@ -152,6 +156,6 @@ function recordCheck(writes: RecordWrites, record: VolumeRecord, { problem, gene
   } else if (record.State !== 'new') {
     const State = problem === undefined ? 'marked' : record.State;
     const Generation = Math.max(record.Generation, Math.min(generation, MAX_ADOPTED_GENERATION));
-    writes.update(record, { State, Problem: problem, Generation });
+    writes.update(record, { State, Problem: problem, Generation, IsPooled: isPooled });
   }
 }

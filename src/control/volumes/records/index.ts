@@ -9,6 +9,7 @@
 
 export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
 export { areClaimsOutdated } from './claims.ts';
+export { conversionState } from './conversions.ts';
 export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export {
   anonymousPaths,
@@ -34,6 +35,7 @@ export {
   implicitMounts,
   isForeign,
   mountsOfReplica,
+  mountsOfTask,
   namedAfter,
   volumeOriginOf,
 } from './mounts.ts';

@@ -99,15 +99,16 @@ export function findAwaitedRestore(view: View, task: Task): VolumeOperation | un
   if (restores.length === 0) return undefined;
   const key = slotKeyOf(task);
   const claimed = recordsOfSlot(view, key).map(({ Name }) => Name);
-  const newUses = mountsOfTask(view, task, undefined).filter(
-    ({ name, isWritable }) => isWritable && !claimed.includes(name),
-  );
+  const writable = mountsOfTask(view, task, undefined).filter(({ isWritable }) => isWritable);
+  const newUses = writable.filter(({ name }) => !claimed.includes(name));
   return restores.find((restore) => {
-    const { HeldSlots, Volumes } = restore.Spec;
+    const { Source, HeldSlots, Volumes } = restore.Spec;
     if (HeldSlots.includes(key)) return false;
+    // A conversion must not lose the writes of a job that has used the volume before.
+    const uses = Source.Kind === 'conversion' && restore.Status.Phase !== 'staging' ? writable : newUses;
     return Volumes.some(({ Volume: { Name, Labels } }) => {
       const owner = namedAfter({ name: Name, stack: Labels[STACK_LABEL] });
-      return newUses.some((mount) => mount.name === Name && !isForeign(owner, mount));
+      return uses.some((mount) => mount.name === Name && !isForeign(owner, mount));
     });
   });
 }

@@ -8,6 +8,7 @@ import {
   claimKey,
   type ExpectedVolume,
   expectedVolumeOf,
+  hasSnapshots,
   isHostPath,
   isOverlappingData,
   matchesConstraints,
@@ -242,10 +243,21 @@ export function claimVolumes(
     const StartsEmpty = isRebuilt && mount.isWritable && !isHostPath(mount.name) && !existing?.Claims.length;
     const reused = isAbandoned || StartsEmpty ? undefined : existing;
     const fields = { ...namedAfter(mount), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
-    const record = reused ?? writes.create({ ...fields, State: 'new' });
+    const storage = storageOf(spec, mount);
+    const record = reused ?? writes.create({ ...fields, ...storage, State: 'new' });
     if (mount.isWritable) writes.claim(record, key, 'pending');
-    Volumes.push({ ...expectedVolumeOf(record), IsRequired, ...(AwaitsDump && { AwaitsDump }) });
+    Volumes.push({
+      ...expectedVolumeOf(record),
+      IsRequired,
+      ...storage,
+      ...(AwaitsDump && { AwaitsDump }),
+    });
   }
   const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
   return { task: { ...task, Internal: { ...task.Internal, Volumes } }, transaction };
+}
+
+/** Returns where a node creates the volume of a mount. If the volume exists already, the node's next check corrects the record. */
+function storageOf(spec: ServiceSpec, { name, isWritable }: ExpandedMount): Pick<ExpectedVolume, 'IsPooled'> {
+  return hasSnapshots(spec) && isWritable && !isHostPath(name) ? { IsPooled: true } : {};
 }

@@ -137,8 +137,13 @@ export class RecordWrites {
    */
   update({ ID }: VolumeRecord, change: Partial<VolumeRecord>): VolumeRecord {
     const before = this.#current(ID);
-    const { Released, Problem, ...rest } = { ...before, ...change };
-    const after = { ...rest, ...(Released && { Released }), ...(Problem && { Problem }) };
+    const { Released, Problem, IsPooled, ...rest } = { ...before, ...change };
+    const after = {
+      ...rest,
+      ...(Released && { Released }),
+      ...(Problem && { Problem }),
+      ...(IsPooled && { IsPooled }),
+    };
     if (equalCanonical(before, after)) return before;
     const write = putIfUnchanged('volumeRecord', after);
     this.add(after.NodeID === before.NodeID ? write : withPrecondition(write, this.#takeName(after)));

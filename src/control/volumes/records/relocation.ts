@@ -61,7 +61,11 @@ export function dataRelocation(
 }
 
 function recordRelocation(writes: RecordWrites, { volume, record, formerId }: RelocatedVolume, node: Node): void {
-  const arrived = { ...placeOf(node), State: 'unmarked' } as const;
+  const arrived = {
+    ...placeOf(node),
+    State: 'unmarked',
+    ...(volume.IsPooled && { IsPooled: volume.IsPooled }),
+  } as const;
   if (record === undefined) {
     const isIdFree = formerId !== undefined && writes.view.get('volumeRecord', formerId) === undefined;
     const names = namedAfter({ name: volume.Name, stack: volume.Labels[STACK_LABEL] });
@@ -75,6 +79,7 @@ function recordRelocation(writes: RecordWrites, { volume, record, formerId }: Re
     Generation: record.Generation + 1,
     OldCopies,
     Problem: undefined,
+    IsPooled: volume.IsPooled,
     // Disaster recovery also restores the volumes of replicas that were scaled away. They stay released, so that the
     // scheduler prefers the data that was in use.
     Released: isInRecovery(writes.view, record) ? record.Released : undefined,

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, rename, rmdir, stat } from 'node:fs/promises';
+import { mkdir, readdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, compareText, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
@@ -36,6 +36,9 @@ export interface CopySource {
 /** The name of a volume, and the settings for creating it if it does not exist. */
 export type VolumeDefinition = Pick<VolumeRecord, 'name' | 'driver' | 'labels' | 'options' | 'owner'>;
 
+/** Receives the data directory of a removed volume. If that is a link to storage that the daemon manages, it deletes the data there. */
+export type RemoveLinkedData = (directory: string) => Promise<void>;
+
 type WarnFunction = (fields: Readonly<Record<string, unknown>>, event: string) => void;
 
 /** Matches the error output of a `cp` that copied all data. */
@@ -53,11 +56,13 @@ export class VolumeStore {
   readonly #directory: string;
   readonly #clock: Clock;
   readonly #warn: WarnFunction;
+  readonly #removeLinkedData: RemoveLinkedData | undefined;
   readonly #volumes = new Map<string, VolumeRecord>();
   readonly #references = new Map<string, Set<ContainerId>>();
   readonly #locks = new Map<string, { readonly queue: Semaphore; waiting: number }>();
 
-  constructor(directory: string, clock: Clock, warn: WarnFunction) {
+  constructor(directory: string, clock: Clock, warn: WarnFunction, removeLinkedData?: RemoveLinkedData) {
+    this.#removeLinkedData = removeLinkedData;
     this.#directory = directory;
     this.#clock = clock;
     this.#warn = warn;
@@ -68,7 +73,7 @@ export class VolumeStore {
     await mkdir(this.#directory, { recursive: true, mode: 0o711 });
     for (const entry of await readdir(this.#directory, { withFileTypes: true })) {
       const path = join(this.#directory, entry.name);
-      if (entry.name.startsWith(REMOVING_PREFIX)) await this.tryCleanup(entry.name, () => removeTree(path));
+      if (entry.name.startsWith(REMOVING_PREFIX)) await this.tryCleanup(entry.name, () => this.#removeFiles(path));
       else if (entry.isDirectory()) await this.#loadOne(entry.name, join(path, 'volume.json'));
     }
   }
@@ -160,7 +165,9 @@ export class VolumeStore {
         if (uid === 0 && gid === 0 && (mode & 0o022) === 0) await this.populateAt(name, source, target);
         return;
       }
-      const copy = join(this.#directory, name, '_copy');
+      // The directory may be a link to another file system.
+      const resolved = await realpath(target);
+      const copy = `${resolved}.ruche-copy`;
       await removeTree(copy);
       await mkdir(copy);
       try {
@@ -171,7 +178,7 @@ export class VolumeStore {
         throw error;
       }
       // Replace the empty directory atomically, so that a crash cannot leave the volume without a data directory.
-      await rename(copy, target);
+      await rename(copy, resolved);
     });
   }
 
@@ -256,13 +263,18 @@ export class VolumeStore {
       if (needsMount(record)) await this.#removeMountPoint(name);
       const trashPath = join(this.#directory, REMOVING_PREFIX + createHash('sha256').update(name).digest('hex'));
       // Delete leftovers from an earlier failed removal of this name.
-      await removeTree(trashPath);
+      await this.#removeFiles(trashPath);
       await rename(join(this.#directory, name), trashPath);
       this.#volumes.delete(name);
       await syncDirectory(this.#directory);
-      await removeTree(trashPath);
+      await this.#removeFiles(trashPath);
       return true;
     });
+  }
+
+  async #removeFiles(directory: string): Promise<void> {
+    await this.#removeLinkedData?.(join(directory, '_data'));
+    await removeTree(directory);
   }
 
   /** Removes the mount point only if it is empty, so that the content of a mounted device is never deleted. */

@@ -20,7 +20,7 @@ import {
   needsMount,
   type VolumeRecord,
 } from './volume-record.ts';
-import { type CopySource, type VolumeDefinition, VolumeStore } from './volume-store.ts';
+import { type CopySource, type RemoveLinkedData, type VolumeDefinition, VolumeStore } from './volume-store.ts';
 
 export interface VolumesOptions {
   readonly directory: string;
@@ -28,6 +28,7 @@ export interface VolumesOptions {
   readonly random: Random;
   readonly launcher: Pick<Launcher, 'run'>;
   readonly log: Pick<EngineLogger, 'warn' | 'error'>;
+  readonly removeLinkedData?: RemoveLinkedData | undefined;
   /** Overrides Docker's plugin directories, for tests. */
   readonly pluginDirectories?: readonly string[];
 }
@@ -63,7 +64,12 @@ export class Volumes implements LocalVolumes {
   constructor(options: VolumesOptions) {
     this.#options = options;
     const { directory, clock, log } = options;
-    this.#store = new VolumeStore(directory, clock, (fields, event) => log.warn(fields, event));
+    this.#store = new VolumeStore(
+      directory,
+      clock,
+      (fields, event) => log.warn(fields, event),
+      options.removeLinkedData,
+    );
     this.#mounts = new VolumeMounts(this.#store, options.launcher);
     this.#plugins = new VolumePlugins(clock, options.pluginDirectories);
     this.#pluginVolumes = new PluginVolumes(this.#store, this.#plugins, clock);
@@ -218,6 +224,10 @@ export class Volumes implements LocalVolumes {
     return this.#store.find(name);
   }
 
+  dataPath(name: string): string {
+    return this.#store.path(name);
+  }
+
   inspect(name: string): LocalVolume {
     return this.#toApiVolume(this.#require(name));
   }
@@ -277,7 +287,8 @@ export class Volumes implements LocalVolumes {
   }
 
   #sizes(records: readonly VolumeRecord[], signal: AbortSignal): Promise<number[]> {
-    const paths = records.map(({ name }) => this.#store.path(name));
+    // The slash resolves a directory that is a link.
+    const paths = records.map(({ name }) => `${this.#store.path(name)}/`);
     return treeSizes(this.#options.launcher, paths, signal);
   }
 

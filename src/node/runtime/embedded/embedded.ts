@@ -8,7 +8,7 @@ import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedI
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
 import { readBoot } from '../../../os/index.ts';
-import { embeddedVolumeEngine } from '../../../volumes/index.ts';
+import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import { buildLimits } from '../build-limits.ts';
@@ -21,7 +21,10 @@ import { localImages } from './local-images.ts';
 import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
-export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
+export async function openEmbedded(
+  context: EngineContext & { readonly pool: VolumePool },
+  resolveBindSource: ResolveBindSource,
+): Promise<HostEngine> {
   const { configuration, clock, random, log } = context;
   const version = serverVersion(context.version);
   const { stateDirectory, sharedImages } = configuration;
@@ -48,6 +51,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
+    removeLinkedData: (directory) => removePooledData(context.pool, directory),
     secretsDirectory: secretsDirectory(configuration),
     images,
     clock,

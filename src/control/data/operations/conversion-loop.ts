@@ -1,0 +1,56 @@
+import { RucheError } from '../../../base/index.ts';
+import { hasFeatureLevel, LEVEL_0_5, newId } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isRolling } from '../../replicas/tasks/index.ts';
+import { keyedLoop } from '../../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps } from '../../runtime/steps.ts';
+import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
+import { conversionState } from '../../volumes/records/index.ts';
+import { planConversion } from './conversion.ts';
+import { operationCreation } from './requests.ts';
+
+/** A conversion can wait for nodes, updates, budgets and other operations, and it is rare. So it is examined at this interval. */
+const STEP_INTERVAL_MS = 1_000;
+const TEMPORARY_ERRORS = ['volume-operation-conflict', 'volume-operation-too-many', 'volume-operation-impossible'];
+
+/** Creates the loop that starts a conversion for each service whose volumes are not where its label wants them. */
+export function conversionLoop(): Loop {
+  const keys = new Worklist<string>('conversion');
+  const loop = keyedLoop({
+    name: 'conversion',
+    keys,
+    start: (view) => eachInSteps(view.list('service'), ({ ID }) => keys.mark(ID)),
+    mark({ table, id, after }) {
+      if (table === 'service') keys.mark(id);
+      if (table === 'volumeRecord') for (const { ServiceID } of after?.Claims ?? []) keys.mark(ServiceID);
+    },
+    decide,
+  });
+  return { ...loop, dependsOn: ({ table }) => table === 'service' || table === 'volumeRecord' };
+}
+
+function decide(view: View, id: string, { now, random }: LoopContext): Decision {
+  const service = view.get('service', id);
+  if (service === undefined || !hasFeatureLevel(view, LEVEL_0_5)) return settled;
+  const conversion = conversionState(view, service);
+  if (conversion.state === 'done') return settled;
+  const waiting = { transactions: [], recheckAt: now + STEP_INTERVAL_MS };
+  if (conversion.state !== 'due' || isRolling(service)) return waiting;
+  const { records } = conversion;
+  const node = view.get('node', records[0].NodeID);
+  // The node has not yet reported where an unmarked volume is.
+  if (node?.Status.State !== 'ready' || records.some(({ State }) => State !== 'marked')) return waiting;
+  try {
+    const creation = operationCreation(view, newId(random), planConversion(view, service, node, records), now);
+    const preconditions = [
+      unchanged('service', service),
+      ...records.map((record) => unchanged('volumeRecord', record)),
+    ];
+    return { ...waiting, transactions: [allOf([creation, { preconditions, changes: [] }])] };
+  } catch (error) {
+    if (error instanceof RucheError && TEMPORARY_ERRORS.includes(error.code)) return waiting;
+    throw error;
+  }
+}

@@ -1,0 +1,138 @@
+import { expect, test } from 'vitest';
+import { operationJob } from '../../../../test/support/control/operation-job.ts';
+import { job, web } from '../../../../test/support/control/specs.ts';
+import { World } from '../../../../test/support/control/world.ts';
+import { LEVEL_0_4, LEVEL_0_5, labelRegistry, type OperationPhase } from '../../../model/index.ts';
+import { withConversion } from '../../stacks/deployment/conversions.ts';
+import { findVolumeRecord, listOperations, volumeCheckJob } from '../../volumes/records/index.ts';
+import { operationCreation, planMove } from './index.ts';
+
+const SNAPSHOTS = { 'ruche.volume.snapshots': '24h' };
+const PLAIN = { 'ruche.volume.affinity': 'require' };
+const TaskTemplate = {
+  ContainerSpec: { Image: 'web:1', Mounts: [{ Type: 'volume' as const, Source: 'data', Target: '/data' }] },
+};
+
+function start(labels: Record<string, string> = PLAIN) {
+  const world = new World();
+  world.setFeatureLevel(LEVEL_0_5);
+  const node = world.addNode();
+  const db = world.createService(web(1, { Name: 'db', Labels: labels, TaskTemplate })).ID;
+  world.run(10);
+  const relabel = (Labels: Record<string, string>, id = db) => {
+    world.updateService(id, (spec) => ({ ...spec, Labels }));
+    world.run(3);
+  };
+  const begin = () => relabel(SNAPSHOTS);
+  const operations = () => listOperations(world.view).sort((a, b) => a.Version.Index - b.Version.Index);
+  const stored = () => operations().at(-1) ?? expect.unreachable();
+  const check = () => {
+    const outcome = { kind: 'succeeded', result: [{ isPooled: true }] } as const;
+    const checks = volumeCheckJob({ check: () => expect.unreachable(), supersede: () => expect.unreachable() });
+    const write = checks.record(world.view, node.ID, outcome, { now: world.clock.now(), random: world.random });
+    world.apply([write ?? expect.unreachable()]);
+  };
+  const readiness = () => {
+    const settled = { state: 'settled', ready: 1, desired: 1, scanned: 0 } as const;
+    return withConversion(world.view, world.service(db), settled);
+  };
+  const record = (outcome: Parameters<typeof operationJob.record>[2]) => {
+    const write = operationJob.record(world.view, stored().ID, outcome, {
+      now: world.clock.now(),
+      random: world.random,
+    });
+    if (write !== undefined) world.apply([write]);
+  };
+  const reach = (phase: OperationPhase) => {
+    for (let seconds = 0; stored().Status.Phase !== phase; seconds++) {
+      expect(seconds, JSON.stringify(stored().Status)).toBeLessThan(100);
+      world.run(1);
+      const isDue = (operationJob.dueAt(world.view, stored().ID, undefined) ?? Infinity) <= world.clock.now();
+      if (isDue) record({ kind: 'succeeded', result: {} });
+    }
+  };
+  const fail = () => record({ kind: 'failed', error: new Error('the disk is full'), failures: 1 });
+  const data = () => findVolumeRecord(world.view, node.ID, 'data');
+  return { world, db, relabel, operations, check, readiness, begin, stored, reach, fail, data };
+}
+
+test('the label is not accepted while nothing takes snapshots', () => {
+  expect(Object.keys(labelRegistry)).not.toContain('ruche.volume.snapshots');
+});
+
+test('stops every user only after the copy, and records where the data is', () => {
+  const { world, db, relabel, operations, check, readiness, stored, begin, reach, data } = start();
+  const sharer = world.createService(web(1, { Name: 'sharer', TaskTemplate })).ID;
+  const running = () => world.running(db).length + world.running(sharer).length;
+  world.run(10);
+  const before = data();
+  expect(operations()).toEqual([]);
+  begin();
+  world.run(10);
+  expect(running()).toBe(2);
+  expect(readiness()).toMatchObject({ state: 'pending', suspendsDeadline: true });
+  reach('finishing');
+  expect(running()).toBe(0);
+  reach('complete');
+  expect(running()).toBe(2);
+  expect(data()).toMatchObject({ ID: before?.ID, Generation: 2, IsPooled: true, Claims: before?.Claims });
+  expect(readiness().state).toBe('settled');
+
+  // The volume leaves the pool only when none of its writers has snapshots.
+  check();
+  relabel(SNAPSHOTS, sharer);
+  relabel(PLAIN);
+  expect(operations()).toHaveLength(1);
+  relabel(PLAIN, sharer);
+  expect(stored().Spec.Volumes).toEqual([{ Volume: { Name: 'data', Labels: {} } }]);
+});
+
+test.each(['staging', 'finishing'] as const)('a failure while %s leaves the old data in use', (phase) => {
+  const { world, db, begin, stored, reach, fail, data, readiness } = start();
+  begin();
+  reach(phase);
+  fail();
+  world.run(20);
+  expect(stored().Status).toMatchObject({ Phase: 'failed', NeedsCleanup: true });
+  expect(world.running(db)).toHaveLength(1);
+  expect(data()?.IsPooled).toBeUndefined();
+  expect(readiness()).toMatchObject({ state: 'failed', message: expect.stringContaining('the disk is full') });
+  begin();
+  expect(stored().Status.Phase).toBe('staging');
+});
+
+test('keeps the tasks stopped while the outcome of the swap is unknown', () => {
+  const { world, db, begin, reach, fail } = start();
+  begin();
+  reach('swapping');
+  fail();
+  world.run(20);
+  expect(world.running(db)).toEqual([]);
+  reach('complete');
+});
+
+test('does not stop the service while a job uses the data', () => {
+  const { world, begin, stored, reach } = start();
+  world.createService({ ...job(1, 1), Name: 'migrate', TaskTemplate });
+  world.run(1);
+  begin();
+  reach('failed');
+  expect(stored().Status.Error).toContain('is using the data');
+  expect(stored().Status.StoppedAt).toBeUndefined();
+});
+
+test('does not start while a manager may run version 0.4', () => {
+  const { world, begin, operations } = start();
+  world.setFeatureLevel(LEVEL_0_4);
+  begin();
+  expect(operations()).toEqual([]);
+});
+
+test('a service with snapshots gets new and moved volumes in the pool', () => {
+  const { world, db, stored } = start(SNAPSHOTS);
+  expect(world.running(db)[0]?.Internal.Volumes).toMatchObject([{ IsPooled: true, IsRequired: true }]);
+  const target = world.addNode();
+  const plan = planMove(world.view, { service: world.service(db), slot: 1, target });
+  world.apply([operationCreation(world.view, 'move', plan, world.clock.now())]);
+  expect(stored().Spec.Volumes).toMatchObject([{ Volume: { IsPooled: true } }]);
+});

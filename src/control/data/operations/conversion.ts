@@ -1,0 +1,128 @@
+/** The decisions of an operation that copies volumes into their node's pool, or out of it. See docs/design/snapshots.md. */
+import {
+  equalCanonical,
+  hasSnapshots,
+  isJob,
+  type Node,
+  type Service,
+  STACK_LABEL,
+  type VolumeOperation,
+  type VolumeRecord,
+  volumesOfOperation,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isFinished, slotKeyOf } from '../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import {
+  dataMountsOn,
+  dataRelocation,
+  findVolumeRecord,
+  mountsOfTask,
+  placeOf,
+  type Replica,
+  replicasWithVolumes,
+  volumeMountsOn,
+} from '../../volumes/records/index.ts';
+import { budgetGuard, budgetRejection } from './move-budget.ts';
+import { labelsOf } from './move-plan.ts';
+import type { OperationPlan, Verdict } from './steps.ts';
+
+type Spec = VolumeOperation['Spec'];
+type Writer = Pick<Replica, 'service' | 'slot'>;
+
+/** A volume belongs in the pool if any replica that writes to it has snapshots. */
+function belongsInPool(name: string, replicas: readonly Writer[], node: Node): boolean {
+  return replicas.some(
+    (replica) =>
+      hasSnapshots(replica.service.Spec) && dataMountsOn(replica, node).some(({ Source }) => Source === name),
+  );
+}
+
+/** Has a move, a restore or an import stage each volume where its writers need it, so that no conversion has to follow. */
+export function withStorage(view: View, spec: Spec, node: Node): Spec {
+  if (spec.Source.Kind === 'conversion') return spec;
+  const writers = spec.MovedSlots.flatMap(({ ServiceID, Slot: slot }) => {
+    const service = view.get('service', ServiceID);
+    return service === undefined ? [] : { service, slot };
+  });
+  const Volumes = spec.Volumes.map((entry) =>
+    belongsInPool(entry.Volume.Name, writers, node)
+      ? { ...entry, Volume: { ...entry.Volume, IsPooled: true as const } }
+      : entry,
+  );
+  return { ...spec, Volumes };
+}
+
+function usersOf(view: View, node: Node, names: readonly string[]): Replica[] {
+  return replicasWithVolumes(view).filter(
+    (replica) =>
+      replica.nodeId === node.ID && volumeMountsOn(replica, node).some(({ Source = '' }) => names.includes(Source)),
+  );
+}
+
+const isHeld = ({ service }: Replica) => !isJob(service.Spec);
+const keysOf = (replicas: readonly Replica[]) => replicas.map(({ key }) => key).sort();
+
+/** Plans to take the pooled ones of a node's volumes out of the pool, and to put the others in. */
+export function planConversion(
+  view: View,
+  service: Service,
+  node: Node,
+  records: readonly VolumeRecord[],
+): OperationPlan {
+  const names = records.map(({ Name }) => Name);
+  const users = usersOf(view, node, names);
+  const mounts = users.flatMap((user) => volumeMountsOn(user, node));
+  const Volumes = records.map(({ Name, IsPooled }) => ({
+    Volume: { Name, Labels: labelsOf(Name, mounts), ...(!IsPooled && { IsPooled: true as const }) },
+  }));
+  const held = users.filter(isHeld);
+  const Stack = service.Spec.Labels?.[STACK_LABEL];
+  const spec: Spec = {
+    Source: { Kind: 'conversion' },
+    Target: placeOf(node),
+    ...(Stack !== undefined && { Stack }),
+    Volumes,
+    HeldSlots: keysOf(held),
+    // The claims stay as they are, because the data stays on its node.
+    MovedSlots: [],
+  };
+  const services = [...new Set(users.map((user) => user.service))];
+  return { spec, node, services, warnings: [], rejection: budgetRejection(view, held) };
+}
+
+export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): string | undefined {
+  return view.get('node', Target.NodeID)?.Status.State === 'down' ? `${Target.Hostname} is down` : undefined;
+}
+
+/** Lets the tasks stop if they are still all the users of the volumes, and the availability budgets allow it. */
+export function checkStop(view: View, operation: VolumeOperation, { now }: WriteContext): Verdict {
+  const node = view.get('node', operation.Spec.Target.NodeID);
+  if (node === undefined) return { state: 'waiting' };
+  const held = usersOf(view, node, volumesOfOperation(operation)).filter(isHeld);
+  if (!equalCanonical(keysOf(held), operation.Spec.HeldSlots))
+    return { state: 'failed', reason: 'the tasks that use the volumes have changed in the meantime' };
+  const reason = findOtherUser(view, operation) ?? budgetRejection(view, held, now);
+  return reason === undefined ? { state: 'settled', writes: [budgetGuard(view, held)] } : { state: 'failed', reason };
+}
+
+/** Describes a task that no hold stops, such as a job. What it writes after the last pass would stay in the replaced data. */
+export function findOtherUser(view: View, operation: VolumeOperation): string | undefined {
+  const { Target, HeldSlots } = operation.Spec;
+  const node = view.get('node', Target.NodeID);
+  const names = volumesOfOperation(operation);
+  const other = [...view.tasksOfNode(Target.NodeID)]
+    .filter((task) => !isFinished(task) && !HeldSlots.includes(slotKeyOf(task)))
+    .find((task) => mountsOfTask(view, task, node).some(({ name }) => names.includes(name)));
+  return other && `task ${other.ID} is using the data; try again when it has ended`;
+}
+
+/** Gives the records their next generation, which the node marks again. */
+export function handOver(view: View, { Spec }: VolumeOperation, context: WriteContext): Verdict {
+  const nodeId = Spec.Target.NodeID;
+  const relocated = Spec.Volumes.map(({ Volume }) => ({
+    volume: Volume,
+    record: findVolumeRecord(view, nodeId, Volume.Name),
+  }));
+  return { state: 'settled', writes: [dataRelocation(view, { nodeId, relocated, slots: [] }, context)] };
+}

@@ -1,0 +1,45 @@
+/** A deployment announces and awaits the conversions that follow a change of the label `ruche.volume.snapshots`. */
+import { formatBytes, unreachable } from '../../../base/index.ts';
+import { describeVolumes, hasSnapshots, isHostPath, type Service, subjectOfOperation } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { conversionState } from '../../volumes/records/index.ts';
+import { type SpecChange, writtenVolumes } from './handover.ts';
+import type { Readiness } from './readiness.ts';
+
+export function conversionWarnings(changes: readonly SpecChange[]): string[] {
+  return changes.flatMap(({ name, live, desired }) => {
+    if (live === undefined || desired === undefined || hasSnapshots(live.Spec) === hasSnapshots(desired.Spec))
+      return [];
+    const names = [...writtenVolumes(live.Spec).intersection(writtenVolumes(desired.Spec))].filter(
+      (each) => !isHostPath(each),
+    );
+    if (names.length === 0) return [];
+    const direction = hasSnapshots(desired.Spec) ? 'into' : 'out of';
+    return `${name} stops while the copy of ${describeVolumes(names)} ${direction} the volume pool is completed and verified; the old copy stays until you remove it`;
+  });
+}
+
+/** Keeps a service pending until its volumes are converted, so that its dependents do not start just before it stops. */
+export function withConversion(view: View, service: Service, readiness: Readiness): Readiness {
+  if (readiness.state === 'failed') return readiness;
+  const conversion = conversionState(view, service);
+  switch (conversion.state) {
+    case 'done':
+      return readiness;
+    case 'due':
+      return { message: 'waiting to convert its volumes', ...readiness, state: 'pending' };
+    case 'running': {
+      const { Phase, ProgressBytes, TotalBytes = 0, Error: problem } = conversion.operation.Status;
+      const progress =
+        ProgressBytes === undefined ? Phase : `${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
+      const message = `converting ${subjectOfOperation(conversion.operation)}: ${problem ?? progress}`;
+      // The time of these phases depends on the size of the data, and they have their own limits.
+      const suspendsDeadline = Phase === 'staging' || Phase === 'finishing';
+      return { ...readiness, state: 'pending', message, ...(suspendsDeadline && { suspendsDeadline }) };
+    }
+    case 'failed':
+      return { ...readiness, state: 'failed', message: conversion.reason };
+    default:
+      return unreachable(conversion);
+  }
+}

@@ -1,0 +1,62 @@
+/** Compares where the volumes of a service are with where its label wants them: in the node's pool, or in plain directories. */
+import {
+  hasOperationEnded,
+  hasSnapshots,
+  isHostPath,
+  locksOf,
+  type Service,
+  type VolumeOperation,
+  type VolumeRecord,
+  volumeLock,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { listOperations } from './operations.ts';
+
+export type ConversionState =
+  | { readonly state: 'done' }
+  /** The records are those of one node. */
+  | { readonly state: 'due'; readonly records: readonly [VolumeRecord, ...VolumeRecord[]] }
+  | { readonly state: 'running'; readonly operation: VolumeOperation }
+  | { readonly state: 'failed'; readonly reason: string };
+
+/** A volume belongs in the pool if any service that writes to it has snapshots. */
+function isMisplaced(view: View, { Name, State, Claims, IsPooled }: VolumeRecord): boolean {
+  if (State === 'new' || isHostPath(Name)) return false;
+  const belongsInPool = Claims.some(({ ServiceID }) => hasSnapshots(view.get('service', ServiceID)?.Spec ?? {}));
+  return belongsInPool !== (IsPooled ?? false);
+}
+
+function converts(operation: VolumeOperation, { NodeID, Name }: VolumeRecord): boolean {
+  return operation.Spec.Source.Kind === 'conversion' && locksOf(operation).includes(volumeLock(NodeID, Name));
+}
+
+/** Each attempt can stop the tasks, so another one needs a change of a service that writes to the volume. */
+function findAttempt(view: View, record: VolumeRecord): VolumeOperation | undefined {
+  const changedAt = Math.max(
+    ...record.Claims.map(({ ServiceID }) => view.get('service', ServiceID)?.Version.Index ?? 0),
+  );
+  const hasDirection = ({ Spec }: VolumeOperation) =>
+    Spec.Volumes.some(({ Volume }) => Volume.Name === record.Name && Volume.IsPooled !== record.IsPooled);
+  return listOperations(view).find(
+    (operation) => converts(operation, record) && hasDirection(operation) && operation.Version.Index > changedAt,
+  );
+}
+
+/** Returns how far the volumes of a service are converted. That happens on one node at a time. */
+export function conversionState(view: View, service: Service): ConversionState {
+  const records = [...view.find('volumeRecord', 'service', service.ID)];
+  if (records.length === 0) return { state: 'done' };
+  const operation = listOperations(view).find(
+    (one) => !hasOperationEnded(one) && records.some((record) => converts(one, record)),
+  );
+  if (operation !== undefined) return { state: 'running', operation };
+  const [first, ...others] = records.filter((record) => isMisplaced(view, record));
+  if (first === undefined) return { state: 'done' };
+  for (const record of [first, ...others]) {
+    const attempt = findAttempt(view, record);
+    if (attempt === undefined) continue;
+    const cause = attempt.Status.Error ?? 'the node still has it in its old place';
+    return { state: 'failed', reason: `converting volume ${record.Name} failed: ${cause}` };
+  }
+  return { state: 'due', records: [first, ...others.filter(({ NodeID }) => NodeID === first.NodeID)] };
+}

@@ -1,0 +1,80 @@
+/**
+ * A volume in the pool is a volume of the embedded engine whose directory `_data` is a symbolic link to `data` in a subvolume.
+ *
+ * Renaming that link moves the data to another volume, as renaming a directory does, so a swap works for both kinds and between them. While
+ * the pool is not mounted, the link leads nowhere, and nothing can mistake the volume for an empty one.
+ */
+import { existsSync } from 'node:fs';
+import { lstat, mkdir, readlink, rm, rmdir, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { errorCode, isEmptyHostDirectory, renameDurably, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
+import { failed, volumeDataError } from '../errors.ts';
+import { runTool } from './btrfs.ts';
+import type { VolumePool } from './volume-pool.ts';
+
+/** Administrators also replace `_data` with links, and those must not match. */
+const LINK_TARGET = /\/ruche\/volumes\/[0-9a-f]{24}\/data$/;
+
+/** Returns the subvolume behind the directory of a volume, or `undefined` if that is not in the pool. */
+export async function subvolumeOf(directory: string): Promise<string | undefined> {
+  // Unlike `lstat`, this reads no attributes of a file share that may be mounted on the directory.
+  const target = await readlink(directory).catch((error: unknown) =>
+    errorCode(error) === 'EINVAL' ? undefined : undefinedIfNotFound(error),
+  );
+  return target !== undefined && LINK_TARGET.test(target) ? dirname(target) : undefined;
+}
+
+export async function isPooled(directory: string): Promise<boolean> {
+  return (await subvolumeOf(directory)) !== undefined;
+}
+
+/** @throws {RucheError} `volume-pool-unavailable` if a volume is in a pool that is not mounted. */
+export async function requireReachable(name: string, directory: string): Promise<void> {
+  if ((await isPooled(directory)) && !existsSync(directory)) throw volumeDataError('volume-pool-unavailable', { name });
+}
+
+/** Provides the directory of a volume that the engine is about to create, with space for `sizeBytes`. An existing directory stays as it is. */
+export async function createPooledData(pool: VolumePool, directory: string, sizeBytes: number): Promise<void> {
+  if ((await lstat(directory).catch(undefinedIfNotFound)) !== undefined) return;
+  await pool.requireSpace(sizeBytes);
+  const subvolume = await pool.createSubvolume();
+  // A container that had the top of the subvolume could snapshot it, or make it read-only.
+  const data = join(subvolume, 'data');
+  try {
+    await mkdir(data);
+    await runTool('sync', ['--file-system', data]);
+    await mkdir(dirname(directory), { recursive: true });
+    await symlink(data, directory);
+  } catch (error) {
+    await pool.deleteSubvolume(subvolume);
+    // Another task with this volume was faster.
+    if (errorCode(error) !== 'EEXIST') throw error;
+  }
+  await syncDirectory(dirname(directory));
+}
+
+/** Deletes the directory of a volume if it is in the pool. After a crash, the volume has all its data or no directory. It can be repeated. */
+export async function removePooledData(pool: VolumePool, directory: string): Promise<void> {
+  const link = `${directory}.removing`;
+  const finish = async () => {
+    const subvolume = await subvolumeOf(link);
+    if (subvolume === undefined) return;
+    await pool.deleteSubvolume(subvolume);
+    await rm(link);
+  };
+  await finish();
+  if (!(await isPooled(directory))) return;
+  await renameDurably(directory, link);
+  await finish();
+}
+
+/** Gives the data of one volume to another, whose directory must be empty or absent. Either can be in the pool. */
+export async function moveData(pool: VolumePool | undefined, from: string, to: string): Promise<void> {
+  if (pool !== undefined && (await isPooled(to))) {
+    if (!(await isEmptyHostDirectory(to))) throw failed(`${to} is not empty`);
+    await removePooledData(pool, to);
+  }
+  // Only a directory can replace a directory.
+  if (await isPooled(from)) await rmdir(to).catch(undefinedIfNotFound);
+  await renameDurably(from, to);
+}
