@@ -35,6 +35,11 @@ export const compressionLines = [
   'acl skips_compression req.hdr(upgrade) -m found',
   'acl skips_compression req.hdr(content-type) -i -m beg application/grpc',
   `http-request set-var(txn.compression) ${MODE} if wants_compression is_small accepts_gzip !skips_compression`,
+  // Earlier versions end an HTTP/2 stream normally if its task cuts the response. Only Content-Length, which compression removes,
+  // then keeps a browser from caching half of a file.
+  '.if version_before(3.0)',
+  'http-request unset-var(txn.compression) if { var(txn.compression) -m str assets } { fc_http_major ge 2 }',
+  '.endif',
   'use_backend compress-%[var(txn.compression)] if { var(txn.compression) -m found }',
 ];
 

@@ -364,6 +364,8 @@ function removeHeaders(patterns: readonly string[]): string {
  * allowlist, with any address in their headers.
  */
 const upgradeLines = [
+  // Any successful response to CONNECT opens a tunnel too, and many applications ignore the method.
+  `${respondWithPage('bad-request')} if METH_CONNECT`,
   'http-request del-header upgrade if { req.hdr(upgrade) -i -m beg h2 http/ tls/ }',
   'http-request add-header Connection upgrade if { req.hdr(upgrade) -m found }',
 ];

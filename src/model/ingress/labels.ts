@@ -117,7 +117,7 @@ export const ingressLabels = {
     type: booleanType,
     defaultText: 'only CSS, JavaScript and SVG',
     description:
-      'With true, also compresses HTML, JSON, XML and plain text. The size of a compressed page can reveal a secret in it (BREACH). With false, the proxy compresses nothing.',
+      'With true, also compresses HTML, JSON, XML and plain text. The size of a compressed page can reveal a secret in it (BREACH). Before HAProxy 3.0, only true compresses over HTTP/2, where a response that was cut then looks complete. With false, the proxy compresses nothing.',
   },
   'ruche.http.headers': {
     ...routeOption,

@@ -87,8 +87,8 @@ async function open({ name, headers, ...options }: Target, body?: string): Promi
   return response;
 }
 
-/** Returns the status of a request over HTTP/2. A body has no declared length. */
-async function statusOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string): Promise<number> {
+/** Returns the response headers of a request over HTTP/2. A body has no declared length. */
+async function headersOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string): Promise<http2.IncomingHttpHeaders> {
   const session = http2.connect(`http://127.0.0.1:${ports.HttpPort}`);
   const stream = session.request({ ':authority': 'web.test', ':method': body ? 'POST' : 'GET', ...headers });
   stream.on('error', () => session.destroy());
@@ -96,7 +96,11 @@ async function statusOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string
     signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
   });
   session.destroy();
-  return response[':status'];
+  return response;
+}
+
+async function statusOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string): Promise<number> {
+  return Number((await headersOverHttp2(headers, body))[':status']);
 }
 
 function testResponses(): void {
@@ -176,7 +180,21 @@ function testResponses(): void {
     expect(await statusOf(at('/a.js', headers, 'unknown.test'))).toBe(404);
   });
 
-  test('a compressed response that its task has cut does not look complete', async () => {
+  test('compresses over HTTP/2 with the label, and by default from version 3.0', async () => {
+    const port = await listen((_, response) => response.setHeader('content-type', 'text/css').end(TEXT));
+    route('web', port);
+    route('all', port, { compress: 'true' });
+    await apply();
+    const isCompressed = async (host: string) => {
+      const headers = await headersOverHttp2({ ':authority': host, ':path': '/a.css', 'accept-encoding': 'gzip' });
+      return headers['content-encoding'] === 'gzip';
+    };
+    const isBeforeVersion3 = /version 2\./.test((await run(program, ['-v'])).stdout);
+    expect(await isCompressed('all.test')).toBe(true);
+    expect(await isCompressed('web.test')).toBe(!isBeforeVersion3);
+  });
+
+  test('an asset that its task has cut does not look complete', async () => {
     const port = await listen((_, response) => {
       response.writeHead(200, { 'content-type': 'text/css', 'content-length': TEXT.length + 1 });
       response.write(TEXT, () => response.socket?.end());
@@ -192,10 +210,8 @@ function testResponses(): void {
       'Host: web.test',
       `http://127.0.0.1:${ports.HttpPort}/a.css`,
     ];
-    // The guide states this limit of older versions.
-    const isBeforeVersion3 = /version 2\./.test((await run(program, ['-v'])).stdout);
     // These are curl's codes for a partial transfer and for a reset stream.
-    for (const version of isBeforeVersion3 ? ['--http1.1'] : ['--http1.1', '--http2-prior-knowledge'])
+    for (const version of ['--http1.1', '--http2-prior-knowledge'])
       expect((await run('curl', [version, ...request])).status, version).toBeOneOf([18, 92]);
   });
 
@@ -317,6 +333,19 @@ function testForwardAuth(): void {
     socket.close();
     const concurrent = await Promise.all(Array.from({ length: 200 }, () => statusOf(at('/admin'))));
     expect(new Set(concurrent)).toEqual(new Set([200]));
+  });
+
+  test('refuses CONNECT, whose tunnel would carry unchecked requests to the task', async () => {
+    const task = http.createServer().on('connect', (_, socket) => socket.end('HTTP/1.1 200 OK\r\n\r\n'));
+    await once(task.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void task.close());
+    route('web', (task.address() as AddressInfo).port);
+    await apply();
+    const request = http.request({ ...at('web.test:80', { host: 'web.test:80' }), method: 'CONNECT' });
+    const [response, socket] = await once(request.end(), 'connect');
+    socket.destroy();
+    expect(response.statusCode).toBe(400);
+    expect(await statusOverHttp2({ ':method': 'CONNECT', ':authority': 'web.test:80' })).toBe(400);
   });
 
   test('sends a refusal to the client, and admits nobody if the authentication service fails', async () => {
