@@ -35,7 +35,7 @@ export const DEFERRED_PREFIX = 'deferred:';
 export function run(require: NodeJS.Require, url: string): void {
   const archive = readArchive();
   const endOfIndex = archive.indexOf('\n');
-  const index: FileIndex = JSON.parse(archive.toString('latin1', 0, endOfIndex));
+  const index: FileIndex = decodeOrExit(() => JSON.parse(archive.toString('latin1', 0, endOfIndex)));
   const files = archive.subarray(endOfIndex + 1);
   const decompress = ({ start, end, bytes }: FileEntry): Buffer => {
     const { zstdDecompressSync, constants } = process.getBuiltinModule('node:zlib');
@@ -83,8 +83,19 @@ export function run(require: NodeJS.Require, url: string): void {
   const program = index.programs[name];
   if (program === undefined) throw new Error(`the bundle has no program named ${name}`);
   const code = index.precompiled.runtime === RUNTIME ? index.precompiled.programs[name] : undefined;
-  const precompiled = code && (() => decompress(code));
-  load({ name, id: program.id, text: read(program), precompiled })(requireModule, url, embedded);
+  const precompiled = code && (() => decodeOrExit(() => decompress(code)));
+  const text = decodeOrExit(() => read(program));
+  load({ name, id: program.id, text, precompiled })(requireModule, url, embedded);
+}
+
+/** Decodes a part of the archive without which the program cannot start. */
+function decodeOrExit<T>(decode: () => T): T {
+  try {
+    return decode();
+  } catch (error) {
+    process.stderr.write(`ruche: ${ARCHIVE_NAME} is damaged (${error}); reinstall Ruche\n`);
+    return process.exit(1);
+  }
 }
 
 /** Reads the whole archive at once, so that a process never loads a part of the version that has replaced its own. */

@@ -136,6 +136,18 @@ describe('the bundle', () => {
     expect(stderr).toContain(`${ARCHIVE_NAME} is missing`);
   });
 
+  test('says that a truncated archive is damaged', async () => {
+    const folder = await mkdtemp(join(directory, 'damaged-'));
+    await copyFile(file, join(folder, 'copy'));
+    const archive = await readFile(join(directory, ARCHIVE_NAME));
+    for (const bytes of [0, archive.indexOf('\n') + 10]) {
+      await writeFile(join(folder, ARCHIVE_NAME), archive.subarray(0, bytes));
+      const { status, stderr } = await run(process.execPath, [join(folder, 'copy'), '--version']);
+      expect(status).toBe(1);
+      expect(stderr).toContain(`${ARCHIVE_NAME} is damaged`);
+    }
+  });
+
   test.each(QUICK_COMMANDS)('has the command %s in its smallest program', async (name) => {
     expect((await run(process.execPath, [file, name, '--help'])).stdout).toContain(`Usage: ruche ${name} `);
   });
