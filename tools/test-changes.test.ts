@@ -25,6 +25,7 @@ test.each([
   ['docs/tutorial.md', ['demos']],
   ['web/main.tsx', ['dashboard', 'demos', 'unit']],
   ['src/cli/main.ts', ['api', 'dashboard', 'demos', 'unit']],
+  ['recipes/postgres/Dockerfile', ['api', 'dashboard', 'demos', 'unit']],
   ['test/smoke/cluster.test.ts', []],
   ['src/store/store.ts', SUITES],
   ['unknown/file', SUITES],
@@ -76,4 +77,11 @@ test('a change to a guide selects every suite that reads it', () => {
     const guides = readFileSync(file, 'utf8').match(/docs\/guides\/[\w-]+\.md(?=')/g) ?? [];
     for (const guide of guides) expect(canAffect(guide, file), file).toBe(true);
   }
+});
+
+test.each([
+  'docs/guides/disaster-recovery.md',
+  'examples/shop/compose.yaml',
+])('a change to %s selects the test that runs it', (file) => {
+  expect(canAffect(file, 'test/e2e/install/disaster-recovery.test.ts')).toBe(true);
 });

@@ -20,12 +20,11 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
   [/^test\/sim\//, /^(unit|sim-.*)$/],
   [/^packaging\/|^CHANGELOG\.md$/, /^(install|daemon|demos)$/],
   // Tests run the commands of the guides and the examples.
-  [/^(docs|examples|site)\/|^[^/]+\.md$/, /^(demos|cluster|conformance|daemon|game-day|recipes|services)$/],
-  [/^recipes\//, /^(unit|recipes)$/],
+  [/^(docs|examples|site)\/|^[^/]+\.md$/, /^(demos|cluster|conformance|daemon|game-day|install|recipes|services)$/],
   [/^bench\//, /^(unit|daemon|network)$/],
   [/^web\//, /^(unit|dashboard|demos|cluster|ingress|services)$/],
   // Every end-to-end suite runs the whole daemon, but the simulator does not run these packages.
-  [/^src\/(cli|lab|migrate)\//, /^(?!sim-)/],
+  [/^src\/(cli|lab|migrate)\/|^recipes\//, /^(?!sim-)/],
 ];
 
 /**

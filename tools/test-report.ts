@@ -1,6 +1,6 @@
 // A vitest reporter that writes the results for the summary of `tools/test.ts` and records which files have passed.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import type { Reporter, SerializedError, TestCase, TestModule, TestSuite } from 'vitest/node';
+import type { Reporter, SerializedError, TestCase, TestModule, TestSuite, Vitest } from 'vitest/node';
 import type { Measurement } from '../test/support/cost-meter.ts';
 import { logDirectoryOf } from '../test/support/daemon-logs.ts';
 import { RECORDED_COMMIT, recordMeasurement } from './test-costs.ts';
@@ -36,6 +36,12 @@ export interface TestReport {
 export const REPORT_FILE = 'RUCHE_TEST_REPORT';
 
 export default class ReportWriter implements Reporter {
+  #vitest: Vitest | undefined;
+
+  onInit(vitest: Vitest): void {
+    this.#vitest = vitest;
+  }
+
   /**
    * Prints a file's failures or records its pass as soon as it ends. An interrupted run then shows its errors and can be
    * resumed.
@@ -49,6 +55,8 @@ export default class ReportWriter implements Reporter {
       writeFileSync(`${logs}/errors.txt`, failures.join('\n\n'));
     }
     if (!ok || !isEndToEndFile(path)) return;
+    // The error may come from this file, and an interrupted run never reaches `onTestRunEnd`.
+    if (this.#vitest?.state.getUnhandledErrors().length) return;
     if (isWhole(module)) markPassed(path);
     const commit = process.env[RECORDED_COMMIT];
     if (commit !== undefined) recordMeasurement(path, measurementOf(module), commit);

@@ -7,8 +7,13 @@ import { isSoak, repetitions } from '../test/support/tier.ts';
 import { canAffect, changesSince, type Snapshot } from './test-changes.ts';
 
 const REPOSITORY = join(import.meta.dirname, '..');
-/** Holds a file for each test that passed the last time it ran, with the `Snapshot` that was tested. */
+/** Holds a file for each test that passed the last time it ran, with its `TestedState`. */
 const STATE_DIRECTORY = join(REPOSITORY, 'dist/passed-tests', isSoak ? 'soak' : 'full');
+
+interface TestedState extends Snapshot {
+  /** The options and variables that changed what the run tested, such as `--packaged-runc` or `KILLS=1`. */
+  readonly variant: string;
+}
 
 /** Each folder in test/e2e is one suite. */
 export const e2eSuites: readonly string[] = readdirSync(join(REPOSITORY, 'test/e2e'), { withFileTypes: true })
@@ -80,20 +85,21 @@ export function isEndToEndFile(test: string): boolean {
   return test.startsWith('test/e2e/');
 }
 
-/** Returns the commit at which a test has passed, unless a change since then can affect the test. */
-export function passedAt(test: string): string | undefined {
+/** Returns the commit at which a test has passed in this variant, unless a change since then can affect the test. */
+export function passedAt(test: string, variant: string): string | undefined {
   if (!existsSync(recordOf(test))) return undefined;
-  const snapshot: Snapshot = JSON.parse(readFileSync(recordOf(test), 'utf8'));
+  const snapshot: TestedState = JSON.parse(readFileSync(recordOf(test), 'utf8'));
+  if (snapshot.variant !== variant) return undefined;
   const isCurrent = changesSince(snapshot)?.every((file) => !canAffect(file, test));
   return isCurrent ? snapshot.commit : undefined;
 }
 
 /** Forgets the earlier results of these tests, and records what they are about to test. Files may change while they run. */
-export function markStarted(tests: readonly string[], snapshot: Snapshot | undefined): void {
+export function markStarted(tests: readonly string[], snapshot: Snapshot | undefined, variant: string): void {
   clearPassed(tests);
   if (snapshot === undefined) return;
   mkdirSync(STATE_DIRECTORY, { recursive: true });
-  for (const test of tests) writeFileSync(pendingRecordOf(test), JSON.stringify(snapshot));
+  for (const test of tests) writeFileSync(pendingRecordOf(test), JSON.stringify({ ...snapshot, variant }));
 }
 
 /** Does nothing unless `markStarted` has recorded a snapshot for the test. */

@@ -97,6 +97,7 @@ const WORKLOAD_VARIABLES = [
 ];
 
 const options = readArguments();
+const variant = describeVariant();
 const costsAtStart = readCosts();
 const gatePlan = options.gate ? chooseGateTests() : undefined;
 const selectedTests = options.full ? selectTests() : [];
@@ -172,7 +173,7 @@ function chooseGateTests(): GatePlan {
     costs: costsAtStart,
     changedFiles,
     changesSince: (commit) => changesSince({ commit, uncommitted: {} }),
-    resumed: resume ? tests.filter((test) => passedAt(test) !== undefined) : [],
+    resumed: resume ? tests.filter((test) => passedAt(test, variant) !== undefined) : [],
   });
 }
 
@@ -194,28 +195,35 @@ function selectTests(): readonly string[] {
   return shard === undefined ? tests : testsOfShard(tests, shard);
 }
 
-/** Returns the commit under which this run records its passes, or `undefined` if its costs would not be typical. */
-function commitToRecord(): string | undefined {
+/** Says how this run differs from an ordinary one of the full tier. The text is empty if it does not. */
+function describeVariant(): string {
   const deviations = [
     ...(isSoak ? ['the soak tier'] : []),
     ...(['packaged-runc', 'system-docker'] as const).filter((name) => options[name]).map((name) => `--${name}`),
-    ...WORKLOAD_VARIABLES.filter((name) => process.env[name] !== undefined),
+    ...WORKLOAD_VARIABLES.filter((name) => process.env[name] !== undefined).map(
+      (name) => `${name}=${process.env[name]}`,
+    ),
     ...(requiresReferenceDocker.skip ? ['the lack of Docker 26'] : []),
   ];
-  if (deviations.length === 0) return branchPoint()?.slice(0, COMMIT_LENGTH);
-  process.stdout.write(`This run records no costs, because of ${deviations.join(' and ')}.\n`);
+  return deviations.join(' and ');
+}
+
+/** Returns the commit under which this run records its passes, or `undefined` if its costs would not be typical. */
+function commitToRecord(): string | undefined {
+  if (variant === '') return branchPoint()?.slice(0, COMMIT_LENGTH);
+  process.stdout.write(`This run records no costs, because of ${variant}.\n`);
   return undefined;
 }
 
 async function runTests(selected: readonly string[]): Promise<void> {
-  const tests = selected.filter((test) => !options.resume || passedAt(test) === undefined);
+  const tests = selected.filter((test) => !options.resume || passedAt(test, variant) === undefined);
   const resumed = selected.length - tests.length;
   if (resumed > 0)
     results.skippedSuites.push({
       name: `${resumed} of ${selected.length} files and suites`,
       reason: 'they have passed, and no change since then can affect them (--resume)',
     });
-  markStarted(tests, takeSnapshot());
+  markStarted(tests, takeSnapshot(), variant);
 
   const queue = [...simulatorSuites].flatMap(([name, args]) => (tests.includes(name) ? [simulation(name, args)] : []));
   if (tests.includes('unit'))
