@@ -379,7 +379,7 @@ export const apiError = defineErrors({
   'stack-upload-rejected': {
     kind: 'invalid',
     message: ({ service, reason }: { service: string; reason: string }) =>
-      `cannot deploy ${service}, because ${reason}`,
+      `cannot deploy ${service}, because ${reason}; if the project builds that image, deploy with --build`,
   },
   'image-in-cluster': {
     kind: 'notFound',

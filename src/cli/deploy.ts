@@ -8,7 +8,6 @@ import type { ProjectFlags } from './deploy-project.ts';
 import type { LocalDataFlags } from './directories/transfer.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
-import { composeOption } from './spellings.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
@@ -17,7 +16,7 @@ interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly offline?: true;
   readonly trust?: readonly string[];
   readonly pull?: PullPolicy;
-  readonly build: boolean;
+  readonly build?: boolean;
   readonly builder?: string;
   readonly withRegistryAuth?: true;
 }
@@ -45,7 +44,7 @@ export function registerDeploy(program: Command): void {
       ),
     )
     .option('--builder <context>', 'Docker context that builds the images, or "cluster" (default: your own Docker)')
-    .addOption(composeOption('--build'))
+    .option('--build', 'Build the images even if their inputs are unchanged')
     .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
     .option(
@@ -66,7 +65,7 @@ export function registerDeploy(program: Command): void {
     )
     .option(
       '--trust <user>',
-      'Let the files and variables that this user has supplied run with privileges that they lack (repeatable)',
+      'Let the files, images and variables that this user has supplied run with privileges that they lack (repeatable)',
       collect,
     )
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
@@ -98,7 +97,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const localData = await chooseLocalData(directories, existingVolumes, flags);
 
   const { buildStack } = await import('./build/build-stack.ts');
-  const built = flags.build ? await buildStack(daemon, stack, flags) : { stack };
+  const built = flags.build === false ? { stack } : await buildStack(daemon, stack, checkout, flags);
   await uploadDirectories(daemon, project);
 
   const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);

@@ -51,7 +51,6 @@ test('an option does not become a file name', () => {
 });
 
 test.each([
-  ['deploy', { build: true }],
   ['deploy --build', { build: true }],
   ['deploy --no-build', { build: false }],
   ['run --rm --no-deps --node node1', { node: 'node1' }],

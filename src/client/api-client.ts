@@ -36,6 +36,8 @@ export type ApiTarget<Response> = V1Request<Response> | string;
 export interface ApiRequestOptions {
   /** Sent as JSON in a `POST` request. */
   readonly body?: unknown;
+  /** Further headers of a request without a body. */
+  readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
   readonly method?: V1Request<unknown>['method'];
   /** The deadline for the whole request, or 0 for none. The default is 30 seconds. */
@@ -86,10 +88,23 @@ export async function callApi(
 async function callOnce(
   daemon: DaemonAddress,
   path: string,
-  { body, signal, method, timeoutMs = TIMEOUT_MS, maxResponseBytes = Number.POSITIVE_INFINITY }: ApiRequestOptions,
+  {
+    body,
+    headers,
+    signal,
+    method,
+    timeoutMs = TIMEOUT_MS,
+    maxResponseBytes = Number.POSITIVE_INFINITY,
+  }: ApiRequestOptions,
   guard?: RequestGuard,
 ): Promise<ApiResponse> {
-  const options = { path, ...(signal && { signal }), ...(body !== undefined && postJson), ...(method && { method }) };
+  const options = {
+    path,
+    ...(signal && { signal }),
+    ...(headers && { headers }),
+    ...(body !== undefined && postJson),
+    ...(method && { method }),
+  };
   const response = await send(daemon, options, (req) => {
     guard?.(req);
     const expire = () => req.destroy(clientError('daemon-request-timeout', { timeoutMs }));

@@ -664,6 +664,7 @@ export { findUnsupportedField } from './service/unsupported.ts';
 export type { UpdateReason } from './service/update-reason.ts';
 export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';
 export {
+  type BuildRecord,
   type CheckoutRecord,
   checkoutRecordSchema,
   coversPath,

@@ -48,3 +48,9 @@ export async function withBaseImages(build: StackBuild, images: ReadonlyMap<stri
     });
   return { ...others, dockerfile_inline: replaced };
 }
+
+/** Reports whether `withBaseImages` would replace one of these images. */
+export async function refersTo(build: StackBuild, names: readonly string[]): Promise<boolean> {
+  const replacements = new Map(names.map((name) => [normalImageTag(name), 'scratch']));
+  return (await withBaseImages(build, replacements)) !== build;
+}

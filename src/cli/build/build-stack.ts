@@ -5,26 +5,29 @@
  * uses therefore never moves, so a dry run, a declined plan or a concurrent deployment cannot change what a service runs.
  */
 
-import { hash } from 'node:crypto';
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { formatBytes, formatList, messageOf, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
-import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
+import { type Stack, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
 import type { SavedImage, SavedLayer } from '../../images/index.ts';
-import { buildTagOf, imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
+import { type BuildRecord, imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
+import type { Checkout } from '../checkout/checkout.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
-import { withBaseImages } from './base-images.ts';
+import { refersTo, withBaseImages } from './base-images.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
+import { summarizeContext } from './context.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
+import { BuildPlanner, type Decision, type InputFlags, recordOf } from './inputs.ts';
 import { BuildLog } from './log.ts';
+import { replaceTag, taggedImageOf, tagOf, withTag } from './tags.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
 
-export interface BuildFlags extends BuilderFlags {
+export interface BuildFlags extends BuilderFlags, InputFlags {
   readonly verbose?: true;
 }
 
@@ -33,6 +36,7 @@ interface Session {
   readonly cluster: DaemonAddress;
   readonly stack: string;
   readonly builder: Builder;
+  readonly checkout: Checkout;
   readonly signal: AbortSignal;
   readonly log: BuildLog;
   /** The results so far. */
@@ -54,29 +58,28 @@ export interface BuiltStack {
 }
 
 /**
- * Builds the images of a stack and makes them available to the cluster. It changes no service, and it prints only to the
- * standard error. All builds are checked before the first one starts.
+ * Builds the images whose inputs have changed, and makes them available to the cluster. It changes no service, and it prints only
+ * to the standard error. All builds are checked before the first one starts.
  *
+ * @param checkout Receives the records of the builds, and the notes for the plan.
  * @throws {RucheError} One of the `deploy-build` errors, or an error of the cluster.
  */
-export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: BuildFlags): Promise<BuiltStack> {
+export async function buildStack(
+  cluster: DaemonAddress,
+  stack: Stack,
+  checkout: Checkout,
+  flags: BuildFlags,
+): Promise<BuiltStack> {
   if (stack.services.every(({ build }) => build === undefined)) return { stack };
   await checkDeployable(cluster, stack);
   const nodes = await fetchApi<ListedNode[]>(cluster, '/nodes');
   const targets = targetsOf(stack, nodes);
   const builder = await chooseBuilder(cluster, flags, process.env);
-  // The manager enforces this too, but only after it has received the context.
-  if (builder.isCluster && (await lacksPrivilege(cluster, 'images'))) throw deployBuildError('deploy-build-denied');
-  const problems = targets.flatMap((target) => problemsOf(target, builder)).map(printable);
-  if (problems.length > 0) throw deployBuildError('deploy-build-invalid', { problems });
-  if (builder.kind === 'classic')
-    report(
-      "Warning: Docker's classic builder reads some Dockerfiles differently. For BuildKit, use the docker CLI with the buildx plugin.",
-    );
-  if (builder.kind === 'buildkit' && builder.rucheVersion !== undefined)
-    report(
-      "Warning: BuildKit accepts no memory limit, so this build can use all of the node's memory. For a limit, set DOCKER_BUILDKIT=0.",
-    );
+  const planner = new BuildPlanner(builder, checkout, await fetchApi(cluster, v1('GET /images')), flags);
+  const decisions = await Array.fromAsync(targets, (target) => planner.decide(target));
+  const needed = await neededBuilds(decisions);
+  for (const decision of decisions) explain(checkout, decision);
+  if (needed.length > 0) await checkBuilds(cluster, builder, needed);
 
   // An interrupt must not leave an exported image behind.
   const interrupted = new AbortController();
@@ -85,10 +88,17 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   process.once('SIGINT', interrupt);
   const images: BuiltImage[] = [];
   const tags = new Map<string, string>();
+  const tagsByName = new Map<string, string>();
+  const session = { cluster, stack: stack.name, builder, checkout, signal, images };
   try {
-    for (const target of targets) {
-      const tag = await buildWithLog({ cluster, stack: stack.name, builder, signal, images }, target, flags);
+    for (const decision of decisions) {
+      const { target } = decision;
+      const isSkipped = decision.action === 'keep' && !needed.includes(decision);
+      if (isSkipped) report(`The image of ${keysOf(target)} is unchanged.`);
+      const tag = isSkipped ? decision.tag : await buildWithLog(session, decision, flags);
+      await recordBuild(checkout, decision, tag, tagsByName);
       for (const { key } of target.services) tags.set(key, tag);
+      for (const name of target.names) tagsByName.set(normalImageTag(name), tag);
     }
     signal.throwIfAborted();
   } catch (error) {
@@ -99,13 +109,83 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
     process.off('SIGINT', interrupt);
   }
   const services = stack.services.map((service) => withTag(service, tags.get(service.key)));
-  if (!(await isPartOfCluster(builder, nodes)))
+  if (needed.length > 0 && !(await isPartOfCluster(builder, nodes)))
     return { stack: { ...stack, services }, nameImages: () => nameImages(builder, images, signal) };
-  if (stack.services.some(({ build }) => build?.tags?.length))
+  if (needed.some(({ target }) => target.services.some(({ build }) => build?.tags?.length)))
     report(
       'Warning: "tags" is not applied, because all stacks share the names on a node. Use "docker tag" to share an image.',
     );
   return { stack: { ...stack, services } };
+}
+
+/** A kept image is built too if another build starts from it, because this builder may not have it. Its services do not change. */
+async function neededBuilds(decisions: readonly Decision[]): Promise<Decision[]> {
+  const needed: Decision[] = [];
+  for (const decision of decisions.toReversed()) {
+    const uses = await Promise.all(needed.map(({ target }) => refersTo(target.build, decision.target.names)));
+    if (decision.action === 'build' || uses.includes(true)) needed.unshift(decision);
+  }
+  return needed;
+}
+
+function explain(checkout: Checkout, decision: Decision): void {
+  if (decision.action === 'keep') return;
+  const { target, cause, inputs } = decision;
+  if (checkout.deployed.Revision > 0) checkout.notes.add(`The image of ${keysOf(target)} was built because ${cause}.`);
+  const untracked = inputs?.context.untracked ?? [];
+  if (untracked.length > 0)
+    checkout.notes.add(
+      `Other checkouts will build ${keysOf(target)} again, because its context has untracked files: ${formatList(untracked)}. Add those that it does not need to .dockerignore.`,
+    );
+}
+
+async function checkBuilds(cluster: DaemonAddress, builder: Builder, decisions: readonly Decision[]): Promise<void> {
+  // The manager enforces this too, but only after it has received the context.
+  if (builder.isCluster && (await lacksPrivilege(cluster, 'images'))) throw deployBuildError('deploy-build-denied');
+  const problems = decisions.flatMap(({ target }) => problemsOf(target, builder)).map(printable);
+  if (problems.length > 0) throw deployBuildError('deploy-build-invalid', { problems });
+  if (builder.kind === 'classic')
+    report(
+      "Warning: Docker's classic builder reads some Dockerfiles differently. For BuildKit, use the docker CLI with the buildx plugin.",
+    );
+  if (builder.kind === 'buildkit' && builder.rucheVersion !== undefined)
+    report(
+      "Warning: BuildKit accepts no memory limit, so this build can use all of the node's memory. For a limit, set DOCKER_BUILDKIT=0.",
+    );
+}
+
+/** @param tags The tags of the earlier targets, by their names. */
+async function recordBuild(
+  checkout: Checkout,
+  decision: Decision,
+  tag: string,
+  tags: ReadonlyMap<string, string>,
+): Promise<void> {
+  const { action, target, inputs } = decision;
+  if (action === 'keep') {
+    for (const { spec } of target.services) checkout.keepImage(spec.Name ?? '');
+    return;
+  }
+  let record: BuildRecord = {};
+  if (inputs !== undefined) {
+    // If a file has changed or vanished during the build, it is unknown which version the image has.
+    const after = await summarizeContext(target.build, checkout.repository).catch(() => undefined);
+    const isSame = after?.digest === inputs.context.digest && after.dockerfileText === inputs.context.dockerfileText;
+    if (isSame) record = recordOf(target, inputs, tags);
+  }
+  for (const service of target.services)
+    checkout.builds.set(service.spec.Name ?? '', { ...record, Image: taggedImageOf(service, tag) });
+}
+
+/** Keeps the builder from using its outdated copy of a base image. */
+async function withCurrentBases({ target, inputs }: Decision): Promise<Target> {
+  const bases = [...(inputs?.bases ?? [])];
+  const outdated = bases.filter(([, { kind }]) => kind === 'outdated');
+  if (outdated.length === 0) return target;
+  const canPullAll = inputs?.projectBases.length === 0 && bases.every(([, { kind }]) => kind !== 'local');
+  if (canPullAll) return { ...target, build: { ...target.build, pull: true } };
+  const pinned = new Map(outdated.map(([name, { digest }]) => [name, `${name}@${digest}`]));
+  return { ...target, build: await withBaseImages(target.build, pinned) };
 }
 
 /** A docker context can lead to a node, or to the Docker Engine below one. Any stack may follow the names there. */
@@ -160,6 +240,9 @@ async function hasDeploymentInProgress(cluster: DaemonAddress, name: string): Pr
 
 function problemsOf({ key, build, platforms }: Target, builder: Builder): string[] {
   const { problems } = translateBuild(build, builder.kind);
+  for (const secret of build.secrets)
+    if ('file' in secret && !existsSync(secret.file))
+      problems.push(`secrets: ${secret.file} does not exist; supply it, because the cluster keeps no files for builds`);
   if (!isRemote(build.context) && statSync(build.context, { throwIfNoEntry: false })?.isDirectory() !== true)
     problems.push(
       `context: ${build.context} is not a directory; correct the path, or deploy an existing image with --no-build`,
@@ -176,14 +259,15 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
   return problems.map((problem) => `${build.location.file}:${build.location.line}: services.${key}.build.${problem}`);
 }
 
-/** Like `buildTarget`, but prints only one line if the services already have the result. */
-async function buildWithLog(session: Omit<Session, 'log'>, target: Target, flags: BuildFlags): Promise<string> {
+/** Builds and publishes a target, and returns its tag. It prints only one line if the services already have the result. */
+async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, flags: BuildFlags): Promise<string> {
+  const target = await withCurrentBases(decision);
   const log = new BuildLog(process.stderr);
   if (flags.verbose) log.flush();
   try {
-    const tag = await buildTarget({ ...session, log }, target);
-    if (await isDeployed(session, target, tag))
-      log.replaceWith(`The image of ${formatList(target.services.map(({ key }) => key))} is unchanged.`);
+    const ids = await buildTarget({ ...session, log }, target);
+    const tag = decision.action === 'keep' ? decision.tag : await publish({ ...session, log }, target, ids);
+    if (await isDeployed(session, target, tag)) log.replaceWith(`The image of ${keysOf(target)} is unchanged.`);
     return tag;
   } finally {
     log.flush();
@@ -201,20 +285,21 @@ async function isDeployed(
   return services.every((service) => images.get(service.spec.Name) === taggedImageOf(service, tag));
 }
 
-/** Returns the tag under which the cluster knows the result, in the repository of each service's image. */
-async function buildTarget(session: Session, target: Target): Promise<string> {
-  const { builder } = session;
+/** Returns the builder's image ID for each platform. */
+async function buildTarget(session: Session, target: Target): Promise<string[]> {
+  const { builder, checkout } = session;
+  const request = { ...session, repository: checkout.repository };
   const ids: string[] = [];
   for (const platform of target.platforms) {
-    const services = formatList(target.services.map(({ key }) => key));
-    session.log.write(`Building the image of ${services} for ${platform} with ${builder.description}.\n`);
-    const id = await buildImage(builder, await withEarlierResults(session, target, platform), platform, session);
+    session.log.write(`Building the image of ${keysOf(target)} for ${platform} with ${builder.description}.\n`);
+    const id = await buildImage(builder, await withEarlierResults(session, target, platform), platform, request);
     ids.push(id);
     session.images.push(...target.names.map((name) => ({ name: normalImageTag(name), platform, id })));
   }
-  return publish(session, target, ids);
+  return ids;
 }
 
+/** Returns the tag under which the cluster knows the result, in the repository of each service's image. */
 async function publish(session: Session, target: Target, ids: readonly string[]): Promise<string> {
   const { builder, signal } = session;
   const namesWith = (tag: string) => [...new Set(target.services.map((service) => taggedImageOf(service, tag)))];
@@ -281,26 +366,8 @@ async function upload(
   for (const { Node, Reason } of failures) report(`Warning: ${printable(`${Node} has no copy of ${name}: ${Reason}`)}`);
 }
 
-/** For one platform, the tag contains the short ID that `docker images` prints. */
-function tagOf(ids: readonly string[]): string {
-  const [first = ''] = ids;
-  return buildTagOf(ids.length === 1 ? first : hash('sha256', ids.toSorted().join()));
-}
-
-function taggedImageOf({ spec }: StackService, tag: string): string {
-  return replaceTag(imageReferenceOf(spec), tag);
-}
-
-function replaceTag(reference: string, tag: string): string {
-  return `${reference.replace(/:[^/:]+$/, '')}:${tag}`;
-}
-
-function withTag(service: StackService, tag: string | undefined): StackService {
-  if (tag === undefined) return service;
-  const { spec } = service;
-  const ContainerSpec = { ...spec.TaskTemplate?.ContainerSpec, Image: taggedImageOf(service, tag) };
-  // No registry has this tag.
-  return { ...service, pullPolicy: 'never', spec: { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } } };
+function keysOf({ services }: Target): string {
+  return formatList(services.map(({ key }) => key));
 }
 
 function report(line: string): void {

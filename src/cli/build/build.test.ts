@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { loadProject, memoryFiles, type Stack, translateProject } from '../../compose/index.ts';
+import { Checkout } from '../checkout/checkout.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
 import { buildStack } from './build-stack.ts';
 import type { Builder } from './builder.ts';
@@ -41,7 +42,8 @@ test.each([
     server.close();
     await rm(directory, { recursive: true });
   });
-  await expect(buildStack(socket, stackOf({ web: { build: '.' } }), {})).rejects.toThrow(error);
+  const checkout = await Checkout.open({ name: 'shop', directory, composeFile: directory }, undefined);
+  await expect(buildStack(socket, stackOf({ web: { build: '.' } }), checkout, {})).rejects.toThrow(error);
 });
 
 describe('the options of docker build', () => {

@@ -1,10 +1,24 @@
-/** Packs the context of a build, as the docker CLI does. */
-import { createReadStream } from 'node:fs';
-import { lstat, readdir, readFile, readlink, realpath } from 'node:fs/promises';
-import { join, relative, resolve } from 'node:path';
+/** Reads the context of a build as the docker CLI does, except that tracked files get the same modes in every checkout. */
+import { createHash } from 'node:crypto';
+import { constants, createReadStream, type Stats } from 'node:fs';
+import {
+  chmod,
+  copyFile,
+  lstat,
+  mkdir,
+  readdir,
+  readFile,
+  readlink,
+  realpath,
+  symlink,
+  utimes,
+  writeFile,
+} from 'node:fs/promises';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { StackBuild } from '../../compose/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, PathPatterns, padding } from '../../images/tar/index.ts';
 import { readIfExists } from '../../os/index.ts';
+import type { Repository } from '../checkout/repository.ts';
 import { deployBuildError } from './errors.ts';
 
 const IGNORE_FILE = '.dockerignore';
@@ -18,21 +32,119 @@ export interface PackedContext {
   readonly archive: AsyncIterable<Buffer>;
 }
 
-/** Selects the files of a context. As in BuildKit, `<Dockerfile>.dockerignore` takes the place of `.dockerignore`. */
-export async function packContext(
-  build: Pick<StackBuild, 'context' | 'dockerfile' | 'dockerfile_inline'>,
-): Promise<PackedContext> {
+export interface ContextSummary {
+  /** Covers the names, kinds, modes and contents of all files but the Dockerfile. */
+  readonly digest: string;
+  readonly dockerfileText: string;
+  /** The topmost paths that Git does not track. It is empty without a repository. */
+  readonly untracked: readonly string[];
+}
+
+type ContextKeys = Pick<StackBuild, 'context' | 'dockerfile' | 'dockerfile_inline'>;
+
+interface Selection {
+  readonly root: string;
+  /** The files to leave out, in the syntax of `.dockerignore`. */
+  readonly rules: string;
+  /** Whether the rules come from `<Dockerfile>.dockerignore`. */
+  readonly hasOwnRules?: true;
+  /** The path of the Dockerfile among the selected or the added files. */
+  readonly dockerfile: string;
+  /** The texts of further files, by name. */
+  readonly added: Readonly<Record<string, string>>;
+}
+
+interface Entry {
+  /** The raw path in the context. See `locate`. */
+  readonly name: string;
+  readonly path: Buffer;
+  readonly stats: Stats;
+  /** The permissions that the builder gets. */
+  readonly mode: number;
+  readonly isTracked: boolean;
+}
+
+export async function packContext(build: ContextKeys, repository?: Repository): Promise<PackedContext> {
+  const selection = await selectFiles(build);
+  return { dockerfile: selection.dockerfile, archive: pack(selection, repository) };
+}
+
+/** Reads all files of a context. It fails if one is unreadable. */
+export async function summarizeContext(build: ContextKeys, repository?: Repository): Promise<ContextSummary> {
+  const selection = await selectFiles(build);
+  const { root, dockerfile, added } = selection;
+  const digest = createHash('sha256');
+  const untracked = new Set<string>();
+  for await (const entry of listEntries(selection, repository)) {
+    if (repository !== undefined && !entry.isTracked) untracked.add(decode(entry.name));
+    if (entry.name !== dockerfile) for await (const chunk of packFile(entry, 0)) digest.update(chunk);
+  }
+  return {
+    digest: digest.digest('hex'),
+    dockerfileText: added[dockerfile] ?? (await readFile(join(root, dockerfile), 'utf8')),
+    untracked: [...untracked].filter((path) => !untracked.has(dirname(path))),
+  };
+}
+
+/**
+ * Returns a build from which the docker CLI reads what `packContext` would send. If the context itself does not qualify, as under
+ * another umask, the result refers to a copy inside `directory`.
+ *
+ * @param readsOwnRules Whether the builder applies `<Dockerfile>.dockerignore`.
+ */
+export async function withNormalContext(
+  build: StackBuild,
+  repository: Repository | undefined,
+  directory: string,
+  readsOwnRules: boolean,
+): Promise<StackBuild> {
+  const selection = await selectFiles(build);
+  const entries = await Array.fromAsync(listEntries(selection, repository));
+  // On Windows, the docker CLI chooses the modes itself.
+  const hasOtherModes =
+    process.platform !== 'win32' &&
+    entries.some(({ stats, mode }) => !stats.isSymbolicLink() && (stats.mode & 0o7777) !== mode);
+  const hasUnreadRules = selection.hasOwnRules && !readsOwnRules;
+  if (!hasOtherModes && !hasUnreadRules) return build;
+
+  // BuildKit finds its earlier transfer of a context by the directory's name.
+  const context = join(directory, basename(selection.root));
+  await mkdir(context, { recursive: true });
+  await chmod(context, 0o755);
+  for (const entry of entries) await copyEntry(entry, locate(context, entry.name));
+  for (const [name, text] of Object.entries(selection.added))
+    await writeFile(join(context, name), text, { flag: 'wx' });
+  const { dockerfile_inline, ...others } = build;
+  return { ...others, context, dockerfile: selection.dockerfile };
+}
+
+async function copyEntry({ path, stats, mode }: Entry, target: Buffer): Promise<void> {
+  if (stats.isSymbolicLink()) await symlink(await readlink(path, 'buffer'), target);
+  if (stats.isDirectory()) {
+    await mkdir(target);
+    // The owner has to fill the copy, and to remove it later.
+    await chmod(target, mode | 0o700);
+  }
+  if (!stats.isFile()) return;
+  await copyFile(path, target, constants.COPYFILE_FICLONE | constants.COPYFILE_EXCL);
+  await chmod(target, mode);
+  await utimes(target, stats.atimeMs / 1000, stats.mtimeMs / 1000);
+}
+
+/** As in BuildKit, `<Dockerfile>.dockerignore` takes the place of `.dockerignore`. */
+async function selectFiles(build: ContextKeys): Promise<Selection> {
   const root = await realpath(build.context);
   const commonRules = (await readIfExists(join(root, IGNORE_FILE))) ?? '';
   if (build.dockerfile_inline !== undefined) return withDockerfile(root, commonRules, build.dockerfile_inline);
   const path = await findDockerfile(resolve(build.context, build.dockerfile ?? 'Dockerfile'));
   const ownRules = await readIfExists(`${path}${IGNORE_FILE}`);
   const dockerfile = relative(root, await realpath(path));
-  if (ownRules !== undefined || dockerfile.startsWith('../'))
-    return withDockerfile(root, ownRules ?? commonRules, await readFile(path, 'utf8'));
+  if (ownRules !== undefined)
+    return { ...withDockerfile(root, ownRules, await readFile(path, 'utf8')), hasOwnRules: true };
+  if (dockerfile.startsWith('../')) return withDockerfile(root, commonRules, await readFile(path, 'utf8'));
   // The daemon needs these two files. It removes them from the context if they are ignored.
   const rules = `${commonRules}\n!${IGNORE_FILE}\n!${dockerfile.replaceAll(/[*?[\\]/g, '\\$&')}`;
-  return { dockerfile, archive: pack(root, rules, {}) };
+  return { root, rules, dockerfile, added: {} };
 }
 
 /** Docker also accepts the default name in lowercase. */
@@ -43,15 +155,15 @@ async function findDockerfile(path: string): Promise<string> {
 }
 
 /** Adds a Dockerfile, and an ignore file that makes the daemon remove both again. */
-function withDockerfile(root: string, rules: string, text: string): PackedContext {
+function withDockerfile(root: string, rules: string, text: string): Selection {
   const addedNames = `${IGNORE_FILE}\n${ADDED_DOCKERFILE}`;
   const added = { [ADDED_DOCKERFILE]: text, [IGNORE_FILE]: addedNames };
-  return { dockerfile: ADDED_DOCKERFILE, archive: pack(root, `${rules}\n${addedNames}`, added) };
+  return { root, rules: `${rules}\n${addedNames}`, dockerfile: ADDED_DOCKERFILE, added };
 }
 
-async function* pack(root: string, rules: string, added: Readonly<Record<string, string>>): AsyncGenerator<Buffer> {
-  for await (const path of listFiles(root, '', PathPatterns.ofIgnoreFile(rules))) yield* packFile(root, path);
-  for (const [name, text] of Object.entries(added)) {
+async function* pack(selection: Selection, repository: Repository | undefined): AsyncGenerator<Buffer> {
+  for await (const entry of listEntries(selection, repository)) yield* packFile(entry, entry.stats.mtimeMs);
+  for (const [name, text] of Object.entries(selection.added)) {
     const bytes = Buffer.from(text);
     yield Buffer.concat([
       encodeHeader({ ...BARE_HEADER, name, sizeBytes: bytes.length }),
@@ -67,12 +179,29 @@ function locate(root: string, rawPath: string): Buffer {
   return Buffer.concat([Buffer.from(`${root}/`), Buffer.from(rawPath, 'latin1')]);
 }
 
+function decode(rawPath: string): string {
+  return Buffer.from(rawPath, 'latin1').toString();
+}
+
+async function* listEntries({ root, rules }: Selection, repository: Repository | undefined): AsyncGenerator<Entry> {
+  for await (const name of listFiles(root, '', PathPatterns.ofIgnoreFile(rules))) {
+    const path = locate(root, name);
+    const stats = await lstat(path);
+    const file = join(root, decode(name));
+    const isTracked = repository?.tracks(file) ?? false;
+    let mode = stats.mode & 0o7777;
+    if (stats.isSymbolicLink()) mode = 0o777;
+    else if (isTracked) mode = stats.isDirectory() || repository?.isExecutable(file, stats.mode) ? 0o755 : 0o644;
+    yield { name, path, stats, mode, isTracked };
+  }
+}
+
 /** Yields the raw paths that are not ignored, each after its parents. It follows no symlinks. */
 async function* listFiles(root: string, directory: string, ignored: PathPatterns): AsyncGenerator<string> {
   const entries = await readdir(locate(root, directory), { withFileTypes: true, encoding: 'buffer' });
   for (const entry of entries.sort((a, b) => a.name.compare(b.name))) {
     const path = join(directory, entry.name.toString('latin1'));
-    const text = Buffer.from(path, 'latin1').toString();
+    const text = decode(path);
     let isListed = !ignored.matches(text);
     if (isListed) yield path;
     if (!entry.isDirectory() || ignored.matchesTree(text)) continue;
@@ -85,11 +214,9 @@ async function* listFiles(root: string, directory: string, ignored: PathPatterns
 }
 
 /** Sockets and devices are left out. */
-async function* packFile(root: string, name: string): AsyncGenerator<Buffer> {
-  const path = locate(root, name);
-  const stats = await lstat(path);
-  const modifiedAt = String(Math.max(0, Math.floor(stats.mtimeMs / 1000)));
-  const header = { ...BARE_HEADER, name, mode: stats.mode & 0o7777, modifiedAt };
+async function* packFile({ name, path, stats, mode }: Entry, modifiedAtMs: number): AsyncGenerator<Buffer> {
+  const modifiedAt = String(Math.max(0, Math.floor(modifiedAtMs / 1000)));
+  const header = { ...BARE_HEADER, name, mode, modifiedAt };
   if (stats.isDirectory()) yield encodeHeader({ ...header, kind: 'directory' });
   if (stats.isFIFO()) yield encodeHeader({ ...header, kind: 'fifo' });
   if (stats.isSymbolicLink())

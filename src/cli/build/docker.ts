@@ -7,8 +7,9 @@ import { fetchApi, streamTransport } from '../../client/index.ts';
 import { parseDigest, type SavedImage, withSavedImages } from '../../images/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { printable } from '../output.ts';
-import { secretEnvironment, translateBuild } from './arguments.ts';
+import { isRemote, secretEnvironment, translateBuild } from './arguments.ts';
 import type { Builder } from './builder.ts';
+import { withNormalContext } from './context.ts';
 import { deployBuildError } from './errors.ts';
 import { forwardWithoutNotice } from './notice.ts';
 import { type BuildRequest, requestBuild } from './request.ts';
@@ -24,7 +25,7 @@ export async function buildImage(
   builder: Builder,
   { key, build }: Target,
   platform: string,
-  { stack, signal, log }: Pick<BuildRequest, 'stack' | 'signal' | 'log'>,
+  { stack, repository, signal, log }: Pick<BuildRequest, 'stack' | 'repository' | 'signal' | 'log'>,
 ): Promise<string> {
   const failure = (reason: string) => deployBuildError('deploy-build-failed', { service: key, reason });
   const architecture = architectureOf(platform);
@@ -34,6 +35,7 @@ export async function buildImage(
   const reportedId = await run(builder, {
     build,
     stack,
+    repository,
     platform: isImplied ? undefined : platform,
     signal,
     log,
@@ -52,9 +54,11 @@ export async function buildImage(
 }
 
 /** Runs the docker CLI without a shell, and returns the image ID that it reports. */
-async function runDockerBuild(builder: Builder, { build, platform, signal, log }: BuildRequest): Promise<string> {
+async function runDockerBuild(builder: Builder, request: BuildRequest): Promise<string> {
+  const { platform, signal, log } = request;
   const directory = await mkdtemp(join(tmpdir(), 'ruche-build-'));
   try {
+    const build = await prepareContext(builder, request, join(directory, 'context'));
     const idFile = join(directory, 'id');
     const options = [
       ...translateBuild(build, builder.kind).options,
@@ -77,6 +81,18 @@ async function runDockerBuild(builder: Builder, { build, platform, signal, log }
     return (await readFile(idFile, 'utf8')).trim();
   } finally {
     await rm(directory, { recursive: true, force: true });
+  }
+}
+
+async function prepareContext({ kind }: Builder, { build, repository, log }: BuildRequest, directory: string) {
+  if (isRemote(build.context)) return build;
+  try {
+    return await withNormalContext(build, repository, directory, kind === 'buildkit');
+  } catch (error) {
+    // BuildKit reads only the files that it needs, so a context may have the data directory of a local database.
+    if ((error as NodeJS.ErrnoException).code !== 'EACCES') throw error;
+    log.write(`Warning: the files keep the modes that they have in this checkout: ${printable(messageOf(error))}\n`);
+    return build;
   }
 }
 

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { formatBytes } from '../../base/index.ts';
 import { streamUpload } from '../../client/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
+import type { Repository } from '../checkout/repository.ts';
 import { compressFor } from '../image-upload.ts';
 import { printable, printableLines } from '../output.ts';
 import { registryConfigHeader } from '../stack/registry-auth.ts';
@@ -19,6 +20,8 @@ const PROGRESS_BYTES = 100_000_000;
 export interface BuildRequest {
   readonly build: StackBuild;
   readonly stack: string;
+  /** Determines the modes of the files that it tracks. */
+  readonly repository?: Repository | undefined;
   /** Absent for the builder's own platform. */
   readonly platform: string | undefined;
   readonly signal: AbortSignal;
@@ -28,14 +31,14 @@ export interface BuildRequest {
 /** Sends the context, writes the builder's output to the log, and returns the image ID that it reports. */
 export async function requestBuild(
   { address, kind, rucheVersion = '' }: Builder,
-  { build, stack, platform, signal, log }: BuildRequest,
+  { build, stack, repository, platform, signal, log }: BuildRequest,
 ): Promise<string> {
   // These versions would take the secrets for the start of the context, and write them to their disk.
   if (build.secrets.length > 0 && /^0\.[0-3]\./.test(rucheVersion))
     throw deployBuildError('deploy-build-stopped', {
       reason: `build secrets need Ruche 0.4, but the manager runs ${rucheVersion}; upgrade it, or build with Docker on this machine`,
     });
-  const { dockerfile, archive } = await packContext(build);
+  const { dockerfile, archive } = await packContext(build, repository);
   const secrets = await encodeSecrets(build);
   const query = new URLSearchParams([
     ...translateBuild(build, kind).query,

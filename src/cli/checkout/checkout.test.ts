@@ -391,6 +391,30 @@ test.each([
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
+test("an operator's build, or their record of one, gains no privileges when an administrator keeps it", async () => {
+  const requestFor = (Context: string, CapabilityAdd: string[] = []) => {
+    return {
+      Services: [{ Spec: stackService('site_web', { CapabilityAdd }) }],
+      Checkout: { Builds: { site_web: { Image: 'busybox:latest', Context } } },
+    };
+  };
+  const kept = { KeptImages: ['site_web'] };
+  const planPrivileged = async (context: string, fields: object) =>
+    (await api.root('POST', `${STACK}/deploy?dry-run=true`, { ...requestFor(context, ['CAP_SYS_ADMIN']), ...fields }))
+      .Changes;
+  await api.root('POST', `${STACK}/deploy`, requestFor('true'));
+  await finish();
+  expect(await planPrivileged('true', kept)).toHaveLength(1);
+
+  const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
+  expect((await api.send(olga, 'POST', `${STACK}/deploy`, { ...requestFor('forged'), ...kept })).status).toBe(400);
+  await api.send(olga, 'POST', `${STACK}/deploy`, requestFor('forged'));
+  await finish();
+  await expect(planPrivileged('forged', kept)).rejects.toThrow(/olga supplied the image of site_web/);
+  expect(await planPrivileged('forged', { ...kept, TrustedUsers: ['olga'] })).toHaveLength(1);
+  expect(await planPrivileged('forged', {})).toHaveLength(1);
+});
+
 test('an operator becomes the author of a file by rotating it, but not by keeping it', async () => {
   await deploy('laptop');
   write('ci', { 'run.sh': 'changed' });

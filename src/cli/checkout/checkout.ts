@@ -5,6 +5,7 @@ import { formatList, messageOf, RucheError } from '../../base/index.ts';
 import type { ProjectLocation } from '../../compose/index.ts';
 import { type DeployedCheckout, describeSource, type Plan } from '../../contract/index.ts';
 import {
+  type BuildRecord,
   type CheckoutRecord,
   isWithinPath,
   payloadKey,
@@ -51,6 +52,8 @@ export class Checkout {
   readonly suppliedVariables = new Set<string>();
   readonly payloadFiles = new Map<string, string>();
   readonly directories = new Map<string, DirectoryRecord>();
+  readonly builds = new Map<string, BuildRecord>();
+  readonly #keptImages: string[] = [];
   readonly #directory: string;
   readonly #removals: readonly string[];
   /** The Compose file shows which umask and owner Git has given to the files of this checkout. */
@@ -146,6 +149,12 @@ export class Checkout {
     return isPrivate || isOpen || (uid !== typical.uid && uid !== 0);
   }
 
+  /** Notes that a service runs its deployed build. The manager checks who has supplied it. */
+  keepImage(service: string): void {
+    this.builds.set(service, this.deployed.Record?.Builds?.[service] ?? {});
+    this.#keptImages.push(service);
+  }
+
   /** @param isPartial Whether services stay that this deployment has not examined. Their records stay too. */
   requestFields(isPartial: boolean): StackRequest {
     const earlier = isPartial ? this.deployed.Record : undefined;
@@ -155,12 +164,14 @@ export class Checkout {
       SuppliedVariables: [...this.suppliedVariables].sort(),
       PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },
       Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
+      Builds: { ...earlier?.Builds, ...Object.fromEntries(this.builds) },
     };
     const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
     return {
       Checkout: Object.fromEntries(filled),
       BaseRevision: this.deployed.Revision,
       KeptPaths: [...this.keptPaths],
+      KeptImages: this.#keptImages,
       Variables: { Generation: this.deployed.Variables.Generation, Names: [...this.usedVariables] },
       ...(this.#source && { Source: this.#source }),
       VerifiedVolumes: [...this.verifiedVolumes],

@@ -1,6 +1,6 @@
 import { messageOf } from '../../base/index.ts';
 import { readDockerConfig } from '../../client/index.ts';
-import { registryOf, type StackRequest } from '../../model/index.ts';
+import { registryOf, type ServiceSpec, type StackRequest } from '../../model/index.ts';
 import { exec } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
 import { writeError } from '../output.ts';
@@ -27,17 +27,27 @@ interface Login {
  */
 export async function withRegistryAuth(request: StackRequest, env = process.env): Promise<StackRequest> {
   const { Services = [] } = request;
-  const headers = new Map<string, string>();
-  for (const registry of new Set(Services.map(({ Spec }) => registryOf(Spec)))) {
-    const serveraddress = DOCKER_HUB_HOSTS.includes(registry) ? DOCKER_HUB : registry;
-    const login = await findLogin(serveraddress, env);
-    if (login !== undefined) headers.set(registry, encodeHeader({ ...login, serveraddress }));
+  const headers = new Map<string, string | undefined>();
+  for (const { Spec } of Services) {
+    const registry = registryOf(Spec);
+    if (!headers.has(registry)) headers.set(registry, await registryAuthHeader(Spec, env));
   }
   const withHeaders = Services.map((service) => {
     const RegistryAuth = headers.get(registryOf(service.Spec));
     return RegistryAuth === undefined ? service : { ...service, RegistryAuth };
   });
   return { ...request, Services: withHeaders };
+}
+
+/** Returns the X-Registry-Auth header for the image of a spec, if the user has logged in to its registry. */
+export async function registryAuthHeader(
+  spec: ServiceSpec | undefined,
+  env = process.env,
+): Promise<string | undefined> {
+  const registry = registryOf(spec);
+  const serveraddress = DOCKER_HUB_HOSTS.includes(registry) ? DOCKER_HUB : registry;
+  const login = await findLogin(serveraddress, env);
+  return login && encodeHeader({ ...login, serveraddress });
 }
 
 /**

@@ -4,6 +4,20 @@ import { bool, list, map, string, struct } from '../json/schema.ts';
 /** The record is a part of its revision, which must fit into one entry of the Raft log together with the specs. */
 export const MAX_CHECKOUT_BYTES = 256 * 1024;
 
+/** A built image and its inputs. If those are unknown, it has only `Image`. */
+const buildRecordSchema = struct('ruche.BuildRecord', {
+  /** The reference in the service's spec. */
+  Image: string(),
+  /** These three are SHA-256 digests, which only clients compute and compare. */
+  Context: string(),
+  Dockerfile: string(),
+  Options: string(),
+  Platforms: list(string()),
+  /** The version of each base image by its name: a digest, an image ID, or the tag of another build of the project. */
+  BaseImages: map(string()),
+});
+export type BuildRecord = Static<typeof buildRecordSchema>;
+
 /**
  * What a revision took from files that Git does not track, so that a checkout without them can deploy the same release.
  * Paths are relative to the project's directory. It has the values of variables, so viewers must not receive it.
@@ -27,6 +41,8 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
       IsFile: bool(),
     }),
   ),
+  /** The build of each service that has one, by the service's full name. */
+  Builds: map(buildRecordSchema),
 });
 export type CheckoutRecord = Static<typeof checkoutRecordSchema>;
 

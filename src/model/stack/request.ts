@@ -61,6 +61,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   BaseRevision: uint32(),
   /** The paths of the variable files and the mounted directories that have content from `BaseRevision`. */
   KeptPaths: list(string()),
+  /** The names of the services that keep their built image from `BaseRevision`. */
+  KeptImages: list(string()),
   /** The generation of the stack's variables that the client has read, and those that the project uses. It must still be current. */
   Variables: pointer(struct('ruche.UsedVariables', { Generation: uint32(), Names: list(string()) })),
   /** The users whose kept files and variables the caller accepts as their own. */

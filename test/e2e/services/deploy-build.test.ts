@@ -82,7 +82,9 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(await served(stack)).toContain(`${GREETING}\none\n`);
     const tasks = await tasksOf(stack);
     await write('app/version', 'one\n');
-    expect(await deploy()).toMatch(/The image of .* is unchanged/);
+    const repeated = await deploy('--verbose');
+    expect(repeated).toMatch(/The image of .* is unchanged/);
+    expect(repeated).not.toContain('Building');
 
     await write('app/version', 'two\n');
     const dryRun = await deploy('--dry-run');
@@ -116,7 +118,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
   });
 
   test('after a check of the privileges, and again when the same image gets more of them', slow, async () => {
-    const deployAsOperator = () => as('operator', 'ruche', ...deployment('shop'), '--verbose');
+    const deployAsOperator = () => as('operator', 'ruche', ...deployment('shop'), '--verbose', '--build');
     await write('compose.yaml', composeFile({}, { cap_add: ['NET_ADMIN'] }));
     const denied = await deployAsOperator();
     expect(denied).toMatchObject({ status: 1, stderr: expect.stringMatching(/you lack \(capability:NET_ADMIN\)/) });
@@ -124,12 +126,16 @@ describe('ruche deploy builds images', requiresDockerd, () => {
 
     const grant = ['--role', 'operator', '--stack', 'shop', '--allow', 'capability:NET_ADMIN'];
     await ok('root', 'ruche', 'user', 'grant', 'alice', ...grant);
+    const kept = await as('operator', 'ruche', ...deployment('shop'));
+    expect(kept).toMatchObject({ status: 1, stderr: expect.stringContaining('deploy with --build') });
     expect(await deployAsOperator()).toMatchObject({ status: 0, stderr: expect.stringContaining('sent 0 of 3') });
     expect(await deployAsOperator()).toMatchObject({ status: 0, stderr: expect.stringContaining('already has') });
 
     await write('compose.yaml', composeFile({}, { cap_add: ['SYS_TIME'] }));
     const manager = ['--socket', swarm.socketOf('node1')];
-    expect(await ok('operator', 'ruche', ...deployment('shop'), ...manager, '--verbose')).toContain('sent 0 of 3');
+    expect(await ok('operator', 'ruche', ...deployment('shop'), ...manager, '--verbose', '--build')).toContain(
+      'sent 0 of 3',
+    );
   });
 
   test('and keeps the stack if the operator may not delete its volumes', slow, async () => {

@@ -1,13 +1,16 @@
 /**
- * Follows who has supplied each file and variable of a stack. A deployment can take such an input from the cluster, and
+ * Follows who has supplied each file, built image and variable of a stack. A deployment can take such an input from the cluster, and
  * its user then has not seen the content. See docs/design/checkouts.md.
  */
 import {
   type Author,
+  equalCanonical,
   hasFeatureLevel,
+  imageReferenceOf,
   LEVEL_0_5,
   type ProjectDirectory,
   payloadOf,
+  pinDigest,
   projectDirectories,
   type RevisionContent,
   type RevisionInputs,
@@ -92,6 +95,7 @@ class Attribution {
     this.#addVariableFiles();
     this.#addPayloads();
     this.#addDirectories();
+    this.#addBuilds();
     const groups = new Map<string, { Authors: readonly Author[]; Keys: string[] }>();
     for (const [key, authors] of this.#after) {
       const Authors = distinct(authors);
@@ -194,6 +198,35 @@ class Attribution {
     }
   }
 
+  /** The author of a build vouches for its record too, because nobody can verify that an image came from those inputs. */
+  #addBuilds(): void {
+    const { content, kept } = this.#proposed;
+    const keptImages = new Set(this.#request.KeptImages);
+    const earlierBuilds = buildsOf(this.#base);
+    for (const [name, { record, running }] of buildsOf(content)) {
+      const key = `build ${name}`;
+      const earlier = earlierBuilds.get(name);
+      const isReplaced = Boolean(running?.ids && earlier?.running?.ids && running.ids !== earlier.running.ids);
+      const isUnchanged = !isReplaced && equalCanonical(record, earlier?.record);
+      const isDeployed = running !== undefined && this.#request.Checkout !== undefined && !kept?.has(name);
+      if (!isDeployed) {
+        this.#after.set(key, [...this.#authorsBefore(key), ...(isUnchanged ? [] : this.#user)]);
+      } else if (!keptImages.has(name)) {
+        this.#after.set(key, isUnchanged && this.#isByAdministrator(key) ? [] : this.#user);
+      } else {
+        if (!isUnchanged) throw invalidStack(`the image of ${name} was replaced after its build; deploy with --build`);
+        const authors = this.#inherit({
+          kind: 'files',
+          name: `the image of ${name} (which --build replaces)`,
+          authors: this.#authorsBefore(key),
+          readers: [running.spec],
+          earlierReaders: earlier?.running ? [earlier.running.spec] : [],
+        });
+        this.#after.set(key, authors);
+      }
+    }
+  }
+
   /** Attributes content that the request itself has. The key must identify that content. */
   #addSent(key: string): void {
     this.#after.set(key, this.#isByAdministrator(key) ? [] : this.#user);
@@ -217,6 +250,18 @@ class Attribution {
 
 const specsOf = (content: RevisionContent | undefined) => content?.Services.map(({ Spec }) => Spec) ?? [];
 const directoriesOf = (spec: ServiceSpec) => projectDirectories(spec.TaskTemplate);
+
+/** Returns the recorded builds by service. `running` is undefined if the service has another image, as after a manual update. */
+function buildsOf(content: RevisionContent | undefined) {
+  const services = new Map(content?.Services.map((service) => [nameOfSpec(service.Spec), service]));
+  const builds = Object.entries(content?.Checkout?.Builds ?? {}).map(([name, record]) => {
+    const service = services.get(name);
+    const hasImage = service !== undefined && imageReferenceOf(service.Spec) === record.Image;
+    const running = hasImage ? { spec: service.Spec, ids: service.Pin && pinDigest(service.Pin) } : undefined;
+    return [name, { record, running }] as const;
+  });
+  return new Map(builds);
+}
 
 /** Returns the keys of the versions of each mounted directory. */
 function versionsByPath(specs: readonly ServiceSpec[]): Map<string, Set<string>> {

@@ -1,0 +1,69 @@
+/** Finds out which version of a base image a build would start from. */
+import { messageOf } from '../../base/index.ts';
+import { callApi, responseError } from '../../client/index.ts';
+import { parseDigest } from '../../images/index.ts';
+import { isFromRegistry, isImageName, type PullPolicy } from '../../model/index.ts';
+import { registryAuthHeader } from '../stack/registry-auth.ts';
+import type { Builder } from './builder.ts';
+import { deployBuildError } from './errors.ts';
+
+/** An unreachable registry delays each deployment by this much. */
+const REGISTRY_TIMEOUT_MS = 10_000;
+
+export interface BaseVersion {
+  /**
+   * - `current`: the builder has the registry's version, or it has none and is going to pull that one.
+   * - `outdated`: the builder has an earlier version, which it would use unless it is told otherwise.
+   * - `local`: the builder's image is used, because it comes from no registry, or because the registry has failed.
+   * - `unchecked`: the user does not want the registry to be queried.
+   */
+  readonly kind: 'current' | 'outdated' | 'local' | 'unchecked';
+  /** The digest in a registry, or else the image ID. It is empty for an unchecked image that the builder does not have. */
+  readonly digest: string;
+  readonly warning?: string;
+}
+
+/**
+ * Looks up a tag on the builder, and through the builder in its registry.
+ *
+ * @throws {RucheError} If neither has the image.
+ */
+export async function findBaseVersion(
+  builder: Builder,
+  name: string,
+  policy: PullPolicy = 'always',
+): Promise<BaseVersion> {
+  if (!isImageName(name)) throw deployBuildError('deploy-build-stopped', { reason: `"${name}" is not an image name` });
+  const local = await inspectImage(builder, name);
+  const pulledDigest = local?.digests[0];
+  if (local !== undefined && pulledDigest === undefined) return { kind: 'local', digest: local.id };
+  if (policy !== 'always') return { kind: 'unchecked', digest: pulledDigest ?? '' };
+  try {
+    const digest = await registryDigest(builder, name);
+    if (local === undefined || local.digests.includes(digest)) return { kind: 'current', digest };
+    // Docker's containerd image store reports the ID as a digest, also for a local build. This fails for such a build.
+    if (local.id === pulledDigest) await registryDigest(builder, `${name}@${pulledDigest}`);
+    return { kind: 'outdated', digest };
+  } catch (error) {
+    const reason = `${name} cannot be looked up in its registry: ${messageOf(error)}`;
+    if (pulledDigest === undefined) throw deployBuildError('deploy-build-stopped', { reason });
+    return { kind: 'local', digest: pulledDigest, warning: `A base image may be outdated, because ${reason}` };
+  }
+}
+
+async function inspectImage({ address }: Builder, name: string) {
+  const response = await callApi<{ Id: string; RepoDigests?: string[] | null }>(address, `/images/${name}/json`);
+  if (!response.ok && response.status === 404) return undefined;
+  if (!response.ok) throw responseError(response);
+  const references = (response.body.RepoDigests ?? []).filter((reference) => isFromRegistry(name, [reference]));
+  const digests = references.map((reference) => parseDigest(reference.replace(/.*@/, ''), `the digest of ${name}`));
+  return { id: parseDigest(response.body.Id, `the ID of ${name}`), digests };
+}
+
+async function registryDigest({ address }: Builder, name: string) {
+  const auth = await registryAuthHeader({ TaskTemplate: { ContainerSpec: { Image: name } } });
+  const options = { timeoutMs: REGISTRY_TIMEOUT_MS, ...(auth && { headers: { 'x-registry-auth': auth } }) };
+  const response = await callApi<{ Descriptor: { digest: string } }>(address, `/distribution/${name}/json`, options);
+  if (!response.ok) throw responseError(response);
+  return parseDigest(response.body.Descriptor.digest, `the digest of ${name}`);
+}

@@ -1,0 +1,195 @@
+// Runs the build step against a fake daemon whose builder has no cache, so that every build gives a new image.
+import { hash } from 'node:crypto';
+import * as fs from 'node:fs';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { succeed } from '../../../test/support/command.ts';
+import { sourceImages } from '../../engine/embedded/build/index.ts';
+import { imageReferenceOf } from '../../model/index.ts';
+import { NOTHING_DEPLOYED } from '../checkout/checkout.ts';
+import { readStack } from '../deploy-project.ts';
+import { type BuildFlags, buildStack } from './build-stack.ts';
+import { summarizeContext, withNormalContext } from './context.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const digest = (seed: string) => `sha256:${hash('sha256', seed)}`;
+const composeFile = (build: object = {}, others: object = {}) =>
+  JSON.stringify({
+    name: 'shop',
+    services: { web: { build: { context: 'app', ...build } }, ...others },
+    secrets: { token: { file: 'token' } },
+  });
+
+class FakeDaemon {
+  builds: Array<{ pulls: boolean; archive: string }> = [];
+  readonly catalog = new Map<string, object>();
+  /** The version of the image `base` in the registry, and the builder's copy. */
+  published: string | undefined = digest('first');
+  local: object | undefined;
+  #buildCount = 0;
+
+  respond({ pathname: path, searchParams: query }: URL, body: string): unknown {
+    if (path === '/version') return { Arch: 'amd64', Components: [{ Name: 'Ruche' }] };
+    if (path === '/nodes') return [{ Spec: {}, Description: { Platform: { Architecture: 'x86_64' } } }];
+    if (path === '/services') return [];
+    if (path === '/ruche/v1/images') return [...this.catalog.values()];
+    if (path === '/images/base:latest/json') return this.local;
+    if (path === '/distribution/base:latest/json') return this.published && { Descriptor: { digest: this.published } };
+    if (path.startsWith('/distribution/') || path.endsWith('/session')) return undefined;
+    if (path === '/build') {
+      this.builds.push({ pulls: query.has('pull'), archive: body });
+      return { aux: { ID: digest(`build ${this.#buildCount++}`) } };
+    }
+    const Name = `${query.get('repo')}:${query.get('tag')}`;
+    if (path.endsWith('/tag'))
+      this.catalog.set(Name, { Name, Stack: 'shop', ID: path.split('/')[2], Copies: ['node1'] });
+    return { Architecture: 'amd64' };
+  }
+}
+
+/** Creates a repository, and deploys it once. */
+async function setUp(files: Record<string, string> = {}) {
+  const root = fs.mkdtempSync(join(tmpdir(), 'ruche-inputs-'));
+  const path = (name: string) => join(root, name);
+  const write = (name: string, content: string) => {
+    fs.mkdirSync(dirname(path(name)), { recursive: true });
+    fs.writeFileSync(path(name), content);
+  };
+  const defaults = {
+    'compose.yaml': composeFile(),
+    'app/Dockerfile': 'FROM base',
+    'app/.dockerignore': 'log',
+    'app/src/main': '1',
+  };
+  for (const [name, content] of Object.entries({ ...defaults, ...files })) write(name, content);
+  await succeed('git', ['init', root]);
+  await succeed('git', ['-C', root, 'add', 'app']);
+
+  const daemon = new FakeDaemon();
+  const server = createServer(async (request, response) => {
+    const body = daemon.respond(new URL(request.url ?? '', 'http://localhost'), await text(request));
+    response.writeHead(body === undefined ? 404 : 200).end(`${JSON.stringify(body ?? { message: 'not found' })}\n`);
+  }).listen(path('api.sock'));
+  vi.stubEnv('DOCKER_CONFIG', root);
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    server.close().closeAllConnections();
+    fs.rmSync(root, { recursive: true });
+  });
+
+  let deployed = NOTHING_DEPLOYED;
+  const cluster = { listVolumes: async () => new Set<string>(), readDeployed: async () => deployed };
+  async function deploy(flags: BuildFlags = {}) {
+    using _stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    daemon.builds = [];
+    const { stack, checkout } = await readStack({ file: [path('compose.yaml')] }, [], cluster);
+    const built = await buildStack(path('api.sock'), stack, checkout, { builder: 'cluster', ...flags });
+    deployed = { ...deployed, Revision: 1, Record: checkout.requestFields(false).Checkout ?? {} };
+    const images = built.stack.services.map(({ spec }) => imageReferenceOf(spec));
+    return {
+      stack,
+      checkout,
+      images,
+      builds: daemon.builds,
+      notes: [...checkout.notes, ...checkout.warnings].join('\n'),
+    };
+  }
+  return { path, write, daemon, deploy, first: await deploy() };
+}
+
+test('keeps the image despite another umask, other times, ignored files and a missing build secret', async () => {
+  const { path, write, deploy, first } = await setUp({
+    'compose.yaml': composeFile({ secrets: ['token'] }),
+    token: 'a',
+  });
+  fs.chmodSync(path('app/src'), 0o2775);
+  fs.chmodSync(path('app/src/main'), 0o600);
+  fs.utimesSync(path('app/src/main'), 1, 1);
+  fs.rmSync(path('token'));
+  write('app/log', 'ignored');
+  expect(await deploy()).toMatchObject({ builds: [], images: first.images, notes: '' });
+  await expect(deploy({ build: true })).rejects.toThrow('token does not exist');
+
+  // The docker CLI gets a copy, whose modes on the disk are the normal ones.
+  const { repository } = first.checkout;
+  const build = first.stack.services[0]?.build ?? expect.unreachable();
+  const copy = await withNormalContext(build, repository, path('copy'), true);
+  expect(await summarizeContext(copy)).toEqual(await summarizeContext(build, repository));
+});
+
+test('builds after a change to any input, and names the cause', async () => {
+  const { path, write, daemon, deploy } = await setUp();
+  const changes: Array<[string, () => unknown]> = [
+    ['the files in its context', () => write('app/src/main', '2')],
+    ['the files in its context', () => fs.chmodSync(path('app/src/main'), 0o755)],
+    ['has untracked files: dist.', () => write('app/dist/bundle', '')],
+    ['the files in its context', () => fs.renameSync(path('app/dist'), path('app/out'))],
+    ['changes to the Dockerfile.', () => write('app/Dockerfile', 'FROM base\nUSER 1')],
+    ['its arguments or options', () => write('compose.yaml', composeFile({ args: { A: '1' } }))],
+    ['no manager has', () => daemon.catalog.clear()],
+    ['"no_cache"', () => write('compose.yaml', composeFile({ no_cache: true }))],
+    ['no record', () => write('compose.yaml', composeFile())],
+    ['may be a URL', () => write('app/Dockerfile', 'FROM base\nADD https://example.com/a /')],
+    ['may be a URL', () => undefined],
+  ];
+  for (const [cause, change] of changes) {
+    change();
+    expect(await deploy()).toMatchObject({ builds: [{}], notes: expect.stringContaining(cause) });
+  }
+});
+
+test("follows a base image in its registry, unless the builder's own is a local build", async () => {
+  const { daemon, deploy } = await setUp();
+  daemon.local = { Id: digest('id'), RepoDigests: [`base@${daemon.published}`] };
+  daemon.published = undefined;
+  expect(await deploy()).toMatchObject({ builds: [], notes: expect.stringContaining('may be outdated') });
+  daemon.published = digest('patched');
+  expect((await deploy({ pull: 'never' })).builds).toEqual([]);
+  expect(await deploy()).toMatchObject({ builds: [{ pulls: true }], notes: expect.stringContaining('image base') });
+  expect((await deploy()).builds).toEqual([]);
+  for (const local of [{ Id: digest('a') }, { Id: digest('b'), RepoDigests: [`base@${digest('b')}`] }]) {
+    daemon.local = local;
+    expect((await deploy()).builds).toMatchObject([{ pulls: false }]);
+  }
+  daemon.local = undefined;
+  daemon.published = undefined;
+  expect(await deploy()).toMatchObject({ builds: [{}], notes: expect.stringContaining('inputs are unknown') });
+});
+
+test('builds an image after a change to its base in the project, but changes no base for its sake', async () => {
+  const files = {
+    'compose.yaml': composeFile({}, { worker: { build: 'worker' } }),
+    'worker/Dockerfile': 'FROM shop-web',
+  };
+  const { write, deploy, first } = await setUp(files);
+  write('worker/main', '1');
+  const second = await deploy();
+  expect(second.builds[1]?.archive).toContain('FROM shop-web:build-');
+  expect(second.images.map((image) => first.images.includes(image))).toEqual([true, false]);
+  expect((await deploy()).builds).toEqual([]);
+  write('app/src/main', '2');
+  expect((await deploy()).notes).toContain('worker was built because of changes to the base image shop-web');
+});
+
+test.each([
+  ['ARG A=x B=2\nFROM \\\n $A:$B AS one\nFROM ONE\nCOPY --from=0 / /', ['given:2']],
+  [
+    'FROM scratch\nCOPY --from="a" / /\nRUN --mount=type=bind,from=b,target=/b ls\nONBUILD COPY --from=c / /',
+    ['a', 'b', 'c'],
+  ],
+  ['FROM a AS a\nRUN <<END\nFROM b\nEND\nADD --checksum=sha256:0 https://example.com/a $HOME', ['a']],
+])('finds the images of %j', (dockerfile, images) => {
+  expect(sourceImages(dockerfile, { A: 'given' })).toEqual(images);
+});
+
+test.each([
+  'ADD $URL /',
+  'ADD ["git@example.com:a.git", "/"]',
+  'COPY --from=$A / /',
+])('cannot know the source of %s', (line) => {
+  expect(() => sourceImages(`FROM a\n${line}`, {})).toThrow('its source');
+});

@@ -1,0 +1,171 @@
+/** Decides which images must be built, by comparing their inputs with those of the running revision. See docs/design/checkouts.md. */
+import { hash } from 'node:crypto';
+import { compareText, formatList, messageOf } from '../../base/index.ts';
+import type { StackBuild } from '../../compose/index.ts';
+import type { CatalogImage } from '../../contract/index.ts';
+import { sourceImages } from '../../engine/embedded/build/index.ts';
+import { type BuildRecord, normalImageTag, type PullPolicy } from '../../model/index.ts';
+import type { Checkout } from '../checkout/checkout.ts';
+import { isRemote } from './arguments.ts';
+import { type BaseVersion, findBaseVersion } from './base-versions.ts';
+import type { Builder } from './builder.ts';
+import { type ContextSummary, summarizeContext } from './context.ts';
+import { taggedImageOf, tagOf } from './tags.ts';
+import type { Target } from './targets.ts';
+
+export interface InputFlags {
+  readonly build?: boolean;
+  readonly pull?: PullPolicy;
+}
+
+export interface Inputs {
+  readonly context: ContextSummary;
+  /** The base images that the project does not build, by `normalImageTag`. A reference with a digest needs no entry. */
+  readonly bases: ReadonlyMap<string, BaseVersion>;
+  /** The base images that earlier targets build. */
+  readonly projectBases: readonly string[];
+}
+
+export type Decision =
+  | { readonly action: 'keep'; readonly target: Target; readonly inputs: Inputs; readonly tag: string }
+  /** `cause` follows the word "because". Without `inputs`, the next deployment builds the image too. */
+  | { readonly action: 'build'; readonly target: Target; readonly inputs?: Inputs; readonly cause: string };
+
+/** The tag of each earlier target by its names, or `undefined` if it has yet to be built. */
+type ProjectTags = ReadonlyMap<string, string | undefined>;
+
+/** Takes the targets of one stack in the order of their builds. */
+export class BuildPlanner {
+  readonly #builder: Builder;
+  readonly #checkout: Checkout;
+  readonly #catalog: readonly CatalogImage[];
+  readonly #flags: InputFlags;
+  readonly #projectTags = new Map<string, string | undefined>();
+  readonly #lookups = new Map<string, Promise<BaseVersion>>();
+
+  constructor(builder: Builder, checkout: Checkout, catalog: readonly CatalogImage[], flags: InputFlags) {
+    this.#builder = builder;
+    this.#checkout = checkout;
+    this.#catalog = catalog;
+    this.#flags = flags;
+  }
+
+  async decide(target: Target): Promise<Decision> {
+    const decision = await this.#examine(target);
+    for (const name of target.names)
+      this.#projectTags.set(normalImageTag(name), decision.action === 'keep' ? decision.tag : undefined);
+    return decision;
+  }
+
+  async #examine(target: Target): Promise<Decision> {
+    const key = keyThatAlwaysBuilds(target);
+    if (key !== undefined) return { action: 'build', target, cause: `it has ${key}` };
+    let inputs: Inputs;
+    try {
+      inputs = await this.#readInputs(target);
+    } catch (error) {
+      // The builder may succeed anyway, as with a newer syntax or an unreadable file that it does not need.
+      return { action: 'build', target, cause: `its inputs are unknown: ${messageOf(error)}` };
+    }
+    const build = (cause: string): Decision => ({ action: 'build', target, inputs, cause });
+    if (this.#flags.build) return build('of --build');
+
+    const records = target.services.map(({ spec }) => this.#checkout.deployed.Record?.Builds?.[spec.Name ?? ''] ?? {});
+    if (records.some(({ Context }) => !Context)) return build('the stack has no record of its inputs');
+    const current = recordOf(target, inputs, this.#projectTags);
+    const changes = new Set(records.flatMap((record) => changedInputs(record, current, inputs)));
+    if (changes.size > 0) return build(`of changes to ${formatList([...changes])}`);
+
+    const tag = records[0]?.Image?.split(':').at(-1) ?? '';
+    if (target.services.some((service, index) => taggedImageOf(service, tag) !== records[index]?.Image))
+      return build('the deployed image has another name');
+    return this.#hasCopy(tag) ? { action: 'keep', target, inputs, tag } : build('no manager has the deployed image');
+  }
+
+  async #readInputs({ build, platforms }: Target): Promise<Inputs> {
+    const context = await summarizeContext(build, this.#checkout.repository);
+    const given = Object.fromEntries(Object.entries(build.args ?? {}).map(([name, value]) => [name, value ?? '']));
+    const ofBuilder = platformArguments('BUILD', `linux/${this.#builder.architecture}`);
+    const references = platforms.flatMap((platform) => {
+      const args = { ...ofBuilder, ...platformArguments('TARGET', platform), ...given };
+      return sourceImages(context.dockerfileText, args, build.target);
+    });
+    const names = [...new Set(references.filter((reference) => !reference.includes('@')).map(normalImageTag))];
+    const external = names.filter((name) => !this.#projectTags.has(name));
+    const bases = await Promise.all(external.map(async (name) => [name, await this.#lookUp(name)] as const));
+    return { context, bases: new Map(bases), projectBases: names.filter((name) => this.#projectTags.has(name)) };
+  }
+
+  async #lookUp(name: string): Promise<BaseVersion> {
+    const lookup = this.#lookups.get(name) ?? findBaseVersion(this.#builder, name, this.#flags.pull);
+    this.#lookups.set(name, lookup);
+    const version = await lookup;
+    if (version.warning !== undefined) this.#checkout.warnings.add(version.warning);
+    return version;
+  }
+
+  /** A tag is derived from image IDs, so it shows whether someone has moved it. The catalog lists a node's image under one name. */
+  #hasCopy(tag: string): boolean {
+    const tagged = this.#catalog.filter(
+      ({ Stack, Name }) => Stack === this.#checkout.stack && Name.endsWith(`:${tag}`),
+    );
+    const isIntact = (variants: CatalogImage[]) =>
+      tagOf(variants.map(({ ID }) => ID)) === tag && variants.every(({ Copies }) => Copies.length > 0);
+    return tagged.length > 0 && [...Map.groupBy(tagged, ({ Name }) => Name).values()].every(isIntact);
+  }
+}
+
+/** Returns what a revision records about the inputs of a build. */
+export function recordOf(target: Target, { context, bases, projectBases }: Inputs, tags: ProjectTags): BuildRecord {
+  const versions = [
+    ...Array.from(bases, ([name, { digest }]) => [name, digest]),
+    ...projectBases.map((name) => [name, tags.get(name) ?? '']),
+  ];
+  return {
+    Context: context.digest,
+    Dockerfile: hash('sha256', context.dockerfileText),
+    Options: hashOptions(target.build),
+    Platforms: [...target.platforms],
+    BaseImages: Object.fromEntries(versions),
+  };
+}
+
+function changedInputs(deployed: BuildRecord, current: BuildRecord, { bases }: Inputs): string[] {
+  const changes: string[] = [];
+  if (deployed.Dockerfile !== current.Dockerfile) changes.push('the Dockerfile');
+  if (deployed.Context !== current.Context) changes.push('the files in its context');
+  if (deployed.Options !== current.Options) changes.push('its arguments or options');
+  if (deployed.Platforms?.join() !== current.Platforms?.join()) changes.push('its platforms');
+  for (const [name, version] of Object.entries(current.BaseImages ?? {})) {
+    const isSame = version !== '' && deployed.BaseImages?.[name] === version;
+    if (!isSame && bases.get(name)?.kind !== 'unchecked') changes.push(`the base image ${name}`);
+  }
+  return changes;
+}
+
+function keyThatAlwaysBuilds({ build, services }: Target): string | undefined {
+  if (isRemote(build.context)) return 'a remote context';
+  if (build.pull) return '"pull"';
+  if (build.no_cache) return '"no_cache"';
+  if (build.no_cache_filter?.length) return '"no_cache_filter"';
+  if (Object.keys(build.additional_contexts ?? {}).length > 0) return '"additional_contexts"';
+  return services.some(({ pullPolicy }) => pullPolicy === 'build') ? '"pull_policy: build"' : undefined;
+}
+
+/** Every key counts unless it is named here. As in BuildKit's cache, the values of secrets do not. */
+function hashOptions(build: StackBuild): string {
+  const { context, dockerfile, dockerfile_inline, platforms, ...others } = build;
+  const { image, tags, location, cache_from, cache_to, ssh, secrets, ...options } = others;
+  return hash('sha256', JSON.stringify({ ...options, secrets: secrets.map(({ id }) => id) }, withSortedKeys));
+}
+
+function withSortedKeys(_key: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => compareText(a, b)));
+}
+
+function platformArguments(prefix: 'BUILD' | 'TARGET', platform: string): Record<string, string> {
+  const [OS = '', ARCH = '', VARIANT = ''] = platform.split('/');
+  const values = Object.entries({ PLATFORM: platform, OS, ARCH, VARIANT });
+  return Object.fromEntries(values.map(([name, value]) => [prefix + name, value]));
+}
