@@ -21,10 +21,9 @@ export const cliError = defineErrors({
     message: ({ name }: { name: string }) =>
       `there is no recipe named ${name}; to list the recipes, run: ruche recipe ls`,
   },
-  'recipe-directory-exists': {
+  'recipe-not-updatable': {
     kind: 'invalid',
-    message: ({ directory }: { directory: string }) =>
-      `${directory} already exists, and it may have passwords that are in use; choose another place with --directory`,
+    message: ({ directory, reason }: { directory: string; reason: string }) => `cannot update ${directory}: ${reason}`,
   },
   'service-unknown': {
     kind: 'notFound',

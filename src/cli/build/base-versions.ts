@@ -13,7 +13,7 @@ const REGISTRY_TIMEOUT_MS = 10_000;
 export interface BaseVersion {
   /**
    * - `current`: the builder has the registry's version, or it has none and is going to pull that one.
-   * - `outdated`: the builder has an earlier version, which it would use unless it is told otherwise.
+   * - `outdated`: the builder has an earlier version, which it would use by default.
    * - `local`: the builder's image is used, because it comes from no registry, or because the registry has failed.
    * - `unchecked`: the user does not want the registry to be queried.
    */

@@ -30,11 +30,17 @@ export class Repository {
    */
   static async open(projectDirectory: string): Promise<Repository | undefined> {
     const project = realpathSync(projectDirectory);
-    let root = project;
+    const repository = await Repository.around(project);
+    return repository?.tracks(project) ? repository : undefined;
+  }
+
+  /** Like `open`, but the directory need not have a tracked file. */
+  static async around(directory: string): Promise<Repository | undefined> {
+    let root = realpathSync(directory);
     for (; !(await hasRepository(root)); root = dirname(root)) if (root === dirname(root)) return undefined;
     const repository = new Repository(root);
     await repository.#readIndex(root);
-    return repository.tracks(project) ? repository : undefined;
+    return repository;
   }
 
   /** @param path An absolute path whose parents are not links. A directory is tracked if a file in it is. */

@@ -1,13 +1,30 @@
-import { randomBytes } from 'node:crypto';
-import { mkdir, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import type { Command } from 'commander';
+import { formatList } from '../../base/index.ts';
+import { ExecError } from '../../os/index.ts';
+import { Repository } from '../checkout/repository.ts';
 import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
-import { printJson, printPlain, printTable } from '../output.ts';
-import { RECIPES, type Recipe, readRecipe } from './recipes.ts';
+import { printJson, printNote, printPlain, printTable } from '../output.ts';
+import { version } from '../version.ts';
+import { RECIPES, readRecipe } from './recipes.ts';
+import {
+  CONFLICT_SUFFIX,
+  createCopy,
+  type FileResult,
+  MANIFEST_FILE,
+  type RecipeRelease,
+  updateCopy,
+} from './update.ts';
 
-const PASSWORD_BYTES = 24;
+const RESULT_LINES: Readonly<Record<FileResult, (path: string) => string>> = {
+  added: (path) => `Added ${path}`,
+  updated: (path) => `Updated ${path}`,
+  removed: (path) => `Removed ${path}`,
+  obsolete: (path) => `Kept ${path}, which you have changed, although the recipe no longer has it`,
+  conflict: (path) => `Conflict: you have changed ${path}, so the recipe's version is in ${path}${CONFLICT_SUFFIX}`,
+};
 
 export function registerRecipe(program: Command): void {
   const recipe = program.command('recipe').description('Add a ready-made service to a Compose project');
@@ -19,8 +36,8 @@ export function registerRecipe(program: Command): void {
     .action(list);
   recipe
     .command('add <name>')
-    .description('Write the files of a recipe to a new directory, with new passwords')
-    .option('--directory <path>', 'The directory to create (default: the name of the recipe)')
+    .description('Write the files of a recipe to a new directory, or update an earlier copy')
+    .option('--directory <path>', 'The directory to create or update (default: the name of the recipe)')
     .action(add);
 }
 
@@ -37,26 +54,49 @@ function list(flags: ListFlags): void {
 async function add(name: string, { directory = name }: { readonly directory?: string }): Promise<void> {
   const recipe = RECIPES.find((candidate) => candidate.name === name);
   if (recipe === undefined) throw cliError('recipe-unknown', { name });
-  await writeRecipe(recipe, directory);
+  const release = { recipe, version: version.replace(/-.*/, ''), files: readRecipe(recipe) };
+  if (existsSync(directory)) await update(release, directory);
+  else await create(release, directory);
+  await warnIfIgnored(directory, [...Object.keys(release.files), MANIFEST_FILE]);
+}
+
+async function create(release: RecipeRelease, directory: string): Promise<void> {
+  await createCopy(release, directory);
   printPlain(
     `Created ${directory}. Add this to your Compose file, and run "ruche deploy":`,
     '',
     `  include: [${join(directory, 'compose.yaml')}]`,
     '',
-    ...recipe.usage,
+    ...release.recipe.usage,
     `Git ignores the passwords in ${join(directory, 'secrets')}. Keep a copy, and add that path to your .dockerignore.`,
   );
 }
 
-/** @throws {RucheError} `recipe-directory-exists` */
-export async function writeRecipe(recipe: Recipe, directory: string): Promise<void> {
-  const isNew = (await mkdir(directory, { recursive: true })) !== undefined;
-  if (!isNew) throw cliError('recipe-directory-exists', { directory });
-  const write = async (name: string, text: string, mode: number) => {
-    await mkdir(dirname(join(directory, name)), { recursive: true });
-    await writeFile(join(directory, name), text, { mode, flag: 'wx' });
-  };
-  for (const [name, text] of Object.entries(readRecipe(recipe))) await write(name, text, 0o644);
-  // Hexadecimal digits need no escaping in a URL.
-  for (const name of recipe.passwordFiles) await write(name, randomBytes(PASSWORD_BYTES).toString('hex'), 0o600);
+async function update(release: RecipeRelease, directory: string): Promise<void> {
+  const { results, advice } = await updateCopy(release, directory);
+  if (results.size === 0) return printPlain(`${directory} is up to date.`);
+  const lines = Array.from(results, ([name, result]) => RESULT_LINES[result](join(directory, name)));
+  const hasConflicts = [...results.values()].includes('conflict');
+  const nextStep = hasConflicts
+    ? `The files depend on each other, so merge and delete each ${CONFLICT_SUFFIX} file before you deploy.`
+    : 'Review the changes, and run "ruche deploy".';
+  printPlain(...lines, '', nextStep, ...advice);
+  if (hasConflicts) process.exitCode = 1;
+}
+
+/** Many projects ignore `bin`, or a local data directory named `postgres`. */
+async function warnIfIgnored(directory: string, names: readonly string[]): Promise<void> {
+  const root = realpathSync(directory);
+  try {
+    const repository = await Repository.around(root);
+    const ignored = (await repository?.ignored(names.map((name) => join(root, name)))) ?? [];
+    const paths = Array.from(ignored, (path) => join(directory, relative(root, path)));
+    if (paths.length > 0)
+      printNote(
+        `Warning: Git ignores ${formatList(paths)}, so a clone cannot deploy the recipe. Correct your .gitignore.`,
+      );
+  } catch (error) {
+    if (!(error instanceof ExecError)) throw error;
+    printNote(`Warning: it is unknown whether Git ignores the recipe: ${error.message}`);
+  }
 }
