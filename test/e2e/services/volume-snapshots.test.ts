@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labelRegistry } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { importBusybox } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
+import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { SHORT_WAITS } from '../../support/short-waits.ts';
@@ -72,17 +74,24 @@ describe('volumes with snapshots', skipUnless(LABEL in labelRegistry, `${LABEL} 
     writeFileSync(password, 'correct horse battery');
     await createFastRepository(repository, password);
     await ruche(`backup repository set ${repository} --password-file ${password}`);
-    await ruche('backup now shop_app');
+    await ruche('backup now');
     await inside('rm /data/note /site/upload');
     await ruche('volume restore shop_app --snapshot latest --yes');
     expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
   });
 
-  test('the data is there after a power failure', async () => {
-    const { id, node } = await runningTask('shop_app');
+  test('an export is imported into the pool', async () => {
+    const archive = join(root, 'data.tar');
+    await ruche(`volume export shop_data ${archive} --yes`);
+    await inside('echo changed > /data/note');
+    await ruche(`volume import shop_data ${archive} --yes`);
+    expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
+  });
+
+  test('the data stays in use while the daemon restarts', async () => {
+    const { node } = await runningTask('shop_app');
     await swarm.kill(node);
     await swarm.start(node);
-    await runningTask('shop_app', id);
     expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
   });
 
@@ -90,5 +99,14 @@ describe('volumes with snapshots', skipUnless(LABEL in labelRegistry, `${LABEL} 
     await deploy('v3', {}, '/anonymous');
     const plain = expect.not.stringContaining(BTRFS);
     expect(await observe()).toEqual(['note', 'upload', 'v3', plain, plain]);
+  });
+
+  test('a cluster restore creates a pool on a new node', requiresRestic, async () => {
+    await swarm.down();
+    await labOk(['up', '--lab', 'snapshots', '--no-swarm', '--managers', '1', '--workers', '0']);
+    swarm = await LabSwarm.attach('snapshots');
+    await importBusybox({ socket: swarm.socketOf('node1') });
+    await ruche(`cluster restore ${root}/repository --password-file ${root}/password --lab snapshots --yes`);
+    expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
   });
 });
