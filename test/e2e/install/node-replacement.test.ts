@@ -66,6 +66,9 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
   afterAll(() => machines?.stop());
 
   test('the status names the command', async () => {
+    // A leader that dies during the first check of the repository leaves a lock, which blocks backups for 30 minutes.
+    const repository = async () => JSON.parse(await shell('ruche backup repository status --json'));
+    await expect.poll(repository, { timeout: 180_000, interval: 3_000 }).toHaveProperty('MaintainedAt');
     // The workstation has logged in to this manager.
     await machines.destroy('server1');
     const status = () => shell('ruche status || true');
