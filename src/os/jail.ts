@@ -35,6 +35,8 @@ export interface Jail {
   readonly extraCapabilities?: readonly string[];
   /** An inherited descriptor of the mount namespace in which the sources are looked up. It resets the working directory. */
   readonly mountNamespaceFd?: number;
+  /** An inherited descriptor of a user namespace. The program runs as its root, and sees the owners of files as it does. */
+  readonly userNamespaceFd?: number;
   /** Where the relative paths of overlay mounts start. It is looked up in that mount namespace. */
   readonly workingDirectory?: string;
 }
@@ -81,7 +83,7 @@ export function programMount(source: string, target = source): JailMount {
 export function jailCommand(jail: Jail, command: readonly string[]): [file: string, args: string[]] {
   const systemMounts = SYSTEM_DIRECTORIES.filter((path) => existsSync(path)).map((path) => programMount(path));
   const capabilities = [...FILE_CAPABILITIES, ...(jail.extraCapabilities ?? [])].map((name) => `+${name}`).join(',');
-  const { mountNamespaceFd, workingDirectory } = jail;
+  const { mountNamespaceFd, userNamespaceFd, workingDirectory } = jail;
   return withoutOomProtection('setpriv', [
     '--pdeathsig=KILL',
     ...(mountNamespaceFd === undefined ? [] : ['nsenter', `--mount=/proc/self/fd/${mountNamespaceFd}`]),
@@ -95,6 +97,9 @@ export function jailCommand(jail: Jail, command: readonly string[]): [file: stri
       ...[...systemMounts, ...jail.mounts].flatMap(mountArguments),
       '--',
     ],
-    ...['setpriv', '--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],
+    ...(userNamespaceFd === undefined ? [] : ['nsenter', `--user=/proc/self/fd/${userNamespaceFd}`]),
+    // A change of the user clears the signal that `--kill-child` has set.
+    ...['setpriv', '--pdeathsig=KILL'],
+    ...['--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],
   ]);
 }

@@ -43,6 +43,8 @@ export interface EngineContext {
   readonly random: Random;
   readonly log: EngineLogger;
   readonly host: HostInfo;
+  /** Why containers get no user namespaces on this host. */
+  readonly userNamespaceObstacle?: string | undefined;
   readonly runDirectory: string;
   readonly resolveBindSource?: ResolveBindSource | undefined;
   /** Set after recovery. Without it, standalone containers can use only the networks `host` and `none`. */

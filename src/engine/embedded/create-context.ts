@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, type Random, Semaphore, withServiceNames } from '../../base/index.ts';
 import { SERVICE_NAME_LABEL } from '../../model/index.ts';
+import { findUserNamespaceObstacle } from '../../os/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import type { EngineLogger } from '../logger.ts';
 import type { LogArchive } from '../task-logs/archive.ts';
@@ -98,6 +99,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     random: options.random,
     log,
     host,
+    userNamespaceObstacle: await findUserNamespaceObstacle(stateDirectory),
     runDirectory,
     secretsDirectory: options.secretsDirectory,
     resolveBindSource: options.resolveBindSource,

@@ -175,7 +175,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
     signal.throwIfAborted();
-    return describeNode(this.#context.host, this.#version, this.#labels, await this.#context.volumes.drivers());
+    return describeNode(this.#context, this.#version, this.#labels, await this.#context.volumes.drivers());
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {

@@ -74,6 +74,8 @@ export interface CreateOptions {
    * the network namespace themselves.
    */
   readonly endpoints?: readonly ContainerEndpoint[];
+  /** Only the embedded engine provides user namespaces. If its host cannot, the node's description says why. */
+  readonly wantsUserNamespace?: boolean;
   /** They run as root on the host, so they must never come from a request. Only the embedded engine supports them. */
   readonly hooks?: OciHooks;
   readonly signal: AbortSignal;

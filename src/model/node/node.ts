@@ -77,6 +77,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
     readonly Devices?: readonly string[];
     readonly CdiAliases?: readonly CdiAlias[];
+    /** Why the embedded engine runs all tasks without user namespaces. */
+    readonly UserNamespaceObstacle?: string;
     /** Read it with `runcWarning`. */
     readonly Runc?: RuncReport;
   };

@@ -24,7 +24,10 @@ const SIGNATURES = {
   malloc: { return: 'pointer', arguments: ['u64'] },
   malloc_trim: int('u64'),
   mount: int('string', 'string', 'string', 'u64', 'pointer'),
+  prctl: int('i32', 'u64', 'u64', 'u64', 'u64'),
   sendto: int('i32', 'pointer', 'u64', 'i32', 'pointer', 'u32'),
+  setfsgid: int('u32'),
+  setfsuid: int('u32'),
   setns: int('i32', 'i32'),
   setsockopt: int('i32', 'i32', 'i32', 'pointer', 'u32'),
   shutdown: int('i32', 'i32'),
@@ -33,6 +36,7 @@ const SIGNATURES = {
   tcgetattr: int('i32', 'pointer'),
   tcsetattr: int('i32', 'i32', 'pointer'),
   unlockpt: int('i32'),
+  unshare: int('i32'),
   uv_close: { return: 'void', arguments: ['pointer', 'pointer'] },
   uv_handle_size: { return: 'u64', arguments: ['i32'] },
   uv_poll_init: int('pointer', 'pointer', 'i32'),
@@ -43,6 +47,9 @@ const SIGNATURES = {
 /** The system calls for which glibc 2.28 exports no function. */
 const NUMBERS = {
   mknodat: { x64: 259n, arm64: 33n },
+  mount_setattr: { x64: 442n, arm64: 442n },
+  move_mount: { x64: 429n, arm64: 429n },
+  open_tree: { x64: 428n, arm64: 428n },
 } as const;
 
 type Functions = Ffi.WrappedFunctionsFromDefinitions<typeof SIGNATURES>;

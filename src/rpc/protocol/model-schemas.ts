@@ -204,6 +204,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       PoolProblem: conditionMessage,
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
+      UserNamespaceObstacle: conditionMessage,
       Runc: object({ Version: matching('a version', RUNC_VERSION_PATTERN), Engine: oneOf('embedded', 'docker') }),
     },
   ),

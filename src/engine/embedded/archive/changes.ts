@@ -7,6 +7,7 @@ import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { toRawName } from '../rootfs/descriptors.ts';
 import { imageMount } from '../rootfs/overlay.ts';
+import { STAGED_LAYERS } from '../user-namespace/stage.ts';
 import { dataOf } from './copy.ts';
 import type { LayerRoots } from './helper/protocol.ts';
 import { openRoot } from './root.ts';
@@ -30,12 +31,16 @@ export async function* readChanges(
 ): AsyncGenerator<Uint8Array> {
   await using root = await openRoot(context, container, 'bare');
   const { bundle, record } = container;
+  // A helper in the container's user namespace needs the idmapped layers to compare owners.
+  const isStaged = root.jail.userNamespaceFd !== undefined;
+  const workingDirectory = isStaged ? STAGED_LAYERS : bundle;
+  const upper = join(workingDirectory, isStaged ? 'bundle/upper' : 'upper');
   const mounts: JailMount[] = [
     ...root.jail.mounts,
-    imageMount(record.image.layers, LAYER_ROOTS.image),
-    { kind: 'bind', source: join(bundle, 'upper'), target: LAYER_ROOTS.writable, readOnly: true },
+    imageMount(workingDirectory, record.image.layers.length, LAYER_ROOTS.image),
+    { kind: 'bind', source: upper, target: LAYER_ROOTS.writable, readOnly: true },
   ];
-  const confined = { ...root, jail: { ...root.jail, mounts, workingDirectory: bundle } };
+  const confined = { ...root, jail: { ...root.jail, mounts, workingDirectory } };
   const roots = { ...LAYER_ROOTS, mountPoints: mountPoints.map(toRawName) };
   yield* dataOf(runArchiveHelper(confined, { kind: 'changes', format, roots }, { signal }));
   if (container.isRemoved || container.record.state.kind === 'removing')

@@ -15,6 +15,7 @@ import { requireResponsiveMounts } from '../containers/mounts.ts';
 import type { EngineContext } from '../context.ts';
 import { descriptorPath, O_PATH, toRawName } from '../rootfs/descriptors.ts';
 import { rootMount } from '../rootfs/overlay.ts';
+import { STAGED_ROOT } from '../user-namespace/stage.ts';
 import { volumeError } from '../volumes/errors.ts';
 import type { FileInfo, Operation, TreeMount } from './helper/protocol.ts';
 import { acquire, type ConfinedTree, runArchiveHelper } from './run-helper.ts';
@@ -104,16 +105,23 @@ async function openRunning(container: Container, view: View): Promise<ContainerR
   const { state } = container.record;
   if (state.kind !== 'running' || state.startTicks === undefined || state.monitor === undefined) return undefined;
   // The monitor sees only the overlay mount in the bundle. The container's processes also see the mounts on top of it.
-  const viewer = view === 'bare' ? state.monitor : { pid: state.pid, startTicks: state.startTicks };
+  const init = { pid: state.pid, startTicks: state.startTicks };
+  const viewer = view === 'bare' ? state.monitor : init;
+  await using handles = new AsyncDisposableStack();
   const opening = view === 'bare' ? open(`/proc/${viewer.pid}/ns/mnt`) : open(`/proc/${viewer.pid}/root`, O_PATH);
-  const handle = await opening.catch(() => undefined);
-  if (handle === undefined) return undefined;
+  const handle = handles.use(await opening.catch(() => undefined));
   // Verify that the PID was not reused by another process.
-  if (!(await isAlive(viewer))) {
-    await handle.close();
-    return undefined;
+  if (handle === undefined || !(await isAlive(viewer))) return undefined;
+  let confined: ConfinedTree = { ...runningTree(container, view), inheritFds: [handle.fd] };
+  if (container.record.hasUserNamespace) {
+    // Outside this namespace, the files of the running container appear with shifted owners.
+    const users = handles.use(await open(`/proc/${init.pid}/ns/user`).catch(() => undefined));
+    if (users === undefined || !(await isAlive(init))) return undefined;
+    const jail = { ...confined.jail, userNamespaceFd: FIRST_TASK_FD + 1 };
+    confined = { ...confined, jail, inheritFds: [handle.fd, users.fd] };
   }
-  return { ...runningTree(container, view), inheritFds: [handle.fd], [Symbol.asyncDispose]: () => handle.close() };
+  const kept = handles.move();
+  return { ...confined, [Symbol.asyncDispose]: () => kept.disposeAsync() };
 }
 
 /** The helper inherits the monitor's mount namespace for the bare view, and the container's root directory for the full view. */
@@ -121,7 +129,7 @@ function runningTree(container: Container, view: View): ConfinedTree {
   if (view === 'bare') {
     const root: JailMount = {
       kind: 'bind',
-      source: join(container.bundle, 'merged'),
+      source: container.record.hasUserNamespace ? STAGED_ROOT : join(container.bundle, 'merged'),
       target: JAIL_ROOT,
       readOnly: true,
     };

@@ -10,10 +10,13 @@ import { securityPlan } from '../security/plan.ts';
 import { buildConfig, type ContainerPlan } from '../spec/build.ts';
 import { hasRecursiveReadOnly } from '../spec/mounts.ts';
 import { networkFiles } from '../spec/network-files.ts';
-import { encodeOci } from '../spec/oci.ts';
+import { encodeOci, type OciConfig } from '../spec/oci.ts';
 import { isSharedMount } from '../spec/propagation.ts';
 import { resolveResources, resolveSysctls } from '../spec/resources.ts';
+import { withUserNamespace } from '../user-namespace/config.ts';
+import type { StagedBind, StagePlan } from '../user-namespace/stage.ts';
 import { resolveHostAccess } from './host-access.ts';
+import { isSecretFile } from './mounts.ts';
 import type { ContainerRecord } from './record.ts';
 
 /**
@@ -23,11 +26,20 @@ import type { ContainerRecord } from './record.ts';
  * the host does not support the container's configuration.
  */
 export async function bundleFileSteps(context: EngineContext, record: ContainerRecord): Promise<readonly FileStep[]> {
+  const { config } = await runtimeConfig(context, record);
+  const path = join(context.journal.bundle(record.id), 'config.json');
+  return [...(await networkFileSteps(context, record)), { kind: 'file', path, text: encodeOci(config), mode: 0o600 }];
+}
+
+/** Returns runc's config. For a container with a user namespace, it also returns the stage that the config refers to. */
+export async function runtimeConfig(
+  context: EngineContext,
+  record: ContainerRecord,
+): Promise<{ readonly config: OciConfig; readonly stage?: StagePlan }> {
   const { create, image } = record;
   const { host } = context;
   const bundle = context.journal.bundle(record.id);
   const network = networkPlan(record);
-  const files = await networkFileSteps(context, record);
   const plan: ContainerPlan = {
     id: record.id,
     rootPath: join(bundle, 'merged'),
@@ -55,11 +67,16 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
     mounts: record.mounts.map((mount, index) =>
       isSharedMount(mount) ? { ...mount, source: sharedSourcePath(bundle, index) } : mount,
     ),
-    files: files.paths,
+    files: networkFilePaths(context.journal.bundle(record.sharedNetwork?.filesOf ?? record.id)),
     ...initOptions(context, create),
   };
-  const config = join(bundle, 'config.json');
-  return [...files.steps, { kind: 'file', path: config, text: encodeOci(buildConfig(plan)), mode: 0o600 }];
+  const config = buildConfig(plan);
+  if (!record.hasUserNamespace) return { config };
+  const ownersOf = (source: string): StagedBind['owners'] => {
+    if (isSecretFile(context, source)) return 'copied';
+    return source === plan.initPath ? 'unmapped' : 'idmapped';
+  };
+  return withUserNamespace(config, { bundle, layerCount: image.layers.length, ownersOf });
 }
 
 export function workingDirectory(create: ContainerCreate, image: ImageRunConfig): string {
@@ -78,15 +95,23 @@ function networkPlan({ create, networkNamespace, sandbox, sharedNetwork }: Conta
 
 /** Returns the steps that rewrite a running container's /etc/hosts in place. */
 export async function hostsFileSteps(context: EngineContext, record: ContainerRecord): Promise<readonly FileStep[]> {
-  const { paths, steps } = await networkFileSteps(context, record);
-  return steps.filter(({ path }) => path === paths.hosts);
+  const { hosts } = networkFilePaths(context.journal.bundle(record.id));
+  return (await networkFileSteps(context, record)).filter(({ path }) => path === hosts);
+}
+
+function networkFilePaths(bundle: string): ContainerPlan['files'] {
+  return {
+    hosts: join(bundle, 'files/hosts'),
+    hostname: join(bundle, 'files/hostname'),
+    resolvConf: join(bundle, 'files/resolv.conf'),
+  };
 }
 
 async function networkFileSteps(
   { journal, networking }: EngineContext,
   record: ContainerRecord,
-): Promise<{ readonly paths: ContainerPlan['files']; readonly steps: readonly FileStep[] }> {
-  const { id, create, hostname, addresses = [], endpoints, sandbox, sharedNetwork } = record;
+): Promise<readonly FileStep[]> {
+  const { id, create, hostname, addresses = [], endpoints, sandbox } = record;
   const config = { ...create.HostConfig, ...sandbox?.dns };
   const contents = networkFiles({
     hostname,
@@ -103,21 +128,13 @@ async function networkFileSteps(
     hostResolvConf: (await readIfExists('/etc/resolv.conf')) ?? '',
     isOnHostNetwork: networkPlan(record).kind === 'host',
   });
-  const pathsIn = (bundle: string) => ({
-    hosts: join(bundle, 'files/hosts'),
-    hostname: join(bundle, 'files/hostname'),
-    resolvConf: join(bundle, 'files/resolv.conf'),
-  });
-  const paths = pathsIn(journal.bundle(id));
+  const paths = networkFilePaths(journal.bundle(id));
   const file = (path: string, text: string): FileStep => ({ kind: 'file', path, text, mode: 0o644 });
-  return {
-    paths: pathsIn(journal.bundle(sharedNetwork?.filesOf ?? id)),
-    steps: [
-      file(paths.hosts, contents.hosts),
-      file(paths.hostname, contents.hostname),
-      file(paths.resolvConf, contents.resolvConf),
-    ],
-  };
+  return [
+    file(paths.hosts, contents.hosts),
+    file(paths.hostname, contents.hostname),
+    file(paths.resolvConf, contents.resolvConf),
+  ];
 }
 
 function initOptions(context: EngineContext, create: ContainerCreate): { readonly initPath?: string } {

@@ -44,7 +44,7 @@ function checkEnvironment(entries: readonly string[]): void {
 function skeletonSteps(bundle: string, layers: readonly string[]): FileStep[] {
   const directory = (path: string, mode: number): FileStep => ({ kind: 'directory', path, mode });
   return [
-    // Other users must not have access, because layers keep their modes and container root is host root.
+    // Other users must not have access, because layers keep their modes and owners.
     directory(bundle, 0o700),
     ...['upper', 'work', 'merged', 'files', 'logs', 'l'].map((name) => directory(join(bundle, name), 0o755)),
     ...layers.map((target, index): FileStep => ({ kind: 'link', path: join(bundle, 'l', String(index)), target })),
@@ -137,6 +137,7 @@ async function createBundle(
     ...(options.addresses === undefined ? {} : { addresses: options.addresses }),
     ...(options.networks === undefined ? {} : { networks: options.networks }),
     ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
+    ...(options.wantsUserNamespace && context.userNamespaceObstacle === undefined && { hasUserNamespace: true }),
     state: { kind: 'created' },
   };
   await context.files.perform([

@@ -38,7 +38,7 @@ export function inheritedMounts(context: EngineContext, volumesFrom: readonly st
 }
 
 /** Reports whether a bind mount's source is a secret or config. Those files are in memory, so accessing them needs no process. */
-function isSecretFile({ secretsDirectory }: EngineContext, source: string): boolean {
+export function isSecretFile({ secretsDirectory }: EngineContext, source: string): boolean {
   return secretsDirectory !== undefined && source === normalize(source) && source.startsWith(`${secretsDirectory}/`);
 }
 

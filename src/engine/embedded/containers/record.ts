@@ -33,6 +33,7 @@ export interface ContainerRecord {
   readonly stopSignal: string;
   readonly mounts: readonly ResolvedMount[];
   readonly networkNamespace?: string;
+  readonly hasUserNamespace?: true;
   /** The hooks of the container's CDI devices. */
   readonly hooks?: OciHooks;
   /** The addresses that the container's hostname resolves to. */

@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { chown, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RucheError, sleep, wallTime } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
@@ -11,7 +11,8 @@ import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
 import { isHelperProcess } from '../runtime/runc.ts';
 import { checkSourcePropagation } from '../spec/propagation.ts';
-import { bundleFileSteps } from './bundle-files.ts';
+import { toHostId } from '../user-namespace/stage.ts';
+import { bundleFileSteps, runtimeConfig } from './bundle-files.ts';
 import type { Container } from './container.ts';
 import { hasHostAccess } from './host-access.ts';
 import { foreignSources, requireResponsiveMounts } from './mounts.ts';
@@ -102,15 +103,17 @@ function phaseAfterFailedStart(
 /** runc failed to create or start the container. The message comes from runc. */
 class RuncStartError extends Error {}
 
-function launchMonitor(context: EngineContext, container: Container): Promise<MonitorOutcome> {
+async function launchMonitor(context: EngineContext, container: Container): Promise<MonitorOutcome> {
   const { record, bundle } = container;
   const { host, runc } = context;
-  return startMonitor(
+  const stage = record.hasUserNamespace && (await runtimeConfig(context, record)).stage;
+  return await startMonitor(
     {
       id: record.id,
       bundle,
       layerCount: record.image.layers.length,
       mounts: record.mounts,
+      stage,
       exitDirectory: context.exits.path,
       runcPath: runc.path,
       runcRoot: runc.root,
@@ -126,6 +129,14 @@ function launchMonitor(context: EngineContext, container: Container): Promise<Mo
     },
     context.launcher,
   );
+}
+
+/** Lets a container's user open /dev/stdout, to which many images link their logs. runc cannot do this from a user namespace. */
+async function chownStandardStreams(pid: number, { uid, gid }: ContainerRecord['user']): Promise<void> {
+  for (const fd of [0, 1, 2]) {
+    const path = `/proc/${pid}/fd/${fd}`;
+    if ((await stat(path)).isFIFO()) await chown(path, toHostId(uid), toHostId(gid));
+  }
 }
 
 async function checkPropagation(mounts: ContainerRecord['mounts']): Promise<void> {
@@ -163,6 +174,7 @@ async function run(
   const outcome = await launchMonitor(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
   await verifyMounts(outcome.pid, container.record, mountPoints);
+  if (container.record.hasUserNamespace) await chownStandardStreams(outcome.pid, container.record.user);
   await applyTmpfsModes(context, outcome.pid, container.record.mounts);
   // The monitor has created the log file by now.
   await startLogRotation(context, container);

@@ -1,12 +1,12 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ExecSession, type SessionOptions } from './session.ts';
+import { ExecSession, type ExecTarget } from './session.ts';
 
 /** The amount of check output to keep, as in Docker. */
 const MAX_OUTPUT_BYTES = 4096;
 
 /** A health check command to run in a container. */
-export interface CheckRequest extends Pick<SessionOptions, 'directory' | 'runcPath' | 'runcRoot' | 'containerId'> {
+export interface CheckRequest extends ExecTarget {
   /** The content of runc's `process.json`. */
   readonly processSpec: string;
   readonly timeoutMs: number;

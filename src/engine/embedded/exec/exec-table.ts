@@ -16,7 +16,7 @@ import { mergeEnvironment } from '../spec/environment.ts';
 import { encodeOci } from '../spec/oci.ts';
 import { resolveUser } from '../spec/user.ts';
 import type { CheckResult } from './check.ts';
-import { ExecSession, failedStream, START_FAILED_EXIT_CODE } from './session.ts';
+import { ExecSession, type ExecTarget, failedStream, START_FAILED_EXIT_CODE } from './session.ts';
 
 /** The maximum number of execs to retain. The oldest finished execs are evicted first. Health checks create many. */
 const MAX_RETAINED_EXECS = 1000;
@@ -103,7 +103,7 @@ export class ExecTable {
 
   /** Runs a health check command to completion. As in Docker, it appears as an exec in events and in `inspect`. */
   async runCheck(container: Container, command: readonly string[], timeoutMs: number): Promise<CheckResult> {
-    const { launcher, runc, events } = this.#context;
+    const { launcher, events } = this.#context;
     const exec = this.#require(this.create(container, { Cmd: command, AttachStdout: true, AttachStderr: true }));
     const name = directoryName(exec);
     const directory = join(this.#directory, name);
@@ -113,7 +113,7 @@ export class ExecTable {
     this.#checks.set(name, cleanedUp.promise);
     events.emit(container.record, `exec_start: ${command.join(' ')}`, { execID: exec.id });
     try {
-      const target = { directory, runcPath: runc.path, runcRoot: runc.root, containerId: container.record.id };
+      const target = this.#target(container, directory);
       const processSpec = await this.#encodeProcessSpec(exec);
       // A request to a closed launcher would start a new one, which nothing would stop.
       if (this.#isClosed) throw embeddedError('container-not-running', { id: container.record.id });
@@ -231,7 +231,9 @@ export class ExecTable {
     this.#markStarted(exec);
     exec.outlivesDaemon = isDetached && create.Tty !== true;
     const directory = join(this.#directory, directoryName(exec));
+    let target: ExecTarget;
     try {
+      target = this.#target(container, directory);
       await mkdir(directory, { mode: 0o700 });
       await writeFile(join(directory, 'process.json'), await this.#encodeProcessSpec(exec));
     } catch (cause) {
@@ -239,12 +241,8 @@ export class ExecTable {
       await rm(directory, { recursive: true, force: true });
       throw cause;
     }
-    const { runc } = this.#context;
     const session = new ExecSession({
-      directory,
-      runcPath: runc.path,
-      runcRoot: runc.root,
-      containerId: container.record.id,
+      ...target,
       tty: create.Tty === true,
       stdin: create.AttachStdin === true && !isDetached,
       stdout: create.AttachStdout === true && !isDetached,
@@ -255,6 +253,15 @@ export class ExecTable {
     exec.session = session;
     this.#track(exec, session, directory);
     return session;
+  }
+
+  #target({ record }: Container, directory: string): ExecTarget {
+    const { runc } = this.#context;
+    const target = { directory, runcPath: runc.path, runcRoot: runc.root, containerId: record.id };
+    if (!record.hasUserNamespace) return target;
+    // Without the PID, the process would run on the host's network.
+    if (record.state.kind !== 'running') throw embeddedError('container-not-running', { id: record.id });
+    return { ...target, inheritFromPid: record.state.pid };
   }
 
   #track(exec: Exec, session: ExecSession, directory: string): void {

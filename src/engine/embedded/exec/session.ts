@@ -15,6 +15,7 @@ import {
 import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import { runcMessage } from '../runtime/runc-message.ts';
+import { INHERITED_NAMESPACES } from '../user-namespace/stage.ts';
 import { watchForBackgroundChildren } from './background-children.ts';
 import { repeatMissedExit } from './missed-exit.ts';
 import { mergeOutput, withCarriageReturns } from './output.ts';
@@ -22,12 +23,17 @@ import { mergeOutput, withCarriageReturns } from './output.ts';
 const SIGNAL_BASE = 128;
 const SIGKILL = 9;
 
-export interface SessionOptions {
+export interface ExecTarget {
   /** The private directory of this exec, which contains `process.json`. */
   readonly directory: string;
   readonly runcPath: string;
   readonly runcRoot: string;
   readonly containerId: string;
+  /** The init process of a container with a user namespace. runc does not know about the namespaces that it has inherited. */
+  readonly inheritFromPid?: number;
+}
+
+export interface SessionOptions extends ExecTarget {
   readonly tty: boolean;
   readonly stdin: boolean;
   readonly stdout: boolean;
@@ -179,11 +185,19 @@ export class ExecSession {
     ];
   }
 
+  /** If the PID has been reused, the container has exited, and runc refuses to run anything. */
+  #command(runcArguments: readonly string[]): [file: string, args: readonly string[]] {
+    const { runcPath, inheritFromPid } = this.#options;
+    if (inheritFromPid === undefined) return [runcPath, runcArguments];
+    const namespaces = Object.values(INHERITED_NAMESPACES);
+    return ['nsenter', [`--target=${inheritFromPid}`, ...namespaces, '--', runcPath, ...runcArguments]];
+  }
+
   #spawnWithPipes(): ChildProcess {
-    const { stdin, stdout, stderr, runcPath, outlivesDaemon = false } = this.#options;
+    const { stdin, stdout, stderr, outlivesDaemon = false } = this.#options;
     const pipe = (enabled: boolean): 'pipe' | 'ignore' => (enabled ? 'pipe' : 'ignore');
     const stdio = [pipe(stdin), pipe(stdout), pipe(stderr)];
-    return spawn(runcPath, ['--debug', ...this.#runcArguments()], {
+    return spawn(...this.#command(['--debug', ...this.#runcArguments()]), {
       stdio,
       env: TOOL_ENVIRONMENT,
       detached: outlivesDaemon,
@@ -193,7 +207,7 @@ export class ExecSession {
   #spawnWithTerminal(terminal: Terminal): ChildProcess {
     const [rows, columns] = this.#options.size ?? [0, 0];
     if (rows > 0 && columns > 0) terminal.resize(rows, columns);
-    return terminal.spawn(this.#options.runcPath, this.#runcArguments(), TOOL_ENVIRONMENT);
+    return terminal.spawn(...this.#command(this.#runcArguments()), TOOL_ENVIRONMENT);
   }
 
   /** Does nothing for a terminal, which has no EOF. */
@@ -247,7 +261,9 @@ export class ExecSession {
   }
 
   async #readRuncError(): Promise<string> {
-    return runcMessage((await readIfExists(join(this.#options.directory, 'log'))) ?? '').replace(/^exec failed: /, '');
+    const log = await readIfExists(join(this.#options.directory, 'log'));
+    if (log === undefined) return 'the container has stopped, or runc could not be run';
+    return runcMessage(log).replace(/^exec failed: /, '');
   }
 
   /** runc exits with 255 for all of its own failures, so a failed start is mapped to Docker's exit code. */

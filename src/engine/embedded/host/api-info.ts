@@ -1,4 +1,5 @@
 import { LOG_DRIVERS, type NodeDescription, runcReport } from '../../../model/index.ts';
+import type { EngineContext } from '../context.ts';
 import type { HostInfo } from './host-info.ts';
 
 /** The host's cgroup and security features, as reported to API clients. */
@@ -28,7 +29,7 @@ const NANO = 1_000_000_000;
 
 /** Returns the swarm node description of this host. Each label has the form `name=value`. */
 export function describeNode(
-  host: HostInfo,
+  { host, userNamespaceObstacle }: Pick<EngineContext, 'host' | 'userNamespaceObstacle'>,
   version: string,
   labels: readonly string[],
   volumeDrivers: readonly string[],
@@ -47,7 +48,7 @@ export function describeNode(
         ...volumeDrivers.map((Name) => ({ Type: 'Volume', Name })),
       ],
     },
-    ...(Runc && { Internal: { Runc } }),
+    Internal: { ...(Runc && { Runc }), ...(userNamespaceObstacle && { UserNamespaceObstacle: userNamespaceObstacle }) },
   };
 }
 

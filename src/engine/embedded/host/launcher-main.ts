@@ -11,6 +11,7 @@ import {
   spawn,
 } from '../../../os/index.ts';
 import { type CheckResult, runCheck } from '../exec/check.ts';
+import { StageError, startOnStage } from '../user-namespace/prepare.ts';
 import type { LaunchRequest, SupervisedProgram } from './launcher.ts';
 
 /** Joins the cgroups that child processes should inherit. Moving each child instead would cost 12 ms in the kernel. */
@@ -24,7 +25,7 @@ async function handle(request: LaunchRequest): Promise<ExecResult | CheckResult>
   if (request.kind === 'check') return await runCheck(request.check);
   if (request.kind === 'fingerprint') return { code: 0, stdout: request.files.map(fingerprint).join(), stderr: '' };
   if (request.kind === 'supervise')
-    return { code: 0, stdout: await supervise(request.program, request.timeoutMs), stderr: '' };
+    return { code: 0, stdout: await superviseOnStage(request.program, request.timeoutMs), stderr: '' };
   try {
     return await exec(request.file, request.args, { ...request.options, processGroup: true });
   } catch (cause) {
@@ -36,6 +37,18 @@ async function handle(request: LaunchRequest): Promise<ExecResult | CheckResult>
 function fingerprint(file: string): string {
   const stats = statSync(file, { throwIfNoEntry: false });
   return stats === undefined ? 'missing' : `${stats.dev} ${stats.ino} ${stats.size} ${stats.ctimeMs}`;
+}
+
+async function superviseOnStage(program: SupervisedProgram, timeoutMs: number): Promise<string> {
+  const start = () => supervise(program, timeoutMs);
+  if (program.stage === undefined) return await start();
+  try {
+    return await startOnStage(program.stage, start);
+  } catch (error) {
+    if (!(error instanceof StageError)) throw error;
+    writeFileSync(program.errorPath, error.message, { mode: 0o600 });
+    return '';
+  }
 }
 
 /** Starts a long-running program and returns the status line that it writes to descriptor 3. */

@@ -13,11 +13,14 @@ import {
 } from '../../../os/index.ts';
 import type { CheckRequest, CheckResult } from '../exec/check.ts';
 import { START_TIMEOUT_MS } from '../exec/session.ts';
+import type { StagePlan } from '../user-namespace/stage.ts';
 
 /** The launcher kills programs that time out. If it has not responded after this extra time, it is hung itself. */
 const RESPONSE_GRACE_MS = 10_000;
 /** Longer timeouts of health checks are reduced to 24 days, because a Node.js timer overflows at 24.8 days. */
 const MAX_CHECK_TIMEOUT_MS = 24 * 86_400_000;
+/** The second launcher ends after this time without a start, so that an idle node does not pay for its memory. */
+const STAGING_IDLE_MS = 30_000;
 
 /** A long-running program that reports its startup status as one line on descriptor 3. */
 export interface SupervisedProgram {
@@ -27,6 +30,8 @@ export interface SupervisedProgram {
   readonly env: Readonly<Record<string, string>>;
   /** The file that receives the program's standard error. */
   readonly errorPath: string;
+  /** The namespaces and mounts in which the program starts. If they are not possible, `errorPath` receives the reason. */
+  readonly stage?: StagePlan;
 }
 
 /** The options of `exec` that can be sent to another process. */
@@ -59,19 +64,22 @@ const INHERITED_PLACEMENT: LauncherPlacement = { groups: () => Promise.resolve([
 export class Launcher {
   readonly #owner: string;
   readonly #helper: HelperSupervisor<LaunchRequest, ExecResult | CheckResult>;
+  /** Preparing a stage changes the namespaces of a thread and waits for the disk, so it has a process of its own. */
+  readonly #stagingHelper: HelperSupervisor<LaunchRequest, ExecResult | CheckResult>;
   #starts = 0;
 
   /** `owner` is passed as a process argument, so that `killStale` can find the launchers of a previous daemon. */
   constructor(owner: string, placement = INHERITED_PLACEMENT) {
     this.#owner = owner;
-    this.#helper = new HelperSupervisor('launcher', async () =>
+    const start = async () =>
       startHelperProcess(helperProgram('launcher'), {
         args: [owner, placement.oomScore ?? '', ...(await placement.groups())],
         env: TOOL_ENVIRONMENT,
         execArgv: ['--max-semi-space-size=1'],
         stderr: 'inherit',
-      }),
-    );
+      });
+    this.#helper = new HelperSupervisor('launcher', start);
+    this.#stagingHelper = new HelperSupervisor('launcher', start, STAGING_IDLE_MS);
   }
 
   /** Kills launchers left by a crashed daemon. Call this before recovery, because they may have queued requests. */
@@ -120,8 +128,8 @@ export class Launcher {
   }
 
   /** Kills the launcher and resolves when it has exited. Programs that are still running are left to finish. */
-  close(): Promise<void> {
-    return this.#helper.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#helper.close(), this.#stagingHelper.close()]);
   }
 
   async #call<Result extends ExecResult | CheckResult = ExecResult>(
@@ -130,9 +138,10 @@ export class Launcher {
     request: LaunchRequest,
   ): Promise<Result> {
     if (request.kind === 'supervise' || request.kind === 'check') this.#starts++;
+    const helper = request.kind === 'supervise' && request.program.stage ? this.#stagingHelper : this.#helper;
     try {
       // The kind of the request determines the type of the result.
-      return (await this.#helper.call(request, timeoutMs + RESPONSE_GRACE_MS)) as Result;
+      return (await helper.call(request, timeoutMs + RESPONSE_GRACE_MS)) as Result;
     } catch (cause) {
       throw osError('engine-tool-failed', { tool, reason: messageOf(cause) });
     }

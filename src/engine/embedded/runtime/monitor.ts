@@ -2,8 +2,10 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert } from '../../../base/index.ts';
 import { readScript } from '../../../os/index.ts';
-import type { Launcher } from '../host/launcher.ts';
+import type { Launcher, SupervisedProgram } from '../host/launcher.ts';
+import { lowerDirectories } from '../rootfs/overlay.ts';
 import { isSharedMount } from '../spec/propagation.ts';
+import type { StagePlan } from '../user-namespace/stage.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { runcMessage } from './runc-message.ts';
 
@@ -33,6 +35,8 @@ export interface MonitorOptions {
   readonly bundle: string;
   readonly layerCount: number;
   readonly mounts: readonly ResolvedMount[];
+  /** Set for a container with a user namespace. */
+  readonly stage?: StagePlan | undefined;
   readonly exitDirectory: string;
   readonly runcPath: string;
   readonly runcRoot: string;
@@ -65,6 +69,30 @@ function monitorArguments(options: MonitorOptions): string[] {
   ];
 }
 
+/** Returns the program that runs the monitor in a mount namespace with the container's root file system. */
+function monitorCommand(options: MonitorOptions): Pick<SupervisedProgram, 'file' | 'args' | 'stage'> {
+  const { conmonPath, stage, mounts, layerCount } = options;
+  const args = monitorArguments(options);
+  if (stage !== undefined) return { file: conmonPath, args, stage };
+  const shared = mounts.flatMap((mount, index) => (isSharedMount(mount) ? [String(index), mount.source] : []));
+  const script =
+    shared.length === 0
+      ? ['slave', '/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh']
+      : [
+          'unchanged',
+          '/bin/sh',
+          '-c',
+          readScript('stage-shared-sources.sh') + MOUNT_AND_MONITOR,
+          'sh',
+          ...shared,
+          '--',
+        ];
+  return {
+    file: 'unshare',
+    args: ['--mount', '--propagation', ...script, lowerDirectories(layerCount), conmonPath, ...args],
+  };
+}
+
 /** Parses conmon's one-line sync message: `{"data":PID}` or `{"data":-1,"message":…}`. */
 function parseSync(line: string): MonitorOutcome | { readonly kind: 'pid'; readonly pid: number } {
   const sync = JSON.parse(line) as { data?: number; message?: string }; // Trusted output from conmon.
@@ -84,30 +112,7 @@ function parseSync(line: string): MonitorOutcome | { readonly kind: 'pid'; reado
  */
 export async function startMonitor(options: MonitorOptions, launcher: Launcher): Promise<MonitorOutcome> {
   const errorPath = join(options.bundle, 'monitor.err');
-  const lowerDirectories = Array.from({ length: options.layerCount }, (_, index) => `l/${index}`).join(':');
-  const shared = options.mounts.flatMap((mount, index) => (isSharedMount(mount) ? [String(index), mount.source] : []));
-  const script =
-    shared.length === 0
-      ? ['slave', '/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh']
-      : [
-          'unchanged',
-          '/bin/sh',
-          '-c',
-          readScript('stage-shared-sources.sh') + MOUNT_AND_MONITOR,
-          'sh',
-          ...shared,
-          '--',
-        ];
-  const monitor = {
-    file: 'unshare',
-    args: [
-      ...['--mount', '--propagation', ...script, lowerDirectories],
-      ...[options.conmonPath, ...monitorArguments(options)],
-    ],
-    cwd: options.bundle,
-    env: { _OCI_SYNCPIPE: '3' },
-    errorPath,
-  };
+  const monitor = { ...monitorCommand(options), cwd: options.bundle, env: { _OCI_SYNCPIPE: '3' }, errorPath };
   const line = await launcher.supervise(monitor, CREATE_TIMEOUT_MS, 'creating the container and its mounts');
   const outcome = line === '' ? undefined : parseSync(line);
   if (outcome?.kind === 'pid') {

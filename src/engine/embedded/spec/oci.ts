@@ -13,12 +13,20 @@ export interface OciConfig {
     readonly devices?: readonly OciDevice[];
     readonly cgroupsPath: string;
     readonly namespaces: ReadonlyArray<{ readonly type: string; readonly path?: string }>;
+    readonly uidMappings?: readonly OciIdMapping[];
+    readonly gidMappings?: readonly OciIdMapping[];
     readonly seccomp?: OciSeccomp;
     readonly sysctl: Readonly<Record<string, string>>;
     readonly rootfsPropagation?: 'shared';
     readonly maskedPaths: readonly string[];
     readonly readonlyPaths: readonly string[];
   };
+}
+
+interface OciIdMapping {
+  readonly containerID: number;
+  readonly hostID: number;
+  readonly size: number;
 }
 
 export interface OciProcess {

@@ -56,6 +56,7 @@ const supportedFields = new Set([
 const acceptedValues: Readonly<Record<string, readonly unknown[]>> = {
   IpcMode: ['private', 'shareable', 'host', 'none'],
   CgroupnsMode: ['host', 'private'],
+  UsernsMode: ['host'],
   Runtime: ['runc'],
   Isolation: ['default', 'process'],
 };

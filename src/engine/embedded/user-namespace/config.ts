@@ -1,0 +1,81 @@
+import { assert } from '../../../base/index.ts';
+import { ID_MAPPING } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
+import type { OciConfig, OciMount } from '../spec/oci.ts';
+import {
+  describeUnmappedId,
+  INHERITED_NAMESPACES,
+  STAGE,
+  STAGED_ROOT,
+  type StagedBind,
+  type StagePlan,
+  toHostId,
+} from './stage.ts';
+
+interface Sources extends Pick<StagePlan, 'bundle' | 'layerCount'> {
+  readonly ownersOf: (source: string) => StagedBind['owners'];
+}
+
+/**
+ * Divides the config of an ordinary container into what the engine prepares, and a config with a user namespace for the rest.
+ *
+ * @throws {RucheError} `container-option-invalid` if the container's user has no ID in the namespace.
+ */
+export function withUserNamespace(
+  ordinary: OciConfig,
+  { ownersOf, ...location }: Sources,
+): { readonly config: OciConfig; readonly stage: StagePlan } {
+  const { linux, root, hostname } = ordinary;
+  const { uid, gid, additionalGids } = ordinary.process.user;
+  const reason = describeUnmappedId([uid, gid, ...additionalGids]);
+  if (reason !== undefined) throw embeddedError('container-option-invalid', { reason });
+  const namespaceOf = (wanted: string) => linux.namespaces.find(({ type }) => type === wanted);
+  assert(
+    Object.keys(INHERITED_NAMESPACES).every(namespaceOf),
+    'a container with a user namespace shares no namespace with the host',
+  );
+
+  const binds: StagedBind[] = [];
+  const mounts = ordinary.mounts.map((mount): OciMount => {
+    const { type, source, destination, options } = mount;
+    if (type === 'sysfs' || type === 'mqueue') return bindFromStage(`${STAGE}/${type}`, destination);
+    if (type !== 'bind') return mount;
+    const path = `${STAGE}/${binds.length}`;
+    const isRecursive = options.includes('rbind');
+    binds.push({ source, path, destination, isRecursive, readOnly: readOnlyMode(options), owners: ownersOf(source) });
+    return bindFromStage(path, destination);
+  });
+  const namespaces = [{ type: 'user' }, ...linux.namespaces.filter(({ type }) => !(type in INHERITED_NAMESPACES))];
+  const sysctls = { ...withHostGroups(linux.sysctl), 'kernel.hostname': hostname };
+  return {
+    config: {
+      ...ordinary,
+      root: { ...root, path: STAGED_ROOT },
+      hostname: '',
+      mounts,
+      linux: { ...linux, namespaces, sysctl: {}, uidMappings: [ID_MAPPING], gidMappings: [ID_MAPPING] },
+    },
+    stage: { ...location, network: namespaceOf('network')?.path, sysctls, binds },
+  };
+}
+
+/** The mount inherits the flags of its source. The kernel locks them, so runc must not try to set any. */
+function bindFromStage(source: string, destination: string): OciMount {
+  return { destination, type: 'bind', source, options: ['rbind', 'rprivate'] };
+}
+
+function readOnlyMode(options: readonly string[]): StagedBind['readOnly'] {
+  if (options.includes('rro')) return 'recursive';
+  return options.includes('ro') ? 'top' : 'no';
+}
+
+/** The host's root writes the sysctls, so the one that contains group IDs needs those of the host. */
+function withHostGroups(sysctls: StagePlan['sysctls']): StagePlan['sysctls'] {
+  const shift = (id: string) => String(toHostId(Math.min(Number(id), ID_MAPPING.size - 1)));
+  return Object.fromEntries(
+    Object.entries(sysctls).map(([name, value]) => [
+      name,
+      name.endsWith('ping_group_range') ? value.replaceAll(/\d+/g, shift) : value,
+    ]),
+  );
+}

@@ -1,0 +1,147 @@
+// This runs in a launcher that only starts the monitors of containers with user namespaces.
+import * as fs from 'node:fs';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { messageOf } from '../../../base/index.ts';
+import {
+  attachMountSync,
+  changeMountSync,
+  cloneMountSync,
+  createUserNamespace,
+  errorCode,
+  inNewNamespaces,
+  mountSync,
+  withFileSystemId,
+} from '../../../os/index.ts';
+import { O_PATH } from '../rootfs/descriptors.ts';
+import { lowerDirectories } from '../rootfs/overlay.ts';
+import {
+  describeUnmappedId,
+  OPT_OUT_HINT,
+  STAGE,
+  STAGED_LAYERS,
+  STAGED_ROOT,
+  type StagedBind,
+  type StagePlan,
+  toHostId,
+} from './stage.ts';
+
+/** The container's own settings are at fault, so another attempt would fail too. */
+export class StageError extends Error {}
+
+/** The kernel takes only the mapping from this namespace, so one serves all mounts. No container runs in it. */
+let mappingNamespace: Promise<number> | undefined;
+
+function openMappingNamespace(): Promise<number> {
+  mappingNamespace ??= createUserNamespace().catch((error: unknown) => {
+    mappingNamespace = undefined;
+    throw error;
+  });
+  return mappingNamespace;
+}
+
+/**
+ * Prepares the namespaces and mounts of a container, and calls `startMonitor` in them. It must create its process synchronously.
+ *
+ * @throws {StageError} If a mount or a sysctl is not possible.
+ */
+export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => Promise<Result>): Promise<Result> {
+  const idMap = await openMappingNamespace();
+  using descriptors = new DisposableStack();
+  const mounts = new Map<string, number>();
+  for (const bind of [...layerBinds(plan), ...plan.binds]) {
+    if (bind.owners === 'copied') continue;
+    // Only this lookup can hang on a file server, so it must not block the starts of other containers.
+    await using source = await open(bind.source, O_PATH).catch((cause: unknown) => rejectBind(bind, messageOf(cause)));
+    const mount = descriptors.adopt(cloneMountSync(source.fd, bind.isRecursive), fs.closeSync);
+    configureMount(mount, bind, idMap);
+    mounts.set(bind.path, mount);
+  }
+  fs.mkdirSync(STAGED_ROOT, { recursive: true });
+  return await inNewNamespaces(plan.network, () => {
+    mountSync('tmpfs', STAGE, ['nosuid', 'nodev'], 'mode=711');
+    fs.mkdirSync(join(STAGED_LAYERS, 'l'), { recursive: true, mode: 0o700 });
+    for (const [path, mount] of mounts) attach(mount, path);
+    for (const bind of plan.binds) if (bind.owners === 'copied') mountCopy(bind);
+    mountKernelFileSystems();
+    for (const [name, value] of Object.entries(plan.sysctls)) writeSysctl(name, value);
+    mountRoot(plan.layerCount);
+    return startMonitor();
+  });
+}
+
+function rejectBind({ source, destination }: StagedBind, reason: string): never {
+  throw new StageError(`cannot mount ${source} at ${destination}: ${reason}`);
+}
+
+function layerBinds({ bundle, layerCount }: StagePlan): StagedBind[] {
+  const common = { destination: '/', isRecursive: false, readOnly: 'no', owners: 'idmapped' } as const;
+  const layers = Array.from({ length: layerCount }, (_, index) => `l/${index}`);
+  return [
+    // overlayfs needs its upper and work directories on one mount.
+    { ...common, source: bundle, path: join(STAGED_LAYERS, 'bundle') },
+    ...layers.map((layer) => ({ ...common, source: join(bundle, layer), path: join(STAGED_LAYERS, layer) })),
+  ];
+}
+
+function configureMount(mount: number, bind: StagedBind, idMap: number): void {
+  try {
+    const isReadOnly = bind.readOnly === 'recursive';
+    changeMountSync(mount, { isRecursive: true, isReadOnly, ...(bind.owners === 'idmapped' && { idMap }) });
+  } catch (error) {
+    // EPERM means that the mount is idmapped already.
+    if (errorCode(error) !== 'EINVAL' && errorCode(error) !== 'EPERM') throw error;
+    rejectBind(bind, `its file system, or one below it, does not support idmapped mounts; ${OPT_OUT_HINT}`);
+  }
+  if (bind.readOnly === 'top') changeMountSync(mount, { isRecursive: false, isReadOnly: true });
+}
+
+function attach(mount: number, path: string): void {
+  if (fs.fstatSync(mount).isDirectory()) fs.mkdirSync(path);
+  else fs.writeFileSync(path, '');
+  attachMountSync(mount, path);
+}
+
+/** Both the source and the stage are in memory. */
+function mountCopy(bind: StagedBind): void {
+  const { source, path } = bind;
+  const stats = fs.statSync(source, { throwIfNoEntry: false }) ?? rejectBind(bind, 'no such file or directory');
+  const reason = describeUnmappedId([stats.uid, stats.gid]);
+  if (reason !== undefined) rejectBind(bind, reason);
+  fs.copyFileSync(source, path);
+  fs.chownSync(path, toHostId(stats.uid), toHostId(stats.gid));
+  fs.chmodSync(path, stats.mode);
+  using descriptors = new DisposableStack();
+  const copy = descriptors.adopt(fs.openSync(path, O_PATH), fs.closeSync);
+  const mount = descriptors.adopt(cloneMountSync(copy, false), fs.closeSync);
+  changeMountSync(mount, { isRecursive: false, isReadOnly: true });
+  attachMountSync(mount, path);
+}
+
+/** Only the owner of the network and IPC namespaces may mount these. */
+function mountKernelFileSystems(): void {
+  const [sysfs, mqueue] = [join(STAGE, 'sysfs'), join(STAGE, 'mqueue')];
+  fs.mkdirSync(sysfs);
+  mountSync('sysfs', sysfs, ['ro', 'nosuid', 'nodev', 'noexec']);
+  fs.mkdirSync(mqueue);
+  mountSync('mqueue', mqueue, ['nosuid', 'nodev', 'noexec']);
+  fs.chownSync(mqueue, toHostId(0), toHostId(0));
+}
+
+/** `resolveSysctls` has checked that the name belongs to one of the container's namespaces. */
+function writeSysctl(name: string, value: string): void {
+  try {
+    fs.writeFileSync(`/proc/sys/${name.replaceAll('.', '/')}`, value);
+  } catch (cause) {
+    throw new StageError(`cannot set the sysctl ${name}: ${messageOf(cause)}`);
+  }
+}
+
+function mountRoot(layerCount: number): void {
+  fs.mkdirSync(STAGED_ROOT);
+  // The options must fit in one page, so their paths are relative.
+  process.chdir(STAGED_LAYERS);
+  const options = `lowerdir=${lowerDirectories(layerCount)},upperdir=bundle/upper,workdir=bundle/work`;
+  // overlayfs writes as the user who mounted it. The host's root has no ID on an idmapped mount, and would get a read-only overlay.
+  withFileSystemId(toHostId(0), () => mountSync('overlay', STAGED_ROOT, [], options));
+}

@@ -1,0 +1,55 @@
+// The stage holds the mounts from which runc builds a container with a user namespace. See docs/design/user-namespaces.md.
+import { ID_MAPPING } from '../../../os/index.ts';
+
+/**
+ * runc sets the container up as its root, who cannot enter the state directory. On the host, this directory has no files. Each monitor
+ * covers it in its own mount namespace.
+ */
+export const STAGE = '/run/ruche-stage';
+/** The container's root file system. `runc exec` requires this directory on the host too. */
+export const STAGED_ROOT = `${STAGE}/root`;
+/** Has idmapped mounts of the layers in `l`, and of the bundle in `bundle`. Only the host's root can enter it. */
+export const STAGED_LAYERS = `${STAGE}/layers`;
+
+/** The container inherits these namespaces, so that they belong to the host's root. The names are options of nsenter. */
+export const INHERITED_NAMESPACES = { network: '--net', ipc: '--ipc', uts: '--uts' } as const;
+
+export interface StagedBind {
+  readonly source: string;
+  /** The mount point in the stage. */
+  readonly path: string;
+  /** The mount point in the container, for errors. */
+  readonly destination: string;
+  readonly isRecursive: boolean;
+  readonly readOnly: 'no' | 'top' | 'recursive';
+  /**
+   * How the container gets to see the right owners. A secret is `copied`, because a tmpfs cannot be idmapped before Linux 6.3. The init
+   * program is `unmapped`, because everyone can run it, and it may be on any file system.
+   */
+  readonly owners: 'idmapped' | 'copied' | 'unmapped';
+}
+
+/** The part of a container's setup that runc cannot do from inside a user namespace. */
+export interface StagePlan {
+  readonly bundle: string;
+  readonly layerCount: number;
+  /** The path of the network namespace. Without one, the container has only loopback. */
+  readonly network: string | undefined;
+  readonly sysctls: Readonly<Record<string, string>>;
+  readonly binds: readonly StagedBind[];
+}
+
+export const OPT_OUT_HINT =
+  'run the service without a user namespace: set "userns_mode: host", or the container label ruche.container.userns=host';
+
+/** Returns why a user or group ID cannot be used in a user namespace, if it cannot. */
+export function describeUnmappedId(ids: readonly number[]): string | undefined {
+  const id = ids.find((each) => each >= ID_MAPPING.size);
+  if (id === undefined) return undefined;
+  return `the user or group ID ${id} is too large; use one below ${ID_MAPPING.size}, or ${OPT_OUT_HINT}`;
+}
+
+/** Converts a user or group ID of a container to that on the host. */
+export function toHostId(id: number): number {
+  return ID_MAPPING.hostID + id;
+}

@@ -1,0 +1,90 @@
+// See docs/design/user-namespaces.md.
+import { once } from 'node:events';
+import { openSync } from 'node:fs';
+import { statfs, writeFile } from 'node:fs/promises';
+import { release } from 'node:os';
+import { dirname } from 'node:path';
+import { describeExit, spawn, waitForExit } from './exec.ts';
+import { readIfExists, undefinedIfNotFound } from './processes.ts';
+
+/** The user and group IDs of containers on the host. The range ends at 2³¹, because some programs treat IDs as signed. */
+export const ID_MAPPING = { containerID: 0, hostID: 2 ** 30, size: 2 ** 30 } as const;
+
+const MAX_STDERR_BYTES = 2000;
+
+type KernelVersion = readonly [major: number, minor: number];
+
+/** overlayfs accepts idmapped layers from this version on. */
+const MIN_KERNEL: KernelVersion = [5, 19];
+
+/** The file systems that can hold idmapped layers, by their statfs(2) magic numbers. */
+const KERNEL_FOR_FILE_SYSTEM: ReadonlyMap<number, KernelVersion> = new Map([
+  [0xef53, MIN_KERNEL], // ext4
+  [0x5846_5342, MIN_KERNEL], // XFS
+  [0x9123_683e, MIN_KERNEL], // btrfs
+  [0xf2f5_2010, MIN_KERNEL], // F2FS
+  [0x2fc1_2fc1, MIN_KERNEL], // ZFS, which has supported both overlayfs and idmapped mounts since version 2.2
+  [0x0102_1994, [6, 3]], // tmpfs
+]);
+
+export interface UserNamespaceHost {
+  /** The kernel's release, such as `6.1.0-18-amd64`. */
+  readonly kernel: string;
+  readonly maxNamespaces: number;
+  /** The content of /proc/self/uid_map. */
+  readonly ownIdMap: string;
+  /** The statfs(2) magic number of the state directory. */
+  readonly fileSystem: number;
+}
+
+/**
+ * Returns why this host cannot run containers in user namespaces, if it cannot. Tasks then run without them, so the answer depends only
+ * on the host's configuration. A trial could also fail because a task has exhausted some resource.
+ */
+export async function findUserNamespaceObstacle(stateDirectory: string): Promise<string | undefined> {
+  return userNamespaceObstacle({
+    kernel: release(),
+    maxNamespaces: Number((await readIfExists('/proc/sys/user/max_user_namespaces')) ?? 0),
+    ownIdMap: (await readIfExists('/proc/self/uid_map')) ?? '',
+    fileSystem: await fileSystemOf(stateDirectory),
+  });
+}
+
+/** The decision of `findUserNamespaceObstacle`. */
+export function userNamespaceObstacle(host: UserNamespaceHost): string | undefined {
+  const [major = 0, minor = 0] = host.kernel.split('.').map((part) => Number.parseInt(part, 10));
+  const isAtLeast = (needed: KernelVersion) => major > needed[0] || (major === needed[0] && minor >= needed[1]);
+  if (!isAtLeast(MIN_KERNEL)) return `Linux ${major}.${minor} is older than ${MIN_KERNEL.join('.')}`;
+  if (host.ownIdMap === '') return 'the kernel was built without CONFIG_USER_NS';
+  if (host.maxNamespaces === 0) return 'the sysctl user.max_user_namespaces is 0';
+  if (!/^\s*0\s+0\s+4294967295\s*$/.test(host.ownIdMap)) return 'the daemon itself runs in a user namespace';
+  const needed = KERNEL_FOR_FILE_SYSTEM.get(host.fileSystem);
+  if (needed === undefined || !isAtLeast(needed)) return 'the state directory is not on ext4, XFS, btrfs or ZFS';
+  return undefined;
+}
+
+/** A directory that does not exist yet will be on the file system of its parent. */
+async function fileSystemOf(path: string): Promise<number> {
+  const stats = await statfs(path).catch(undefinedIfNotFound);
+  return stats?.type ?? (await fileSystemOf(dirname(path)));
+}
+
+/** Returns the descriptor of a new user namespace with `ID_MAPPING`. A child creates it, because a process with threads cannot. */
+export async function createUserNamespace(): Promise<number> {
+  const child = spawn('unshare', ['--user', 'cat'], { stdio: 'pipe' });
+  const exited = waitForExit(child, MAX_STDERR_BYTES).then(describeExit);
+  try {
+    // The echo shows that the child is in the namespace.
+    child.stdin?.write('\n');
+    const echoed = child.stdout ? once(child.stdout, 'data').then(() => undefined) : exited;
+    const failure = await Promise.race([echoed, exited]);
+    if (failure !== undefined)
+      throw new Error(`cannot create a user namespace (${failure}): check the sysctl user.max_user_namespaces`);
+    const { containerID, hostID, size } = ID_MAPPING;
+    for (const map of ['uid_map', 'gid_map'])
+      await writeFile(`/proc/${child.pid}/${map}`, `${containerID} ${hostID} ${size}`);
+    return openSync(`/proc/${child.pid}/ns/user`, 'r');
+  } finally {
+    child.stdin?.end();
+  }
+}
