@@ -521,6 +521,15 @@ test('viewers, plans and the audit log get the names of stored variables, but no
     expect((await api.send(user, 'POST', `${STACK}/variables`, { Variables: [] })).status).toBe(403);
 });
 
+test('a plan hides a password in a label and warns of it, but shows a host name or a tag', async () => {
+  await env('set', 'API_TOKEN=swordfish', 'AUTH_DOMAIN=example.com', 'TAG=latest');
+  const labels = 'labels: {token: $API_TOKEN, host: $AUTH_DOMAIN}';
+  write('ci', { 'compose.yaml': `services: {web: {image: "busybox:$TAG", ${labels}, deploy: {${labels}}}}` });
+  const planned = await plan('ci', '--verbose');
+  expect(JSON.stringify(planned)).not.toContain('swordfish');
+  expect(planned.output).toMatch(/busybox:latest.*example\.com.*viewers can read API_TOKEN in /s);
+});
+
 test("an operator's variable gains no privileges through an administrator's deployment", async () => {
   const olga = await asOperator('olga');
   await env('set', 'SOURCE=/', 'SUBNET=10.99.0.0/24', ...olga);
@@ -539,6 +548,13 @@ test("an operator's variable gains no privileges through an administrator's depl
   await deploy('ci', '--trust', 'olga');
   expect((await plan('ci')).Unchanged).toBe(true);
   await expect(env('rm', 'SOURCE', ...olga)).rejects.toThrow('bind:/');
+});
+
+test("an operator's profile cannot start a privileged service through an administrator's deployment", async () => {
+  await env('set', 'COMPOSE_PROFILES=debug', ...(await asOperator('olga')));
+  const debug = '{image: busybox, profiles: [debug], cap_add: [SYS_ADMIN]}';
+  write('ci', { 'compose.yaml': `services: {web: {image: busybox}, debug: ${debug}}` });
+  await expect(plan('ci')).rejects.toThrow('olga supplied the variable COMPOSE_PROFILES');
 });
 
 test('variables keep their author when they are imported from the deployed .env', async () => {
