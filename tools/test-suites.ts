@@ -26,6 +26,7 @@ export const soakOnlySuites: readonly string[] = ['game-day', 'sim-self-test', '
 
 /** The fast tier leaves these files to the suite `unit`. Most take ten seconds or more. */
 export const SLOW_UNIT_FILES: readonly string[] = [
+  'src/cli/build/inputs.test.ts',
   'src/cli/checkout/checkout.test.ts',
   'src/node/backup/backup.test.ts',
   'src/node/backup/schedule.test.ts',

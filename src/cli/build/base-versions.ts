@@ -51,13 +51,28 @@ export async function findBaseVersion(
   }
 }
 
+/** Reports whether an image is known to have `ONBUILD` triggers. Only its name can show that if the builder has no copy. */
+export async function hasTriggers(builder: Builder, name: string): Promise<boolean> {
+  return name.includes('onbuild') || (isImageName(name) && (await inspectImage(builder, name))?.hasTriggers === true);
+}
+
+interface InspectedImage {
+  readonly Id: string;
+  readonly RepoDigests?: readonly string[] | null;
+  readonly Config?: { readonly OnBuild?: readonly string[] | null } | null;
+}
+
 async function inspectImage({ address }: Builder, name: string) {
-  const response = await callApi<{ Id: string; RepoDigests?: string[] | null }>(address, `/images/${name}/json`);
+  const response = await callApi<InspectedImage>(address, `/images/${name}/json`);
   if (!response.ok && response.status === 404) return undefined;
   if (!response.ok) throw responseError(response);
   const references = (response.body.RepoDigests ?? []).filter((reference) => isFromRegistry(name, [reference]));
   const digests = references.map((reference) => parseDigest(reference.replace(/.*@/, ''), `the digest of ${name}`));
-  return { id: parseDigest(response.body.Id, `the ID of ${name}`), digests };
+  return {
+    id: parseDigest(response.body.Id, `the ID of ${name}`),
+    digests,
+    hasTriggers: Boolean(response.body.Config?.OnBuild?.length),
+  };
 }
 
 async function registryDigest({ address }: Builder, name: string) {

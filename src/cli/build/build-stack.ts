@@ -6,6 +6,7 @@
  */
 
 import { existsSync, statSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import { formatBytes, formatList, messageOf, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Stack, stackRequestOf } from '../../compose/index.ts';
@@ -19,13 +20,18 @@ import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { refersTo, withBaseImages } from './base-images.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
-import { summarizeContext } from './context.ts';
+import { readDockerfile } from './context.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
-import { BuildPlanner, type Decision, type InputFlags, recordOf } from './inputs.ts';
+import { BuildPlanner, type Decision, type InputFlags, type Inputs, recordOf } from './inputs.ts';
 import { BuildLog } from './log.ts';
+import { summarizeContext } from './summary.ts';
 import { replaceTag, taggedImageOf, tagOf, withTag } from './tags.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
+
+/** A build produces these itself, or does not need them. */
+const DISPOSABLE_PATH =
+  /(^|\/)(node_modules|__pycache__|\.?venv|\.\w*cache|\.DS_Store|\.idea|\.vscode)$|\.(log|pyc|swp)$/;
 
 export interface BuildFlags extends BuilderFlags, InputFlags {
   readonly verbose?: true;
@@ -129,13 +135,22 @@ async function neededBuilds(decisions: readonly Decision[]): Promise<Decision[]>
 }
 
 function explain(checkout: Checkout, decision: Decision): void {
-  if (decision.action === 'keep') return;
-  const { target, cause, inputs } = decision;
-  if (checkout.deployed.Revision > 0) checkout.notes.add(`The image of ${keysOf(target)} was built because ${cause}.`);
-  const untracked = inputs?.context.untracked ?? [];
-  if (untracked.length > 0)
+  const { missing = [], context } = decision.inputs ?? {};
+  const keys = keysOf(decision.target);
+  if (decision.action === 'keep') {
+    if (missing.length > 0)
+      checkout.notes.add(`The image of ${keys} keeps ${formatList(missing)}, which this checkout does not have.`);
+    return;
+  }
+  if (checkout.deployed.Revision > 0) checkout.notes.add(`The image of ${keys} was built because ${decision.cause}.`);
+  if (context?.untracked.length)
     checkout.notes.add(
-      `Other checkouts will build ${keysOf(target)} again, because its context has untracked files: ${formatList(untracked)}. Add those that it does not need to .dockerignore.`,
+      `The build of ${keys} can read files that Git does not track: ${formatList(context.untracked)}. Other checkouts build without them, so add those that it does not need to .dockerignore.`,
+    );
+  const lost = missing.filter((path) => !DISPOSABLE_PATH.test(path));
+  if (lost.length > 0)
+    checkout.risks.add(
+      `the running image of ${keys} was built with ${formatList(lost)}, which this checkout does not have; supply what the image needs, and add the rest to .dockerignore`,
     );
 }
 
@@ -166,15 +181,16 @@ async function recordBuild(
     for (const { spec } of target.services) checkout.keepImage(spec.Name ?? '');
     return;
   }
-  let record: BuildRecord = {};
-  if (inputs !== undefined) {
-    // If a file has changed or vanished during the build, it is unknown which version the image has.
-    const after = await summarizeContext(target.build, checkout.repository).catch(() => undefined);
-    const isSame = after?.digest === inputs.context.digest && after.dockerfileText === inputs.context.dockerfileText;
-    if (isSame) record = recordOf(target, inputs, tags);
-  }
+  // If a file has changed or vanished during the build, it is unknown which version the image has.
+  const isKnown = inputs !== undefined && (await hasSameFiles(checkout, target, inputs).catch(() => false));
+  const record: BuildRecord = isKnown ? recordOf(target, inputs, tags) : {};
   for (const service of target.services)
     checkout.builds.set(service.spec.Name ?? '', { ...record, Image: taggedImageOf(service, tag) });
+}
+
+async function hasSameFiles({ repository }: Checkout, { build }: Target, inputs: Inputs): Promise<boolean> {
+  const context = await summarizeContext(build, repository, inputs.sources);
+  return isDeepStrictEqual(context, inputs.context) && (await readDockerfile(build)) === inputs.dockerfileText;
 }
 
 /** Keeps the builder from using its outdated copy of a base image. */

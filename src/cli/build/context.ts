@@ -1,5 +1,4 @@
 /** Reads the context of a build as the docker CLI does, except that tracked files get the same modes in every checkout. */
-import { createHash } from 'node:crypto';
 import { constants, createReadStream, type Stats } from 'node:fs';
 import {
   chmod,
@@ -14,7 +13,7 @@ import {
   utimes,
   writeFile,
 } from 'node:fs/promises';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { basename, join, relative, resolve } from 'node:path';
 import type { StackBuild } from '../../compose/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, PathPatterns, padding } from '../../images/tar/index.ts';
 import { readIfExists } from '../../os/index.ts';
@@ -32,17 +31,11 @@ export interface PackedContext {
   readonly archive: AsyncIterable<Buffer>;
 }
 
-export interface ContextSummary {
-  /** Covers the names, kinds, modes and contents of all files but the Dockerfile. */
-  readonly digest: string;
-  readonly dockerfileText: string;
-  /** The topmost paths that Git does not track. It is empty without a repository. */
-  readonly untracked: readonly string[];
-}
+export type ContextKeys = Pick<StackBuild, 'context' | 'dockerfile' | 'dockerfile_inline'>;
 
-type ContextKeys = Pick<StackBuild, 'context' | 'dockerfile' | 'dockerfile_inline'>;
+export type PathFilter = (path: string) => boolean;
 
-interface Selection {
+export interface Selection {
   readonly root: string;
   /** The files to leave out, in the syntax of `.dockerignore`. */
   readonly rules: string;
@@ -54,7 +47,7 @@ interface Selection {
   readonly added: Readonly<Record<string, string>>;
 }
 
-interface Entry {
+export interface Entry {
   /** The raw path in the context. See `locate`. */
   readonly name: string;
   readonly path: Buffer;
@@ -69,21 +62,9 @@ export async function packContext(build: ContextKeys, repository?: Repository): 
   return { dockerfile: selection.dockerfile, archive: pack(selection, repository) };
 }
 
-/** Reads all files of a context. It fails if one is unreadable. */
-export async function summarizeContext(build: ContextKeys, repository?: Repository): Promise<ContextSummary> {
-  const selection = await selectFiles(build);
-  const { root, dockerfile, added } = selection;
-  const digest = createHash('sha256');
-  const untracked = new Set<string>();
-  for await (const entry of listEntries(selection, repository)) {
-    if (repository !== undefined && !entry.isTracked) untracked.add(decode(entry.name));
-    if (entry.name !== dockerfile) for await (const chunk of packFile(entry, 0)) digest.update(chunk);
-  }
-  return {
-    digest: digest.digest('hex'),
-    dockerfileText: added[dockerfile] ?? (await readFile(join(root, dockerfile), 'utf8')),
-    untracked: [...untracked].filter((path) => !untracked.has(dirname(path))),
-  };
+export async function readDockerfile(build: ContextKeys): Promise<string> {
+  const { root, dockerfile, added } = await selectFiles(build);
+  return added[dockerfile] ?? (await readFile(join(root, dockerfile), 'utf8'));
 }
 
 /**
@@ -132,7 +113,7 @@ async function copyEntry({ path, stats, mode }: Entry, target: Buffer): Promise<
 }
 
 /** As in BuildKit, `<Dockerfile>.dockerignore` takes the place of `.dockerignore`. */
-async function selectFiles(build: ContextKeys): Promise<Selection> {
+export async function selectFiles(build: ContextKeys): Promise<Selection> {
   const root = await realpath(build.context);
   const commonRules = (await readIfExists(join(root, IGNORE_FILE))) ?? '';
   if (build.dockerfile_inline !== undefined) return withDockerfile(root, commonRules, build.dockerfile_inline);
@@ -179,12 +160,17 @@ function locate(root: string, rawPath: string): Buffer {
   return Buffer.concat([Buffer.from(`${root}/`), Buffer.from(rawPath, 'latin1')]);
 }
 
-function decode(rawPath: string): string {
+export function decode(rawPath: string): string {
   return Buffer.from(rawPath, 'latin1').toString();
 }
 
-async function* listEntries({ root, rules }: Selection, repository: Repository | undefined): AsyncGenerator<Entry> {
-  for await (const name of listFiles(root, '', PathPatterns.ofIgnoreFile(rules))) {
+/** @param isWanted Gets each path in the context. A directory that it rejects is not read. */
+export async function* listEntries(
+  { root, rules }: Selection,
+  repository: Repository | undefined,
+  isWanted: PathFilter = () => true,
+): AsyncGenerator<Entry> {
+  for await (const name of listFiles(root, '', PathPatterns.ofIgnoreFile(rules), isWanted)) {
     const path = locate(root, name);
     const stats = await lstat(path);
     const file = join(root, decode(name));
@@ -197,15 +183,21 @@ async function* listEntries({ root, rules }: Selection, repository: Repository |
 }
 
 /** Yields the raw paths that are not ignored, each after its parents. It follows no symlinks. */
-async function* listFiles(root: string, directory: string, ignored: PathPatterns): AsyncGenerator<string> {
+async function* listFiles(
+  root: string,
+  directory: string,
+  ignored: PathPatterns,
+  isWanted: PathFilter,
+): AsyncGenerator<string> {
   const entries = await readdir(locate(root, directory), { withFileTypes: true, encoding: 'buffer' });
   for (const entry of entries.sort((a, b) => a.name.compare(b.name))) {
     const path = join(directory, entry.name.toString('latin1'));
     const text = decode(path);
+    if (!isWanted(text)) continue;
     let isListed = !ignored.matches(text);
     if (isListed) yield path;
     if (!entry.isDirectory() || ignored.matchesTree(text)) continue;
-    for await (const child of listFiles(root, path, ignored)) {
+    for await (const child of listFiles(root, path, ignored, isWanted)) {
       if (!isListed) yield path;
       isListed = true;
       yield child;
@@ -214,7 +206,7 @@ async function* listFiles(root: string, directory: string, ignored: PathPatterns
 }
 
 /** Sockets and devices are left out. */
-async function* packFile({ name, path, stats, mode }: Entry, modifiedAtMs: number): AsyncGenerator<Buffer> {
+export async function* packFile({ name, path, stats, mode }: Entry, modifiedAtMs: number): AsyncGenerator<Buffer> {
   const modifiedAt = String(Math.max(0, Math.floor(modifiedAtMs / 1000)));
   const header = { ...BARE_HEADER, name, mode, modifiedAt };
   if (stats.isDirectory()) yield encodeHeader({ ...header, kind: 'directory' });

@@ -7,12 +7,13 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { succeed } from '../../../test/support/command.ts';
-import { sourceImages } from '../../engine/embedded/build/index.ts';
+import { contextSources, sourceImages } from '../../engine/embedded/build/index.ts';
 import { imageReferenceOf } from '../../model/index.ts';
 import { NOTHING_DEPLOYED } from '../checkout/checkout.ts';
-import { readStack } from '../deploy-project.ts';
+import { type ProjectFlags, readStack } from '../deploy-project.ts';
 import { type BuildFlags, buildStack } from './build-stack.ts';
-import { summarizeContext, withNormalContext } from './context.ts';
+import { withNormalContext } from './context.ts';
+import { summarizeContext } from './summary.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -66,8 +67,11 @@ async function setUp(files: Record<string, string> = {}) {
     'app/src/main': '1',
   };
   for (const [name, content] of Object.entries({ ...defaults, ...files })) write(name, content);
-  await succeed('git', ['init', root]);
-  await succeed('git', ['-C', root, 'add', 'app']);
+  const git = (...args: string[]) =>
+    succeed('git', ['-C', root, '-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args]);
+  await git('init');
+  await git('add', '.', ':!token');
+  await git('commit', '-m', 'first');
 
   const daemon = new FakeDaemon();
   const server = createServer(async (request, response) => {
@@ -83,10 +87,10 @@ async function setUp(files: Record<string, string> = {}) {
 
   let deployed = NOTHING_DEPLOYED;
   const cluster = { listVolumes: async () => new Set<string>(), readDeployed: async () => deployed };
-  async function deploy(flags: BuildFlags = {}) {
+  async function deploy(flags: BuildFlags & ProjectFlags = {}) {
     using _stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     daemon.builds = [];
-    const { stack, checkout } = await readStack({ file: [path('compose.yaml')] }, [], cluster);
+    const { stack, checkout } = await readStack({ file: [path('compose.yaml')], ...flags }, [], cluster);
     const built = await buildStack(path('api.sock'), stack, checkout, { builder: 'cluster', ...flags });
     deployed = { ...deployed, Revision: 1, Record: checkout.requestFields(false).Checkout ?? {} };
     const images = built.stack.services.map(({ spec }) => imageReferenceOf(spec));
@@ -98,7 +102,7 @@ async function setUp(files: Record<string, string> = {}) {
       notes: [...checkout.notes, ...checkout.warnings].join('\n'),
     };
   }
-  return { path, write, daemon, deploy, first: await deploy() };
+  return { path, write, git, daemon, deploy, first: await deploy() };
 }
 
 test('keeps the image despite another umask, other times, ignored files and a missing build secret', async () => {
@@ -126,7 +130,7 @@ test('builds after a change to any input, and names the cause', async () => {
   const changes: Array<[string, () => unknown]> = [
     ['the files in its context', () => write('app/src/main', '2')],
     ['the files in its context', () => fs.chmodSync(path('app/src/main'), 0o755)],
-    ['has untracked files: dist.', () => write('app/dist/bundle', '')],
+    ['does not track: dist.', () => write('app/dist/bundle', '')],
     ['the files in its context', () => fs.renameSync(path('app/dist'), path('app/out'))],
     ['changes to the Dockerfile.', () => write('app/Dockerfile', 'FROM base\nUSER 1')],
     ['its arguments or options', () => write('compose.yaml', composeFile({ args: { A: '1' } }))],
@@ -140,6 +144,74 @@ test('builds after a change to any input, and names the cause', async () => {
     change();
     expect(await deploy()).toMatchObject({ builds: [{}], notes: expect.stringContaining(cause) });
   }
+});
+
+/** A project whose context is the whole repository, without a `.dockerignore`. */
+const wholeRepository = (instructions: string) => ({
+  'compose.yaml': composeFile({ context: '.' }),
+  Dockerfile: `FROM base\n${instructions}`,
+  '.gitignore': '.env\n*.pem\nnode_modules/\n/clones\n',
+  '.env': 'PASSWORD=hunter2',
+  'certs/site.pem': 'certificate',
+  'node_modules/a/index.js': '',
+});
+
+test.each(['COPY . .', 'COPY app /app'])('no clone builds again what has been built with %s', async (instruction) => {
+  const files = wholeRepository(instruction);
+  const { path, write, git, deploy, first } = await setUp(files);
+  for (const [index, umask] of ['077', '002', '027'].entries()) {
+    const clone = `clones/${'nested/'.repeat(index)}clone`;
+    const source = `${index === 0 ? '--depth=1 ' : ''}file://${path('.')}`;
+    await succeed('sh', ['-c', `umask ${umask}; git clone -q ${source} ${path(clone)}`]);
+    if (index === 1) write(`${clone}/.env`, files['.env']);
+    expect(await deploy({ file: [path(`${clone}/compose.yaml`)] })).toMatchObject({ builds: [], images: first.images });
+  }
+  // A build can derive its version from the repository.
+  fs.rmSync(path('clones'), { recursive: true });
+  await git('tag', 'v1');
+  expect((await deploy()).builds).toHaveLength(instruction === 'COPY . .' ? 1 : 0);
+});
+
+test('an image loses an ignored file only after confirmation, unless that is a cache or now excluded', async () => {
+  const { path, write, deploy } = await setUp(wholeRepository('COPY . .'));
+  write('.env', 'PASSWORD=other');
+  expect((await deploy()).notes).toContain('because of changes to .env.');
+  for (const name of ['.env', 'certs', 'node_modules']) fs.rmSync(path(name), { recursive: true });
+  expect(await deploy()).toMatchObject({ builds: [], notes: expect.stringContaining('keeps .env, certs,') });
+  write('.dockerignore', 'certs');
+  expect([...(await deploy()).checkout.risks]).toEqual([expect.stringContaining('built with .env, which')]);
+
+  write('.env', '');
+  await deploy();
+  fs.rmSync(path('.env'));
+  expect((await deploy({ removeUntracked: ['.env'] })).builds).toHaveLength(1);
+});
+
+test('an untracked file counts only if the Dockerfile, a link or a trigger can lead to it', async () => {
+  const { path, write, daemon, deploy } = await setUp(wholeRepository('COPY app app/link* /app/'));
+  const buildsAfterChanging = async (name: string) => {
+    await deploy();
+    fs.appendFileSync(path(name), 'more');
+    return (await deploy()).builds.length;
+  };
+  expect(await buildsAfterChanging('certs/site.pem')).toBe(0);
+  expect(await buildsAfterChanging('app/src/site.pem')).toBe(1);
+  fs.symlinkSync('../certs', path('app/link'));
+  expect(await buildsAfterChanging('certs/site.pem')).toBe(1);
+  write('Dockerfile', 'FROM base\nCOPY app /app');
+  daemon.local = { Id: digest('id'), Config: { OnBuild: ['COPY . .'] } };
+  expect(await buildsAfterChanging('certs/site.pem')).toBe(1);
+});
+
+test.each([
+  ['COPY --chown=1 ./a/ "b" ../c*.json /d/\nADD ["e f", "/"]\nCOPY --from=x g /', ['a', 'b', 'c*.json', 'e f']],
+  ['RUN --mount=type=cache,target=/a --mount=src=b,target=/b ls\nONBUILD COPY c /', ['b', 'c']],
+  ['COPY a /\nRUN --mount=target=/b ls', undefined],
+  ['COPY a $B /', undefined],
+  ['COPY a ./ /', undefined],
+  ['RUN ls', undefined],
+])('finds the paths that %j reads', (instructions, paths) => {
+  expect(contextSources(`FROM a\n${instructions}`)).toEqual(paths);
 });
 
 test("follows a base image in its registry, unless the builder's own is a local build", async () => {

@@ -1,15 +1,18 @@
 /** Decides which images must be built, by comparing their inputs with those of the running revision. See docs/design/checkouts.md. */
 import { hash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { compareText, formatList, messageOf } from '../../base/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
 import type { CatalogImage } from '../../contract/index.ts';
-import { sourceImages } from '../../engine/embedded/build/index.ts';
+import { contextSources, sourceImages } from '../../engine/embedded/build/index.ts';
 import { type BuildRecord, normalImageTag, type PullPolicy } from '../../model/index.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { isRemote } from './arguments.ts';
-import { type BaseVersion, findBaseVersion } from './base-versions.ts';
+import { type BaseVersion, findBaseVersion, hasTriggers } from './base-versions.ts';
 import type { Builder } from './builder.ts';
-import { type ContextSummary, summarizeContext } from './context.ts';
+import { readDockerfile, selectFiles } from './context.ts';
+import { type ContextSummary, readFilter, summarizeContext } from './summary.ts';
 import { taggedImageOf, tagOf } from './tags.ts';
 import type { Target } from './targets.ts';
 
@@ -19,7 +22,12 @@ export interface InputFlags {
 }
 
 export interface Inputs {
+  readonly dockerfileText: string;
+  /** The paths that the build reads from its context, or `undefined` if it may read any. */
+  readonly sources: readonly string[] | undefined;
   readonly context: ContextSummary;
+  /** The ignored paths that the deployed build has read, and that this one would read if the checkout had them. */
+  readonly missing: readonly string[];
   /** The base images that the project does not build, by `normalImageTag`. A reference with a digest needs no entry. */
   readonly bases: ReadonlyMap<string, BaseVersion>;
   /** The base images that earlier targets build. */
@@ -42,6 +50,7 @@ export class BuildPlanner {
   readonly #flags: InputFlags;
   readonly #projectTags = new Map<string, string | undefined>();
   readonly #lookups = new Map<string, Promise<BaseVersion>>();
+  #projectHasTriggers = false;
 
   constructor(builder: Builder, checkout: Checkout, catalog: readonly CatalogImage[], flags: InputFlags) {
     this.#builder = builder;
@@ -70,10 +79,11 @@ export class BuildPlanner {
     const build = (cause: string): Decision => ({ action: 'build', target, inputs, cause });
     if (this.#flags.build) return build('of --build');
 
-    const records = target.services.map(({ spec }) => this.#checkout.deployed.Record?.Builds?.[spec.Name ?? ''] ?? {});
+    const records = this.#recordsOf(target);
     if (records.some(({ Context }) => !Context)) return build('the stack has no record of its inputs');
     const current = recordOf(target, inputs, this.#projectTags);
     const changes = new Set(records.flatMap((record) => changedInputs(record, current, inputs)));
+    for (const path of inputs.missing) if (this.#checkout.removes(join(target.build.context, path))) changes.add(path);
     if (changes.size > 0) return build(`of changes to ${formatList([...changes])}`);
 
     const tag = records[0]?.Image?.split(':').at(-1) ?? '';
@@ -82,18 +92,36 @@ export class BuildPlanner {
     return this.#hasCopy(tag) ? { action: 'keep', target, inputs, tag } : build('no manager has the deployed image');
   }
 
-  async #readInputs({ build, platforms }: Target): Promise<Inputs> {
-    const context = await summarizeContext(build, this.#checkout.repository);
+  #recordsOf({ services }: Target): BuildRecord[] {
+    return services.map(({ spec }) => this.#checkout.deployed.Record?.Builds?.[spec.Name ?? ''] ?? {});
+  }
+
+  async #readInputs(target: Target): Promise<Inputs> {
+    const { build, platforms } = target;
+    const dockerfileText = await readDockerfile(build);
+    if (/^\s*ONBUILD\s/im.test(dockerfileText)) this.#projectHasTriggers = true;
     const given = Object.fromEntries(Object.entries(build.args ?? {}).map(([name, value]) => [name, value ?? '']));
     const ofBuilder = platformArguments('BUILD', `linux/${this.#builder.architecture}`);
     const references = platforms.flatMap((platform) => {
       const args = { ...ofBuilder, ...platformArguments('TARGET', platform), ...given };
-      return sourceImages(context.dockerfileText, args, build.target);
+      return sourceImages(dockerfileText, args, build.target);
     });
     const names = [...new Set(references.filter((reference) => !reference.includes('@')).map(normalImageTag))];
     const external = names.filter((name) => !this.#projectTags.has(name));
     const bases = await Promise.all(external.map(async (name) => [name, await this.#lookUp(name)] as const));
-    return { context, bases: new Map(bases), projectBases: names.filter((name) => this.#projectTags.has(name)) };
+    const projectBases = names.filter((name) => this.#projectTags.has(name));
+    const pinned = references.filter((reference) => reference.includes('@'));
+    const triggers = await Promise.all([...external, ...pinned].map((name) => hasTriggers(this.#builder, name)));
+    const sources = this.#projectHasTriggers || triggers.includes(true) ? undefined : contextSources(dockerfileText);
+    const context = await summarizeContext(build, this.#checkout.repository, sources);
+    const missing = await this.#findMissing(target, sources);
+    return { dockerfileText, sources, context, missing, bases: new Map(bases), projectBases };
+  }
+
+  async #findMissing(target: Target, sources: Inputs['sources']): Promise<string[]> {
+    const recorded = new Set(this.#recordsOf(target).flatMap(({ IgnoredFiles = {} }) => Object.keys(IgnoredFiles)));
+    const isRead = readFilter(await selectFiles(target.build), sources);
+    return [...recorded].filter((path) => isRead(path) && !existsSync(join(target.build.context, path)));
   }
 
   async #lookUp(name: string): Promise<BaseVersion> {
@@ -116,24 +144,32 @@ export class BuildPlanner {
 }
 
 /** Returns what a revision records about the inputs of a build. */
-export function recordOf(target: Target, { context, bases, projectBases }: Inputs, tags: ProjectTags): BuildRecord {
+export function recordOf(
+  target: Target,
+  { dockerfileText, context, bases, projectBases }: Inputs,
+  tags: ProjectTags,
+): BuildRecord {
   const versions = [
     ...Array.from(bases, ([name, { digest }]) => [name, digest]),
     ...projectBases.map((name) => [name, tags.get(name) ?? '']),
   ];
   return {
     Context: context.digest,
-    Dockerfile: hash('sha256', context.dockerfileText),
+    Dockerfile: hash('sha256', dockerfileText),
+    ...(context.ignored.size > 0 && { IgnoredFiles: Object.fromEntries(context.ignored) }),
     Options: hashOptions(target.build),
     Platforms: [...target.platforms],
     BaseImages: Object.fromEntries(versions),
   };
 }
 
-function changedInputs(deployed: BuildRecord, current: BuildRecord, { bases }: Inputs): string[] {
+function changedInputs(deployed: BuildRecord, current: BuildRecord, { bases, context, missing }: Inputs): string[] {
   const changes: string[] = [];
   if (deployed.Dockerfile !== current.Dockerfile) changes.push('the Dockerfile');
   if (deployed.Context !== current.Context) changes.push('the files in its context');
+  const ignoredBefore = new Map(Object.entries(deployed.IgnoredFiles ?? {}));
+  for (const path of new Set([...ignoredBefore.keys(), ...context.ignored.keys()]))
+    if (ignoredBefore.get(path) !== context.ignored.get(path) && !missing.includes(path)) changes.push(path);
   if (deployed.Options !== current.Options) changes.push('its arguments or options');
   if (deployed.Platforms?.join() !== current.Platforms?.join()) changes.push('its platforms');
   for (const [name, version] of Object.entries(current.BaseImages ?? {})) {

@@ -12,6 +12,8 @@ const buildRecordSchema = struct('ruche.BuildRecord', {
   Context: string(),
   Dockerfile: string(),
   Options: string(),
+  /** A digest for each path in the context that Git ignores. `Context` does not cover them. */
+  IgnoredFiles: map(string()),
   Platforms: list(string()),
   /** The version of each base image by its name: a digest, an image ID, or the tag of another build of the project. */
   BaseImages: map(string()),
