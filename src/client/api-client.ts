@@ -44,10 +44,6 @@ export interface ApiRequestOptions {
   readonly timeoutMs?: number;
   /** The default is no limit. */
   readonly maxResponseBytes?: number;
-  /**
-   * The release that added the endpoint, such as `0.5`. `fetchApi` then reports an unknown path as a daemon that is too old.
-   */
-  readonly since?: string;
   /** Marks a `POST` that changes nothing, such as a dry run, so that it is repeated on another manager like a read. */
   readonly isRepeatable?: boolean;
 }
@@ -139,22 +135,21 @@ export async function fetchApi<T>(
 ): Promise<T> {
   const response = await callApi(daemon, target, options);
   if (response.ok) return response.body;
-  if (response.status === 404 && typeof target !== 'string' && options?.since !== undefined)
-    await requireEndpoint(daemon, target.endpoint, options.since);
+  if (response.status === 404 && typeof target !== 'string') await requireEndpoint(daemon, target.endpoint);
   throw responseError(response);
 }
 
 /**
  * Finds out whether a status 404 was about the endpoint itself, by looking it up in the daemon's OpenAPI document.
  *
- * @throws {RucheError} `daemon-too-old`, which names `release`, if the daemon does not have the endpoint.
+ * @throws {RucheError} `daemon-too-old` if the daemon does not have the endpoint.
  */
-async function requireEndpoint(daemon: DaemonAddress, endpoint: V1Endpoint, release: string): Promise<void> {
+async function requireEndpoint(daemon: DaemonAddress, endpoint: V1Endpoint): Promise<void> {
   const { method, path } = parseV1Endpoint(endpoint);
   // If the lookup fails, the caller reports the original error.
   const document = await callApi(daemon, v1('GET /openapi.json')).catch(() => undefined);
   const isMissing = document?.ok ? !document.body.paths[path]?.[method.toLowerCase()] : document?.status === 404;
-  if (isMissing) throw clientError('daemon-too-old', { address: formatAddress(daemon), release });
+  if (isMissing) throw clientError('daemon-too-old', { address: formatAddress(daemon) });
 }
 
 /** Returns the transport for the feed and for logs. Its requests have no deadline, and they reject like `fetchApi`. */

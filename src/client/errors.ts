@@ -66,8 +66,8 @@ export const clientError = defineErrors({
   'daemon-rejected': { kind: 'internal', message: ({ text }: { text: string; status: number }) => text },
   'daemon-too-old': {
     kind: 'conflict',
-    message: ({ address, release }: { address: string; release: string }) =>
-      `this command needs Ruche ${release} or later, which the daemon at ${address} does not run; upgrade the cluster with "ruche cluster upgrade"`,
+    message: ({ address }: { address: string }) =>
+      `the daemon at ${address} is too old for this command; upgrade the cluster with "ruche cluster upgrade"`,
   },
   /** The daemon reported a failure within a response that had started well. */
   'daemon-stream-failed': { kind: 'internal', message: ({ text }: { text: string }) => text },

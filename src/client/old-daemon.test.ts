@@ -20,5 +20,5 @@ test.each([
   await once(server, 'listening');
   const url = new URL(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`);
   const request = v1('GET /stacks/{name}', { name: 'shop' });
-  await expect(fetchApi({ url }, request, { since: '0.3' })).rejects.toMatchObject({ code });
+  await expect(fetchApi({ url }, request)).rejects.toMatchObject({ code });
 });

@@ -213,7 +213,7 @@ function wait({ machine }: Step, failure: string, obstacle: () => Promise<string
 }
 
 function listUnstable(cluster: DaemonAddress) {
-  return fetchApi(cluster, v1('GET /unstable-services'), { since: '0.5' });
+  return fetchApi(cluster, v1('GET /unstable-services'));
 }
 
 /** Names the services that have more unstable replicas than `broken` allows, if there are any. */

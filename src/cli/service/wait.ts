@@ -36,7 +36,7 @@ export function readProgress(daemon: DaemonAddress, { kind, started }: Change): 
     id: started.ServiceID,
     query: { version: started.Version, kind },
   });
-  return retryDuringOutage('update', () => fetchApi(daemon, request, { since: '0.5' }));
+  return retryDuringOutage('update', () => fetchApi(daemon, request));
 }
 
 /**

@@ -12,9 +12,8 @@ import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { volumeCliError } from './errors.ts';
 import { progressPrinter } from './output.ts';
 
-const since = '0.5';
 /** The options of a request that plans or starts an operation. It waits for nodes and for the repository. */
-export const START_OPTIONS = { timeoutMs: 0, since };
+export const START_OPTIONS = { timeoutMs: 0 };
 
 type Noun = (typeof OPERATION_NOUNS)[VolumeOperationInfo['Kind']];
 
@@ -71,14 +70,14 @@ async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<Vo
 /** Returns the sentence that tells the user the result. */
 export async function cancelOperation(daemon: DaemonAddress, id: string, force = false): Promise<string> {
   const request = v1('POST /volume-operations/{id}/cancel', { id, query: { force } });
-  const { Kind, Phase, Error: reason } = await fetchApi(daemon, request, { since });
+  const { Kind, Phase, Error: reason } = await fetchApi(daemon, request);
   const name = `The ${OPERATION_NOUNS[Kind]} ${id}`;
   if (Phase === 'reverting') return `${name} is canceled. The tasks start once the previous data is back.`;
   return `${name} has ended: ${reason}.`;
 }
 
 export async function listOperations(flags: ConnectionOptions & ListFlags): Promise<void> {
-  const operations = await fetchApi(await resolveDaemon(flags), v1('GET /volume-operations'), { since });
+  const operations = await fetchApi(await resolveDaemon(flags), v1('GET /volume-operations'));
   if (flags.json) return printJson(operations);
   if (flags.quiet) return printPlain(...operations.map(({ ID }) => ID));
   printTable(
