@@ -289,6 +289,8 @@ export interface TunnelsPort {
 export interface ContainersPort {
   /** Finds a container by ID, name or ID prefix. Resolves with `undefined` if there is none. */
   inspect(reference: string, signal: AbortSignal): Promise<ContainerInspect | undefined>;
+  /** Lists the containers of tasks whose service has this `container_name`, including those that have stopped. */
+  listByAlias(alias: string, signal: AbortSignal): Promise<readonly ContainerInspect[]>;
   /** Connects to a TCP port from inside the container's network namespace. Rejects with a user-facing error. */
   connect(container: ContainerInspect, port: number): Promise<Duplex>;
 }

@@ -1,3 +1,4 @@
+import { existsSync, realpathSync } from 'node:fs';
 import { posix } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { formatBytes, formatList, plural } from '../base/index.ts';
@@ -95,10 +96,11 @@ export async function readStack(
   });
   compareVariables(checkout, project.variableUsage, request.variables);
   const files = checkoutFiles(checkout, request.files);
-  const fresh = translateProject(project, files);
+  const paths = { hostPaths: checkout.deployed.HostPaths, link: workingDirectoryLink() };
+  const fresh = translateProject(project, files, new Set(), paths);
   const hasDirectories = fresh.services.some(({ directories }) => directories !== undefined);
   const existingVolumes = hasDirectories ? await cluster.listVolumes() : new Set<string>();
-  const stack = existingVolumes.size === 0 ? fresh : translateProject(project, files, existingVolumes);
+  const stack = existingVolumes.size === 0 ? fresh : translateProject(project, files, existingVolumes, paths);
   const known = stack.services.map(({ key }) => key);
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
@@ -110,6 +112,13 @@ export async function readStack(
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
   return { ...packed, existingVolumes, outsideFiles, checkout };
+}
+
+/** A shell keeps the symbolic links in `$PWD`, whereas the process's working directory has none. */
+function workingDirectoryLink() {
+  const { PWD } = process.env;
+  if (PWD === undefined || !existsSync(PWD)) return undefined;
+  return { path: projectPath(PWD), target: projectPath(realpathSync(PWD)) };
 }
 
 /**

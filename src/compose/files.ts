@@ -6,10 +6,8 @@ export interface FileInfo {
   readonly sizeBytes: number;
   /** The permission bits. */
   readonly mode: number;
-  /** It is absent for a file that is not on a disk. */
+  /** It is absent for a file that is not on a disk. Every user in a container can read such a file. */
   readonly owner?: { readonly uid: number; readonly gid: number };
-  /** The owner is known to be a user of the container, even if the project's directory has the same one. */
-  readonly keepsOwner?: boolean;
 }
 
 /** The only files that a project can see. All paths are absolute and normalized. */

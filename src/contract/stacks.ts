@@ -191,6 +191,7 @@ const planSchema = named('Plan', {
     ),
   ),
   Data: Type.Optional(list(text(), 'Where the data of the changed services is, and whether it is backed up.')),
+  Placement: Type.Optional(list(text(), 'The services that are kept on one node, and why.')),
   DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
   ...warningProperties,
 });
@@ -217,6 +218,7 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
     Type.Object({ Kind: oneOf('secret', 'config'), Name: text(), UID: integer(), GID: integer(), Mode: integer() }),
     "The stack's own secrets and configs, with the attributes of their first mount.",
   ),
+  HostPaths: Type.Optional(list(text(), 'The host paths that the stack mounts or has data in.')),
   Directories: list(
     Type.Object({
       Path: text(),

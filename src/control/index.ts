@@ -275,6 +275,7 @@ export {
   variableStatuses,
   volumesToLookUp,
   withAuthors,
+  withColocation,
   withComposeStartup,
   withExistingVolumes,
   withoutVariables,

@@ -36,7 +36,7 @@ export class Attachments {
     const exact = view.get('network', name) ?? view.byName('network', name).find(({ Spec }) => Spec.Name === name);
     const [network, ...others] = exact === undefined ? view.byIdPrefix('network', name) : [exact];
     if (network === undefined || others.length > 0) return [];
-    requireAttachable(network);
+    requireAttachable(view, network);
     return [toAttachableNetwork(network)];
   }
 

@@ -212,7 +212,7 @@ export const modelError = defineErrors({
   ),
   'affinity-global': invalidArgument(
     () =>
-      'a global service runs on every node, so it cannot have ruche.placement.with or ruche.placement.apart: use a constraint, or set the label on the other service',
+      'a global service runs on every node, so it cannot have ruche.placement.with or ruche.placement.apart, or name a node in ruche.placement.node: use a constraint, or set the label on the other service',
   ),
   'canary-unsupported': invalidArgument(
     ({ reason }: { reason: string }) => `this service cannot have the label ruche.update.canary: ${reason}`,

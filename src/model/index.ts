@@ -452,6 +452,19 @@ export {
 export { defaultFormat, maskUrl, parseWebhookUrl } from './notification/urls.ts';
 export type { FileComparison, FileComparisonRequest, FileVersions } from './project/comparison.ts';
 export {
+  COMPOSE_PROJECT_LABEL,
+  COMPOSE_SERVICE_LABEL,
+  CONTAINER_NAME_LABEL,
+  containerAliasOf,
+  DERIVED_CONTAINER_LABELS,
+  EXPOSED_PORTS_LABEL,
+  exposedPortsOf,
+  isContainerAlias,
+  MAX_EXPOSED_PORTS,
+  PRIVATE_FILES_LABEL,
+  privateFilePaths,
+} from './project/container-labels.ts';
+export {
   type ConflictResolution,
   conflictResolutions,
   type ProjectFileSet,
@@ -504,9 +517,18 @@ export {
   affinityScope,
   affinityTargetNames,
   describeAffinityRule,
+  hasGroupNode,
+  pinnedHostname,
+  runsOnAnyNode,
 } from './service/affinity.ts';
 export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';
-export { DOCKER_SOCKETS, hasViewerSocket, VIEWER_SOCKET_SOURCE } from './service/api-socket.ts';
+export {
+  DOCKER_SOCKETS,
+  hasViewerSocket,
+  isApiSocket,
+  mountsApiSocket,
+  VIEWER_SOCKET_SOURCE,
+} from './service/api-socket.ts';
 export {
   AUTOSCALE_TOLERANCE,
   type AutoscaleMetric,

@@ -97,6 +97,7 @@ export async function startAccessApi(wrapRoute = (route: Route) => route, extraP
     wall: { now: () => Date.now() + state.skewMs },
     containers: {
       inspect: async (name) => (name === 'solo' ? solo : undefined),
+      listByAlias: async () => [],
       connect: () => Promise.reject(new Error('no port is open')),
     },
     engine: {

@@ -105,7 +105,7 @@ export function PlanDetails({ plan }: { plan: Plan }) {
           </ul>
         </>
       )}
-      <Notices tone="warn" texts={[...plan.Warnings, ...unknownFit]} />
+      <Notices tone="warn" texts={[...(plan.Placement ?? []), ...plan.Warnings, ...unknownFit]} />
       <Notices tone="bad" texts={[...plan.DataWarnings, ...unplaced]} />
     </>
   );

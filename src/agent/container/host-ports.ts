@@ -57,7 +57,11 @@ export function withPorts(create: ContainerCreate, ports: readonly HostPortBindi
       HostPort: PublishedPort === 0 ? '' : String(PublishedPort),
     }));
   const ExposedPorts = Object.fromEntries(Object.keys(bindings).map((key) => [key, {}]));
-  return { ...create, ExposedPorts, HostConfig: { ...create.HostConfig, PortBindings: bindings } };
+  return {
+    ...create,
+    ExposedPorts: { ...create.ExposedPorts, ...ExposedPorts },
+    HostConfig: { ...create.HostConfig, PortBindings: bindings },
+  };
 }
 
 /** Copies the port bindings to a label, because Docker Engine lists the labels even of a hung or corrupt container. */

@@ -5,6 +5,7 @@ import {
   type Mount,
   type PayloadFile,
   type ProjectFileSet,
+  privateFilePaths,
   privateFilePrefix,
   type TaskId,
 } from '../../model/index.ts';
@@ -40,13 +41,25 @@ export function withProjectMounts(
     .filter(({ Source = '' }) => volumes.includes(Source))
     .map(({ Target = '' }) => cleanPath(Target));
   const isCopied = ({ path }: PayloadFile) => volumes.some((volume) => path.startsWith(privateFilePrefix(volume)));
-  // A private file has the owner that it has on the client, who need not exist in the container.
-  const isUnreadable = ({ path, mode, gid }: PayloadFile) =>
-    user.uid !== 0 &&
-    (mode & (gid === user.gid ? 0o044 : 0o004)) === 0 &&
-    targets.some((target) => isWithinPath(path, target));
+  const isInDirectory = ({ path }: PayloadFile) => targets.some((target) => isWithinPath(path, target));
   const files = plan.files
     .filter((file) => !isCopied(file))
-    .map((file) => (isUnreadable(file) ? { ...file, ...user } : file));
+    .map((file) => (isInDirectory(file) ? readableBy(user, file) : file));
   return { ...plan, files, create: { ...plan.create, HostConfig: { ...plan.create.HostConfig, Mounts } } };
+}
+
+/** Returns a plan in which the task's user can read the private files that the project mounts one by one. */
+export function withReadablePrivateFiles(plan: ContainerPlan, user: FileOwner): ContainerPlan {
+  const paths = privateFilePaths(plan.create.Labels);
+  const isOfOtherUser = ({ path, uid }: PayloadFile) => paths.includes(path) && uid !== user.uid;
+  return { ...plan, files: plan.files.map((file) => (isOfOtherUser(file) ? readableBy(user, file) : file)) };
+}
+
+/**
+ * A private file has the owner that it has on the client, who need not exist in the container. If the task starts as root, that owner
+ * stays, because the program may switch to it.
+ */
+function readableBy(user: FileOwner, file: PayloadFile): PayloadFile {
+  const isReadable = user.uid === 0 || (file.mode & (file.gid === user.gid ? 0o044 : 0o004)) !== 0;
+  return isReadable ? file : { ...file, ...user };
 }

@@ -15,6 +15,7 @@ import {
   payloadFiles,
   pinnedReference,
   pinOf,
+  privateFilePaths,
   projectDirectories,
   projectFileSets,
   STACK_LABEL,
@@ -26,7 +27,7 @@ import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
 import { bindSources, networkMode, withHostGateway } from '../container/host-config.ts';
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
-import { type ProjectMounts, withProjectMounts } from '../container/project-mounts.ts';
+import { type ProjectMounts, withProjectMounts, withReadablePrivateFiles } from '../container/project-mounts.ts';
 import { type ContainerPlan, planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
 import {
@@ -253,11 +254,14 @@ export class StepRunner {
     const template = requireTemplate(target.task, target.template);
     const stack = template.ServiceLabels?.[STACK_LABEL];
     const fileSets = projectFileSets(template.Spec, stack, (file) => Buffer.from(payloads.get(file).Data, 'base64'));
-    if (projectMounts === undefined || fileSets.length === 0) return use(plan);
+    const hasProjectFiles = fileSets.length > 0 || privateFilePaths(plan.create.Labels).length > 0;
+    if (projectMounts === undefined || !hasProjectFiles) return use(plan);
     const image = images.engineReference(await this.#exactImage(template, signal));
     const user = await projectMounts.userOf(image, plan.create.User, signal);
+    const readable = withReadablePrivateFiles(plan, user);
+    if (fileSets.length === 0) return use(readable);
     const request = { step, taskId: target.task.ID, user, fileSets, mounts: plan.create.HostConfig?.Mounts ?? [] };
-    return projectMounts.provide(request, signal, (mounts) => use(withProjectMounts(plan, request, mounts)));
+    return projectMounts.provide(request, signal, (mounts) => use(withProjectMounts(readable, request, mounts)));
   }
 
   async #createPlanned(target: StepTarget, plan: ContainerPlan, signal: AbortSignal): Promise<ContainerInfo> {
@@ -369,7 +373,8 @@ export class StepRunner {
 
   async #start(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
     const { task, template } = target;
-    if (template === undefined || projectDirectories(template.Spec).length === 0)
+    const hasPrivateFiles = privateFilePaths(template?.Spec.ContainerSpec?.Labels).length > 0;
+    if (template === undefined || (projectDirectories(template.Spec).length === 0 && !hasPrivateFiles))
       return this.#startContainer(target, signal);
     // The project's files must not recreate a volume that was lost.
     await this.#requireData(task.Volumes?.map(asCreated) ?? [], signal);

@@ -5,6 +5,7 @@ import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { RouteInfo } from '../http/route-info.ts';
 import type { ApiPorts } from '../ports.ts';
+import { findByAlias } from './container-alias.ts';
 import { type ExecPorts, ExecRegistry } from './execs.ts';
 import type { ContainerLocation } from './location.ts';
 import { taskName } from './objects.ts';
@@ -35,7 +36,7 @@ export class ContainerLocator {
    * request, so middleware that calls this sees the task that the handler then acts on.
    *
    * Resolves with `undefined` if the container or exec instance is unknown, if this node is not a manager, or if another
-   * node has forwarded the request. The local engine handles such a request as it is.
+   * node has forwarded the request. The local engine handles such a request as it is. A worker locates only a `container_name`.
    *
    * @throws {RucheError} The errors of `findTask`, or the engine's error if it cannot look for a local container.
    */
@@ -53,12 +54,17 @@ export class ContainerLocator {
   async #find(exchange: Exchange): Promise<ContainerLocation | undefined> {
     const { swarm, containers } = this.#ports;
     const kind = subjectOf(exchange.route);
-    const reference = exchange.param('id');
+    const requested = exchange.param('id');
     if (kind === undefined || containers === undefined || exchange.caller.kind === 'node') return undefined;
-    if (kind === 'exec') return this.execs.locate(reference, exchange.signal);
+    if (kind === 'exec') return this.execs.locate(requested, exchange.signal);
+    // The name is meant for programs on this node's socket. A user could not tell which node's containers it refers to.
+    const aliased =
+      exchange.identity === undefined ? await findByAlias(containers, requested, exchange.signal) : undefined;
+    const reference = aliased?.id ?? requested;
     const manager = swarm.manager();
     const membership = swarm.membership();
-    if (manager === undefined || membership.kind !== 'active') return undefined;
+    if (manager === undefined || membership.kind !== 'active')
+      return aliased && { container: aliased.id, subject: aliased, remoteNode: undefined, task: undefined };
 
     const permissions = exchange.identity?.permissions;
     const isLimited = hasHiddenContainers(permissions);
@@ -79,15 +85,19 @@ export class ContainerLocator {
       if (isTask || !isLimited)
         return { container, subject, remoteNode: undefined, task: isTask ? identify(labeled) : undefined };
     }
-    const task = findTask(view, reference);
-    if (task === undefined) return undefined;
-    return {
-      container: task.Status.ContainerStatus?.ContainerID || taskName(view, task),
-      subject: { id: task.Status.ContainerStatus?.ContainerID || undefined, name: taskName(view, task) },
-      remoteNode: task.NodeID === membership.nodeId ? undefined : task.NodeID,
-      task: identify(task),
-    };
+    return locateTask(view, reference, membership.nodeId);
   }
+}
+
+function locateTask(view: View, reference: string, ownId: NodeId): ContainerLocation | undefined {
+  const task = findTask(view, reference);
+  if (task === undefined) return undefined;
+  return {
+    container: task.Status.ContainerStatus?.ContainerID || taskName(view, task),
+    subject: { id: task.Status.ContainerStatus?.ContainerID || undefined, name: taskName(view, task) },
+    remoteNode: task.NodeID === ownId ? undefined : task.NodeID,
+    task: identify(task),
+  };
 }
 
 /** Returns the container ID of the only task on a node whose ID starts with `prefix`. */

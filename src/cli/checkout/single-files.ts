@@ -21,7 +21,9 @@ export function checkoutFiles(checkout: Checkout, local: ProjectFiles): ProjectF
   return {
     stat(path) {
       const info = kept.get(path) ?? local.stat(path);
-      return info?.kind === 'file' && checkout.tracks(path) ? trackedFile(checkout, path, info) : info;
+      if (info?.kind !== 'file') return info;
+      if (checkout.tracks(path)) return trackedFile(checkout, path, info);
+      return untrackedFile(checkout, path, info, local.stat(checkout.absolute('.'))?.owner);
     },
     read: (path) => (kept.has(path) ? PLACEHOLDER : local.read(path)),
   };
@@ -62,8 +64,20 @@ export function mountedPayload(checkout: Checkout, path: string) {
 /** Returns attributes with which a mounted file translates to the payload that it is now. */
 function attributesOf({ Kind, UID, GID, Mode }: DeployedCheckout['Payloads'][number]) {
   if (Kind === 'config') return { mode: Mode };
-  if (UID === 0 && GID === 0) return { mode: Mode & 0o700 };
-  return { mode: Mode, owner: { uid: UID, gid: GID }, keepsOwner: true };
+  if ((Mode & 0o004) !== 0) return { mode: Mode & 0o700 };
+  return { mode: Mode, owner: { uid: UID, gid: GID } };
+}
+
+/**
+ * Version 0.4 let every user in the container read a private file, and a running program may depend on that. Such a file stays as it
+ * is deployed, until it gets another owner than root or the owner of the project.
+ */
+function untrackedFile(checkout: Checkout, path: string, info: FileInfo, project: FileInfo['owner']): FileInfo {
+  const { owner, ...withoutOwner } = info;
+  const deployed = mountedPayload(checkout, path);
+  if (owner === undefined || deployed?.Kind !== 'secret' || (deployed.Mode & 0o004) === 0) return info;
+  const isChosen = owner.uid === 0 ? owner.gid !== 0 && owner.gid !== project?.gid : owner.uid !== project?.uid;
+  return isChosen ? info : withoutOwner;
 }
 
 function trackedFile(checkout: Checkout, path: string, info: FileInfo): FileInfo {

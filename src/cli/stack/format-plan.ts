@@ -58,6 +58,7 @@ export function formatPlan(plan: Plan, { cluster, isVerbose, notes = [], warning
     summarized.flatMap(summarizeService),
     ...detailed.map(formatService),
     plan.Objects.map(formatObject),
+    section('bold', 'Placement:', (plan.Placement ?? []).map(printable)),
     section('bold', 'Data:', (plan.Data ?? []).map(printable)),
     section('bold', 'Notes:', notes.map(printable)),
     section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),

@@ -10,23 +10,33 @@ import { childOf, type KeyPath, type Tree } from '../load/tree.ts';
 /** The translation stops at this many problems. */
 const MAX_PROBLEMS = 200;
 
+/** What decides whether an absolute path belongs to the project. */
+export interface PathOptions {
+  /** The host paths that the stack already uses. They remain host paths. */
+  readonly hostPaths?: readonly string[] | undefined;
+  /** The working directory as `$PWD` names it, and without symbolic links. */
+  readonly link?: { readonly path: string; readonly target: string } | undefined;
+}
+
 /** The state of one translation. It continues after a problem, so that the user sees all problems at once. */
 export class Translation {
   readonly model: ComposeModel;
   readonly directory: string;
   readonly writtenPaths: readonly string[];
   readonly files: ProjectFiles;
+  readonly paths: PathOptions;
   readonly root: Place;
   readonly budget = new Budget();
   readonly templateBudget = new TemplateBudget();
   readonly notes: Note[] = [];
   readonly problems: Problem[] = [];
 
-  constructor({ model, directory, source, writtenPaths }: Project, files: ProjectFiles) {
+  constructor({ model, directory, source, writtenPaths }: Project, files: ProjectFiles, paths: PathOptions) {
     this.model = model;
     this.directory = directory;
     this.writtenPaths = writtenPaths;
     this.files = files;
+    this.paths = paths;
     this.root = new Place(this, source, source.at);
   }
 

@@ -55,7 +55,9 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   entrypoint: 'translated',
   env_file: 'translated',
   environment: 'translated',
-  expose: { note: 'This key has no effect, because services on one network can reach all ports of each other.' },
+  expose: {
+    note: 'This key only informs a proxy in the project. Services on one network can reach all ports of each other.',
+  },
   external_links: (links) =>
     links.some((link) => link.includes(':'))
       ? { error: 'a stack cannot add an alias to something outside of it; share an external network, and use its name' }

@@ -5,7 +5,8 @@ import { textOf } from '../load/tree.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
 import type { Place } from './context.ts';
 import type { PayloadUse } from './payloads.ts';
-import { isRelativeMount, type RelativeMounts } from './relative-mounts.ts';
+import { pathInProject, projectSourceOf, warnAboutKeptHostPath } from './project-paths.ts';
+import type { RelativeMounts } from './relative-mounts.ts';
 import type { StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';
 
@@ -43,17 +44,19 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
   for (const [index, volume] of volumes.entries()) {
     const place = servicePlace.key('volumes', index);
     const { type } = volume;
+    const source = projectSourceOf(volume, place);
     reportIneffectiveOptions(volume, place);
     if (type === 'volume') mounts.push(translateVolume(volume, place));
     else if (type === 'tmpfs') mounts.push({ place, mount: translateTmpfsVolume(volume, place) });
     else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
-    else if (isRelativeMount(volume, place)) {
-      for (const part of relativeMounts.translate(volume, targets, place)) {
+    else if (source !== undefined) {
+      for (const part of relativeMounts.translate({ ...volume, source }, targets, place)) {
         if ('file' in part) files.push(part);
         else mounts.push({ ...part, place, ...(part.directory.kind === 'data' && { volumeKind: 'managed' }) });
       }
     } else {
       warnAboutHomeDirectory(volume, place);
+      warnAboutKeptHostPath(volume, place);
       mounts.push({ place, mount: translateBind(volume, service, place) });
     }
   }
@@ -88,7 +91,7 @@ export function isLocalVolume(mount: Mount): boolean {
 function reportIneffectiveOptions(volume: ComposeMount, place: Place): void {
   if (volume.consistency !== undefined) place.key('consistency').note('This key has no effect on Linux.');
   // The user has no path on the nodes to label for a relative mount.
-  if (volume.bind?.selinux !== undefined && isRelativeMount(volume, place))
+  if (volume.bind?.selinux !== undefined && projectSourceOf(volume, place) !== undefined)
     place.note(`The option "${volume.bind.selinux}" has no effect.`);
   else if (volume.bind?.selinux !== undefined)
     place.warn(
@@ -154,6 +157,10 @@ function translateVolume(volume: ComposeMount, place: Place): PlacedMount {
     device.reject(
       'relative-bind-mount',
       "the nodes do not have the project's directory; write an absolute path, or mount the relative path in the service instead of this volume",
+    );
+  else if (isBind && pathInProject(driver_opts?.device ?? '', translation) !== undefined)
+    device.warn(
+      "This is a path on the nodes. To send the project's directory, mount it in the service instead of this volume.",
     );
   const DriverConfig = compact<NonNullable<VolumeOptions['DriverConfig']>>({
     Name: driver,

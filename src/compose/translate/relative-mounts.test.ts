@@ -67,3 +67,29 @@ test('a reader keeps the volume of a writer whose profile is not enabled', () =>
     translateProject(loadProject(request), request.files, new Set(existing)).volumes;
   expect([volumesWith(), volumesWith(DATA)]).toMatchObject([[], [{ name: DATA }]]);
 });
+
+test.each([
+  '/shop/data:/data',
+  '/shop//x/../data/:/data',
+  '/shop/site.conf:/site.conf:ro',
+  '/shop/:/app:ro',
+])('the absolute path in %s is a path of the project', (mount) => {
+  const files = { 'site.conf': 'a' };
+  expect(translate([mount], files)).toEqual(translate([mount.replace('/shop', '.')], files));
+});
+
+test.each([
+  ['through a link', '/link/data:/a', '/shop', { link: { path: '/link', target: '/shop' } }, 'volume'],
+  ['below a host path outside the project', '/shop/data:/a', '/shop', { hostPaths: ['/'] }, 'volume'],
+  ['beside the project', '/shop2/data:/a', '/shop', {}, 'bind'],
+  ['with a propagation', '/shop/data:/a:rprivate', '/shop', {}, 'bind'],
+  ['in which the stack has data', '/shop/data:/a', '/shop', { hostPaths: ['/shop/data/db'] }, 'bind'],
+  ['of the system', '/etc/localtime:/a:ro', '/etc', {}, 'bind'],
+])('an absolute path %s (%s) gets the right kind of mount', (_title, mount, directory, paths, Type) => {
+  const request = requestOf(
+    { files: { 'compose.yaml': `services: {app: {image: a, volumes: ["${mount}"]}}` } },
+    directory,
+  );
+  const [service] = translateProject(loadProject(request), request.files, new Set(), paths).services;
+  expect(service?.spec.TaskTemplate?.ContainerSpec?.Mounts).toMatchObject([{ Type }]);
+});

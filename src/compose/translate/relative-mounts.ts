@@ -1,10 +1,11 @@
 /** The nodes do not have the project's directory. See docs/reference/compose.md#relative-bind-mounts for what they get instead. */
-import { cleanPath, type FileOwner, isWithinPath, type Mount } from '../../model/index.ts';
+import { cleanPath, isWithinPath, type Mount } from '../../model/index.ts';
 import { baseName, type FileInfo, parentOf, relativePath } from '../files.ts';
 import type { ComposeMount } from '../load/schema.ts';
 import type { Place, Translation } from './context.ts';
 import { shortHash } from './names.ts';
 import { maxPayloadBytes, type Payloads, type PayloadUse, readContent } from './payloads.ts';
+import { pathInProject, projectSourceOf } from './project-paths.ts';
 import type { StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';
 
@@ -21,12 +22,7 @@ export interface DirectoryMount {
   readonly directory: StackDirectory;
 }
 
-export function isRelativeMount({ type }: ComposeMount, place: Place): boolean {
-  const { written } = place.key('source');
-  return type === 'bind' && written?.kind === 'scalar' && written.relativeTo === 'project';
-}
-
-/** Translates the bind mounts whose sources are relative to the project. */
+/** Translates the bind mounts whose sources are relative to the project, or inside it. */
 export class RelativeMounts {
   readonly #translation: Translation;
   readonly #payloads: Payloads;
@@ -45,7 +41,9 @@ export class RelativeMounts {
       return existing ?? candidates.findLast((each) => written.has(each)) ?? path;
     });
     // A writer such as certbot often has a profile. The readers must keep its files while it is not enabled.
-    const kept = translation.writtenPaths.filter((path) => existingVolumes.has(this.#volumeName(path)));
+    const kept = translation.writtenPaths
+      .map((path) => pathInProject(path, translation) ?? path)
+      .filter((path) => existingVolumes.has(this.#volumeName(path)));
     this.#roots = new Set([...roots, ...kept]);
   }
 
@@ -121,20 +119,17 @@ export class RelativeMounts {
     });
     const { owner, mode } = info;
     if (kind === 'secret') {
-      // PostgreSQL and MongoDB refuse a key that others can read.
-      if (owner !== undefined && (info.keepsOwner || this.#isContainerUser(owner)))
+      // SSH and PostgreSQL refuse a key that others can read. The node gives it to the task's user if that one needs it.
+      if (owner !== undefined) {
+        place.note(
+          `${target} stays private. If the program switches to another user, list the file under "secrets" with that uid.`,
+        );
         return { kind, name, file: { Name: target, UID: `${owner.uid}`, GID: `${owner.gid}`, Mode: mode } };
+      }
       place.note(`Every user in the container can read ${target}. For another owner or mode, list it under "secrets".`);
     }
     const isExecutable = (info.mode & 0o111) !== 0;
     return { kind, name, file: { Name: target, UID: '0', GID: '0', Mode: isExecutable ? 0o555 : 0o444 } };
-  }
-
-  /** The owner of the project differs between checkouts. Any other one was chosen for a container. */
-  #isContainerUser({ uid, gid }: FileOwner): boolean {
-    const { files, directory } = this.#translation;
-    const project = files.stat(directory)?.owner;
-    return uid === 0 ? gid !== 0 && gid !== project?.gid : uid !== project?.uid;
   }
 
   #directory(kind: StackDirectory['kind'], source: string, volume: string, { location }: Place): StackDirectory {
@@ -161,8 +156,8 @@ function writableDirectories({ model, root, files }: Translation): Set<string> {
   const paths = new Set<string>();
   for (const [key, { volumes = [] }] of Object.entries(model.services))
     for (const [index, mount] of volumes.entries()) {
-      if (mount.read_only || !isRelativeMount(mount, root.key('services', key, 'volumes', index))) continue;
-      const { source = '' } = mount;
+      const source = projectSourceOf(mount, root.key('services', key, 'volumes', index));
+      if (mount.read_only || source === undefined) continue;
       const info = files.stat(source);
       if (info === undefined ? becomesDirectory(mount) : info.kind === 'directory') paths.add(source);
     }

@@ -1,9 +1,11 @@
 import { compareText } from '../../base/index.ts';
 import {
+  cleanPath,
   dataMounts,
   type EndpointSpec,
   isExclusive,
   isIgnoredMount,
+  PRIVATE_FILES_LABEL,
   recordedMounts,
   requestsBudget,
   type ServiceSpec,
@@ -16,11 +18,12 @@ import { compact, own, unlessEmpty } from '../records.ts';
 import { translateContainer } from './container.ts';
 import { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
+import { discoveryLabels } from './discovery.ts';
 import { reportUntranslatedKeys } from './keys.ts';
 import { type PlacedMount, translateMounts } from './mounts.ts';
 import { serviceNameOf } from './names.ts';
 import { type LinkAliases, translateAttachments } from './networks.ts';
-import { type Payloads, payloadReferences } from './payloads.ts';
+import { type Payloads, type PayloadUse, payloadReferences } from './payloads.ts';
 import {
   translateMode,
   translatePlacement,
@@ -51,6 +54,8 @@ export interface Surroundings {
   readonly linkAliases: LinkAliases;
   /** The keys of the services that others wait for with `service_completed_successfully`. */
   readonly awaited: ReadonlySet<string>;
+  /** Whether any service mounts the API socket. */
+  readonly hasSocketUser: boolean;
 }
 
 export interface TranslatedService {
@@ -61,7 +66,7 @@ export interface TranslatedService {
 export function translateService(
   key: string,
   service: ComposeService,
-  { payloads, relativeMounts, linkAliases, awaited }: Surroundings,
+  { payloads, relativeMounts, linkAliases, awaited, hasSocketUser }: Surroundings,
   place: Place,
 ): TranslatedService {
   const { translation } = place;
@@ -77,10 +82,16 @@ export function translateService(
   const options = new ContainerOptions(service.labels);
   const ports = translatePorts(service, options, place.key('ports'));
   const Mode = translateMode(service, awaited.has(key), place);
+  const container = translateContainer(service, options, place);
   const TaskTemplate = compact<TaskSpec>({
     ContainerSpec: {
       Image: withDefaultTag(image),
-      ...translateContainer(service, options, place),
+      ...container,
+      Labels: {
+        ...(hasSocketUser && discoveryLabels(key, service, Networks, place)),
+        ...privateFilesLabel(files),
+        ...container.Labels,
+      },
       ...(Mounts.length > 0 && { Mounts }),
       ...payloadReferences([...payloads.usedBy(service, place), ...files]),
     },
@@ -140,6 +151,11 @@ export function translateService(
       pullPolicy: service.pull_policy,
     }),
   };
+}
+
+function privateFilesLabel(files: readonly PayloadUse[]): Record<string, string> {
+  const paths = files.filter(({ file }) => (file.Mode & 0o004) === 0).map(({ file }) => cleanPath(file.Name));
+  return paths.length === 0 ? {} : { [PRIVATE_FILES_LABEL]: paths.sort().join('\n') };
 }
 
 /** Adds `latest` to an image that has neither a tag nor a digest, as the docker CLI does. */

@@ -1,11 +1,11 @@
 import { compareText } from '../../base/index.ts';
-import { nameKey } from '../../model/index.ts';
+import { isApiSocket, nameKey } from '../../model/index.ts';
 import { type Location, problemError } from '../diagnostics.ts';
 import type { ProjectFiles } from '../files.ts';
 import { dependencyOrder } from '../load/consistency.ts';
 import type { Project } from '../load/project.ts';
 import { own } from '../records.ts';
-import { type Place, Translation } from './context.ts';
+import { type PathOptions, type Place, Translation } from './context.ts';
 import { isLocalVolume } from './mounts.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';
 import { Payloads } from './payloads.ts';
@@ -26,9 +26,10 @@ export function translateProject(
   project: Project,
   files: ProjectFiles,
   existingVolumes: ReadonlySet<string> = new Set(),
+  paths: PathOptions = {},
 ): Stack {
   const { model, source } = project;
-  const translation = new Translation(project, files);
+  const translation = new Translation(project, files, paths);
   const list = translation.root.key('services');
   const awaited = Object.values(model.services)
     .flatMap((service) => Object.entries(service.depends_on ?? {}))
@@ -41,6 +42,9 @@ export function translateProject(
     relativeMounts,
     linkAliases: collectLinkAliases(translation),
     awaited: new Set(awaited),
+    hasSocketUser: Object.values(model.services).some(({ volumes = [] }) =>
+      volumes.some(({ source = '' }) => isApiSocket(source)),
+    ),
   };
   const translated = dependencyOrder(model, source).flatMap((key) => {
     const service = own(model.services, key);

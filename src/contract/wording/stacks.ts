@@ -55,11 +55,12 @@ export function describeObjectChange({ Kind, Action, Version }: Plan['Objects'][
 }
 
 /** Returns what a person should have seen before a plan is applied, as phrases such as `leaves data behind`. */
-export function planRisks({ Changes, DataWarnings, Fit }: Plan): string[] {
+export function planRisks({ Changes, DataWarnings, Fit, WarningDetails = [] }: Plan): string[] {
   const removed = Changes.filter(({ Action }) => Action === 'remove' || Action === 'replace').map(({ Name }) => Name);
   return [
     removed.length > 0 && `removes ${formatList(removed)}`,
     DataWarnings.length > 0 && 'leaves data behind or puts it at risk',
+    WarningDetails.some(({ Code }) => Code === 'regrouped') && 'brings running services together on one node',
     Fit?.State === 'does-not-fit' && 'has tasks that do not fit',
   ].filter((risk) => risk !== false);
 }

@@ -49,6 +49,7 @@ export interface Warning {
     | 'no-rollback'
     | 'outage'
     | 'placement'
+    | 'regrouped'
     | 'rotation-kept'
     | 'route'
     | 'service-omitted'

@@ -1,8 +1,8 @@
 import { backupLabels } from '../backup/labels.ts';
-import { HOLD_LABEL, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { HOLD_LABEL, LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
-import { affinityTargetsType } from '../service/affinity-label.ts';
+import { affinityTargetsType, placementNodeType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
 import { encryptionLabels } from './encryption-labels.ts';
 import { lifecycleLabels } from './lifecycle-labels.ts';
@@ -196,6 +196,14 @@ export const labelRegistry = {
     privilege: 'none',
     description:
       'Keeps the tasks off the nodes that run these services of the same stack. With `@zone`, it keeps them out of the same zone, as defined by that node label. With `:prefer`, the rule never blocks or moves a task. A service can name itself.',
+  },
+  'ruche.placement.node': {
+    scope: 'service',
+    type: placementNodeType,
+    level: LEVEL_0_5,
+    privilege: 'none',
+    description:
+      'Keeps the service and its group on this node, or with auto on one that the scheduler chooses. Unlike a constraint, it lets the group follow its data after a move or a restore. An entry of ruche.placement.with is then only a preference until the other service names this one too. The command ruche deploy sets it for services that assume one machine. With any, that command groups the service only for shared volumes.',
   },
   'ruche.placement.with': {
     scope: 'service',

@@ -33,3 +33,9 @@ export const affinityTargetsType: LabelType<readonly AffinityTarget[]> = {
   expected: `a list of up to ${MAX_AFFINITY_TARGETS} services such as db, db@zone or db@zone:prefer`,
   parse: parseTargets,
 };
+
+export const placementNodeType: LabelType<string> = {
+  name: 'HOSTNAME, auto or any',
+  expected: 'the hostname of a node, auto or any',
+  parse: (text) => (/^[^\s,]{1,255}$/.test(text) ? text : undefined),
+};

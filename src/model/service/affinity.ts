@@ -13,8 +13,29 @@ const none: readonly AffinityRule[] = [];
 /** Specs are immutable, so each set of labels is parsed only once. */
 const parsedRules = new WeakMap<Labels, readonly AffinityRule[]>();
 
-/** Returns the affinity rules that a service declares. */
+/** Reports whether a service has opted out of the groups that a deployment forms. */
+export function runsOnAnyNode(spec: ServiceSpec): boolean {
+  return spec.Labels?.['ruche.placement.node'] === 'any';
+}
+
+/** Returns the hostname of the node on which a service keeps its group, unless that group's data is elsewhere. */
+export function pinnedHostname(spec: ServiceSpec): string | undefined {
+  const node = spec.Labels?.['ruche.placement.node'];
+  return node === 'any' || node === 'auto' ? undefined : node;
+}
+
+/** Reports whether all tasks of a service and of its group stay on one node, which it names or leaves to the scheduler. */
+export function hasGroupNode(spec: ServiceSpec): boolean {
+  return spec.Labels?.['ruche.placement.node'] !== undefined && !runsOnAnyNode(spec);
+}
+
+/** Returns the affinity rules of a service. With `hasGroupNode`, it also requires itself, which makes it a group. */
 export function affinityRules(spec: ServiceSpec): readonly AffinityRule[] {
+  if (!hasGroupNode(spec)) return declaredRules(spec);
+  return [...declaredRules(spec), { kind: 'with', service: spec.Name ?? '', topology: undefined, isRequired: true }];
+}
+
+function declaredRules(spec: ServiceSpec): readonly AffinityRule[] {
   const { Labels } = spec;
   if (Labels === undefined) return none;
   if (Labels['ruche.placement.with'] === undefined && Labels['ruche.placement.apart'] === undefined) return none;

@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream';
 import type { ContainersPort } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
+import { CONTAINER_NAME_LABEL, TASK_ID_LABEL } from '../../model/index.ts';
 import { errorCode, NativeSocket } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 
@@ -16,10 +17,14 @@ const HALF_CLOSED_MS = 3_600_000;
 const TCP_LISTEN = '0A';
 
 /** Gives the API access to this node's containers and their ports, on either engine. */
-export function localContainers(engine: Pick<Engine, 'inspectContainer'>): ContainersPort {
+export function localContainers(engine: Pick<Engine, 'inspectContainer' | 'listContainers'>): ContainersPort {
   let connections = 0;
   return {
     inspect: (reference, signal) => engine.inspectContainer(reference, signal),
+    async listByAlias(alias, signal) {
+      const labeled = await engine.listContainers(`${CONTAINER_NAME_LABEL}=${alias}`, signal);
+      return labeled.filter(({ Config }) => Config.Labels?.[TASK_ID_LABEL] !== undefined);
+    },
     async connect(container, port) {
       if (connections >= MAX_CONNECTIONS)
         throw failure(container, port, `its node already forwards ${MAX_CONNECTIONS} connections`);

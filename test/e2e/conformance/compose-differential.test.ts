@@ -1,4 +1,4 @@
-// Runs the same projects under Compose 5 on Docker 26 and under `ruche deploy`.
+// Runs the same projects under Compose 5 on Docker 26 and under `ruche deploy` on three nodes.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -7,14 +7,8 @@ import { labHostAddress } from '../../../src/lab/index.ts';
 import { commandsOn } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
-import {
-  IDLE,
-  runInContainer,
-  runInTask,
-  trackFiles,
-  writeProjectFile,
-} from '../../support/compose/project-directory.ts';
-import { OBSERVER_DOCKERFILE, RandomProject } from '../../support/compose/random-project.ts';
+import { IDLE, runInContainer, trackFiles, writeProjectFile } from '../../support/compose/project-directory.ts';
+import { OBSERVER_DOCKERFILE, RandomProject, REMOTE } from '../../support/compose/random-project.ts';
 import { hasMicromamba, requiresMicromamba } from '../../support/conda.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import {
@@ -47,7 +41,7 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'ruche-e2e-compose-'));
     reference = await startReferenceDocker('compose');
-    swarm = await LabSwarm.up(`compose-${process.pid}`, { managers: 1, workers: 0, heartbeat: 'long' });
+    swarm = await LabSwarm.up(`compose-${process.pid}`, { managers: 1, workers: 2, heartbeat: 'long' });
     const build = `build --network=none -t observer ${dirname(writeProjectFile(root, 'image/Dockerfile', OBSERVER_DOCKERFILE))}`;
     await Promise.all([docker(build), referenceDocker(build)]);
   }, REFERENCE_DOCKER_TIMEOUT_MS);
@@ -60,19 +54,29 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
     const name = `seed${seed}`;
     const [ours, theirs] = [join(root, 'ruche', name), join(root, 'compose', name)];
     const project = new RandomProject(seed, [ours, theirs]);
-    const compose = (line: string) => referenceDocker(`compose -f ${theirs}/compose.yaml ${line}`);
+    const compose = (line: string) =>
+      succeed('docker', `compose -f ${theirs}/compose.yaml ${line}`.split(' '), {
+        env: { ...reference.env, PWD: theirs },
+      });
+    const deploy = () =>
+      succeed(
+        process.execPath,
+        `dist/ruche.mjs deploy -H unix://${socket()} --pull never -f ${ours}/compose.yaml`.split(' '),
+        { env: { PWD: ours } },
+      );
+    const observed = [...project.servers, REMOTE];
     const inBoth = (server: string, script: string) =>
       Promise.all([
-        runInContainer(socket(), `server=${name}/${server}`, script),
+        runInContainer(swarm.socketOf(server === REMOTE ? 'node3' : 'node2'), `server=${name}/${server}`, script),
         runInContainer(reference.dockerd.socket, `server=${name}/${server}`, script),
       ]);
     onTestFinished(async () => void (await Promise.all([compose('down'), ruche(`stack rm ${name} --yes`)])));
 
     async function deployAndCompare(step: string): Promise<void> {
       await trackFiles(ours);
-      await Promise.all([compose('up --detach'), ruche(`deploy --pull never -f ${ours}/compose.yaml`)]);
-      for (const server of project.servers) await inBoth(server, 'until test -e /tmp/ready; do sleep 0.2; done');
-      for (const server of project.servers) {
+      await Promise.all([compose('up --detach'), deploy()]);
+      for (const server of observed) await inBoth(server, 'until test -e /tmp/ready; do sleep 0.2; done');
+      for (const server of observed) {
         const [actual, expected] = await inBoth(server, project.observer);
         expect(expected).toContain(`${server} resolves`);
         const lines = actual.split('\n').filter((line) => !EXTRA_MOUNT.test(line));
@@ -124,7 +128,7 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
       });
       await shell(steps.slice(0, -1).join('\n'));
       const actual = await Array.fromAsync(data, ([service, paths]) =>
-        runInTask(socket(), `shop_${service}`, list(paths)),
+        succeed('docker', ['-H', `unix://${socket()}`, 'exec', `shop_${service}.1`, 'sh', '-ec', list(paths)]),
       );
       expect(actual).toEqual(expected);
       if (round === 'rehearsal') await shell(steps.slice(-1).join());

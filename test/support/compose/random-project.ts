@@ -22,14 +22,14 @@ ${IDLE}`;
 
 const MOUNTS = [
   ['./sites:/m/sites:ro'],
-  ['./data:/m/data'],
+  ['$PWD/data:/m/data'],
   ['./data/public:/m/public:ro'],
   ['./data/public:/m/inner'],
   ['./conf:/m/conf', './uploads:/m/conf/uploads'],
   ['./conf/changed:/m/inner-file:ro'],
   ['./files/settings:/m/settings:ro'],
   ['./files/key:/m/key:ro'],
-  ['./files/empty:/m/empty:ro'],
+  ['$PWD/files/empty:/m/empty:ro'],
   ['./with space:/m/space:ro'],
   ['named:/m/named'],
   ['nocopy:/m/nocopy:nocopy'],
@@ -56,6 +56,9 @@ const VALUES = ['', 'two words', '$$literal', '{{braces}}', 'ünï', 'a=b', 'two
 const MODES = [0o644, 0o755, 0o600, 0o640, 0o666];
 const DIRECTORIES = ['sites', 'conf', 'data/public', 'with space'];
 
+/** The service that shares no data with the servers. It runs on another node than they do. */
+export const REMOTE = 'remote';
+
 export class RandomProject {
   /** Each one depends on the one before it, and the first one on the job `migrate`. */
   readonly servers: readonly string[];
@@ -75,7 +78,7 @@ export class RandomProject {
 
   /** A script that prints what a container observes, with one fact on each line. */
   get observer(): string {
-    const names = [...this.servers, 'alias0', 'container1', 'host2', 'extra', 'unknown'];
+    const names = [...this.servers, REMOTE, 'alias0', 'container1', 'host2', 'extra', 'unknown'];
     return `find /m /run/secrets /tmp -mindepth 1 2> /dev/null | sort | while read -r path; do
   echo "$(stat -c '%N %u:%g %a %F' "$path") $(cat "$path" 2> /dev/null | xargs)"
 done
@@ -97,6 +100,7 @@ cat /journal/$NAME.starts`;
     }
     this.#write('files/settings', '1');
     this.#write('files/empty', '');
+    this.#write('files/private', 'private', 0o600);
     this.#write('files/token', 'token 1');
     this.#write('start', START_SCRIPT, 0o755);
     this.#write('app.env', 'OVERRIDDEN=file\nQUOTED="a # b" # comment\nVALUE=file');
@@ -163,9 +167,21 @@ cat /journal/$NAME.starts`;
       image: 'observer',
       command: `sh -c "sleep 1; echo $RELEASE >> /journal/${name}"`,
       volumes: ['journal:/journal'],
+      // The servers share this volume, so they follow.
+      deploy: { placement: { constraints: ['node.hostname == node2'] } },
     });
+    const remote = {
+      image: 'observer',
+      command: '/start',
+      labels: { server: `$COMPOSE_PROJECT_NAME/${REMOTE}` },
+      user: `${this.#user}:${this.#user}`,
+      hostname: 'remote-host',
+      environment: { NAME: REMOTE, AFTER: 'nothing', RELEASE: '$RELEASE' },
+      volumes: ['$PWD/start:/start:ro', '$PWD/sites:/m/sites:ro', '$PWD/files/private:/m/private:ro'],
+      deploy: { placement: { constraints: ['node.hostname == node3'] } },
+    };
     const project = {
-      services: { ...this.#services, migrate: job('migrate'), setup: job('setup') },
+      services: { ...this.#services, [REMOTE]: remote, migrate: job('migrate'), setup: job('setup') },
       volumes: { journal: {}, named: {}, nocopy: {} },
       secrets: { token: { file: 'files/token' } },
       configs: { inline: { content: 'release $RELEASE' } },

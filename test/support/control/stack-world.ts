@@ -13,6 +13,7 @@ import {
   rollbackTarget,
   type Submission,
   servicesOfStack,
+  withColocation,
   withComposeStartup,
 } from '../../../src/control/index.ts';
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
@@ -103,7 +104,7 @@ export class StackWorld extends World {
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
     return this.#submit(
-      (context) => withComposeStartup(proposeRequest(this.view, { ...accepted, services }, context)),
+      (context) => withComposeStartup(withColocation(proposeRequest(this.view, { ...accepted, services }, context))),
       timeoutMs,
     );
   }

@@ -5,6 +5,7 @@ import {
   baseRevision,
   controlError,
   seriesName,
+  servicesOfStack,
   sourceOf,
   variableStatuses,
   withoutVariables,
@@ -12,6 +13,8 @@ import {
 import {
   type ConfigSpec,
   coversPath,
+  dataNameOf,
+  isHostPath,
   MAX_CHECKOUT_BYTES,
   type PayloadKind,
   type ProjectDirectory,
@@ -39,7 +42,8 @@ export async function describeCheckout(
 ): Promise<DeployedCheckout> {
   const base = baseRevision(view, stack);
   const Variables = storedVariables(view, stack);
-  if (base === undefined) return { Revision: 0, Variables, Payloads: [], Directories: [] };
+  const HostPaths = hostPathsOf(view, stack);
+  if (base === undefined) return { Revision: 0, Variables, Payloads: [], Directories: [], HostPaths };
   const { number, content } = base;
   const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, stack));
   const Source = sourceOf(view.get('stack', stackId(stack)), number);
@@ -51,7 +55,24 @@ export async function describeCheckout(
   const Directories = await Array.fromAsync(directoriesOf(content), (each) =>
     listDirectory(ports, stack, each, signal),
   );
-  return { Revision: number, ...(Record && { Record }), ...(Source && { Source }), Variables, Payloads, Directories };
+  return {
+    Revision: number,
+    ...(Record && { Record }),
+    ...(Source && { Source }),
+    Variables,
+    Payloads,
+    Directories,
+    HostPaths,
+  };
+}
+
+/** The records cover a stack that was removed, and the live services one that `docker stack deploy` has created. */
+function hostPathsOf(view: View, stack: string): string[] {
+  const mounts = [...servicesOfStack(view, stack).values()].flatMap(
+    ({ Spec }) => Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [],
+  );
+  const recorded = Array.from(view.find('volumeRecord', 'stack', stack), ({ Name }) => Name);
+  return [...new Set([...mounts.map(dataNameOf), ...recorded])].filter(isHostPath);
 }
 
 /** External objects are left out, because a user may have lost the privilege to use them. */

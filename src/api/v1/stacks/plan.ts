@@ -18,6 +18,7 @@ import {
   equalCanonical,
   isJob,
   pinDigest,
+  pinnedHostname,
   type RevisionPayload,
   serviceModeKind,
   stackId,
@@ -50,6 +51,7 @@ export function fingerprintOf({ proposed, submission }: Decision): string {
       live?.ID,
       live?.Version.Index,
       desired?.Pin && pinDigest(desired.Pin),
+      desired && pinnedHostname(desired.Spec),
     ]),
     // An object that is yet to be created gets another ID in every decision.
     Networks.map(({ ID, Name, Spec }) => (Spec === undefined ? ID : Name)),
@@ -88,10 +90,15 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     Data: describePlannedData(proposed.view, changes),
+    ...(proposed.placement?.notes.length && { Placement: [...proposed.placement.notes] }),
     DataWarnings: [],
     Warnings: [],
   };
-  const warnings = [...warningsAbout(proposed.stack, { setting: proposed.warnings }), ...submission.warnings];
+  const warnings = [
+    ...warningsAbout(proposed.stack, { setting: proposed.warnings }),
+    ...(proposed.placement?.warnings ?? []),
+    ...submission.warnings,
+  ];
   const dataWarnings = warningsAbout(proposed.stack, {
     'data-left-behind': dataLeftBehind(view, proposed.stack, changes),
     'data-at-risk': dataAtRisk(proposed.view, proposed.stack, changes),

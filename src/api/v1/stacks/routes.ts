@@ -12,6 +12,7 @@ import {
   rollbackTarget,
   warningsAbout,
   withAuthors,
+  withColocation,
   withComposeStartup,
   withExistingVolumes,
 } from '../../../control/index.ts';
@@ -104,6 +105,8 @@ async function deploy(
     ? { request: accepted, warnings: [] }
     : await resolveTags(ports, accepted, exchange.signal);
   const data = isCheckOnly ? undefined : await prepareData(ports, request, exchange);
+  const membership = ports.swarm.membership();
+  const localNode = membership.kind === 'active' ? membership.nodeId : undefined;
   return submit(exchange, {
     warnings: warningsAbout(exchange.param('name'), { image: warnings, volume: data?.warnings ?? [] }),
     dataWarnings: warningsAbout(exchange.param('name'), { 'data-at-risk': data?.questions ?? [] }),
@@ -123,7 +126,7 @@ async function deploy(
       authorizeNetworks(view, context.permissions, request.networks);
       const proposed = proposeRequest(view, data?.request ?? request, context);
       const withData = data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context);
-      return withAuthors(withComposeStartup(withData), body, authorOf(exchange));
+      return withAuthors(withComposeStartup(withColocation(withData, localNode)), body, authorOf(exchange));
     },
   });
 }

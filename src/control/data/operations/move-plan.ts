@@ -18,6 +18,7 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { servicesRunningWith } from '../../placement/affinity/index.ts';
 import { findRejection } from '../../placement/scheduler/index.ts';
 import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
@@ -52,7 +53,7 @@ export interface MovePlan extends OperationPlan {
   readonly replicas: readonly Replica[];
 }
 
-/** The replicas on one node that are connected by the volumes that they share. */
+/** The replicas on one node that are connected by the volumes that they share, or by `ruche.placement.with`. */
 interface Group {
   readonly replicas: readonly Replica[];
   /** A mount of each volume that one of them writes to, by the volume's name. */
@@ -110,7 +111,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   const all = replicasWithVolumes(view);
   const isHeld = ({ key, nodeId }: Replica) => nodeId === undefined && previous?.HeldSlots.includes(key);
   const neighbors = all.filter((replica) => replica.nodeId === named.nodeId || isHeld(replica));
-  const group = source && findGroup(named, neighbors, source);
+  const group = source && findGroup(view, named, neighbors, source);
   if (candidates.length > 1 && !candidates.every(({ key }) => group?.replicas.some((replica) => replica.key === key)))
     throw impossible(
       `${service.Spec.Name} has several replicas with their own data; name one, such as ${nameOfReplica(named)}`,
@@ -221,16 +222,20 @@ function findCandidates(view: View, { service, slot, target }: MoveRequest): [Re
   return [first, ...others];
 }
 
-/** Two replicas belong together if they mount the same volume, and some replica on the node writes to it. */
-function findGroup(first: Replica, neighbors: readonly Replica[], node: Node): Group {
+/** Two replicas belong together if they mount the same volume, and some replica on the node writes to it, or if both have data and must run on one node. */
+function findGroup(view: View, first: Replica, neighbors: readonly Replica[], node: Node): Group {
   const movable = neighbors.filter((replica) => !isGlobalReplica(replica));
   const writableMounts = movable.flatMap((replica) => dataMountsOn(replica, node));
   const writable = new Map(writableMounts.map((mount) => [sourceOf(mount), mount]));
   const volumesOf = new Map(movable.map((replica) => [replica.key, localMountsOn(replica, node).map(sourceOf)]));
+  const writers = movable.filter((replica) => dataMountsOn(replica, node).length > 0);
   const replicas = new Map([[first.key, first]]);
   const written = new Map<string, Mount>();
   // The iteration also visits the replicas that it adds.
-  for (const key of replicas.keys()) {
+  for (const { key, service } of replicas.values()) {
+    const companions = new Set(servicesRunningWith(view, service).map(({ ID }) => ID));
+    const isCompanion = (other: Replica) => companions.size > 1 && companions.has(other.service.ID);
+    for (const other of writers.filter(isCompanion)) replicas.set(other.key, other);
     for (const name of volumesOf.get(key) ?? []) {
       const mount = writable.get(name);
       if (mount === undefined || written.has(name)) continue;
@@ -294,7 +299,16 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
 /** With the default affinity, a task that does not fit on the target would start elsewhere, without its data. */
 function placementRejection(view: View, group: Group, target: Node): string | undefined {
   const services = group.replicas.map(({ service }) => service);
-  const rejection = findRejection(view, target, services);
+  // The other members of their groups follow them afterward.
+  const members = new Set([...new Set(services)].flatMap((service) => servicesRunningWith(view, service)));
+  const followers = [...members.difference(new Set(services))]
+    .flatMap((service) => replicasOf(view, service))
+    .filter(({ nodeId }) => nodeId !== target.ID);
+  const stuck = followers.find(({ service }) => dataMounts(service.Spec).map(dataNameOf).some(isHostPath));
+  if (stuck !== undefined)
+    return `${nameOfReplica(stuck)} must run on the same node, and its data in a host path cannot be moved`;
+  const servers = followers.map(({ service }) => service).filter(({ Spec }) => !isJob(Spec));
+  const rejection = findRejection(view, target, [...services, ...servers]);
   if (rejection === undefined) return undefined;
   const reasons = rejection.reasons.map(({ text }) => text).join('; ');
   const isConstrained = rejection.reasons.some(({ filter }) => filter === 'constraint');

@@ -1,5 +1,11 @@
 import { compareText, formatList } from '../../../base/index.ts';
-import { describeAffinityRule, type Node, type Service, volumeAffinityOf } from '../../../model/index.ts';
+import {
+  describeAffinityRule,
+  type Node,
+  pinnedHostname,
+  type Service,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
 import { dataLocations, domainOf, domainOfData, keepsTasks, type Locate } from './locate.ts';
@@ -124,14 +130,15 @@ export class AffinityCheck {
 
   #addGroup(group: AffinityGroup): void {
     const { topology } = group;
-    const rule = describeGroup(group);
+    const pinned = pinnedHostOf(group);
+    const rule = pinned === undefined ? describeGroup(group) : `ruche.placement.node=${pinned}`;
     this.#requireLabel(rule, topology);
     const home = this.#homeOf(group);
     if (home === undefined) {
       this.unplacedGroups.push(group);
       return;
     }
-    const hostname = this.#view.get('node', home)?.Description?.Hostname ?? 'a node that was removed';
+    const hostname = this.#view.get('node', home)?.Description?.Hostname ?? 'a node that is not in the cluster';
     const unmet = {
       rule,
       reason: `the group is ${topology === undefined ? `on ${hostname}` : `in ${topology}=${home}`}`,
@@ -140,13 +147,16 @@ export class AffinityCheck {
   }
 
   /**
-   * Returns the domain of a group: the one with its data, or else the one with most of its tasks. Each task that moves
-   * there strengthens that choice, so a group that is split converges.
+   * Returns the domain of a group: the one with its data, the node that it names, or else the one with most of its tasks.
+   * Each task that moves there strengthens that choice, so a group that is split converges.
    */
-  #homeOf({ topology, members }: AffinityGroup): string | undefined {
+  #homeOf(group: AffinityGroup): string | undefined {
+    const { topology, members } = group;
     const weights = new Map<string | undefined, number>();
     const add = (domain: string | undefined, weight: number) =>
       weights.set(domain, (weights.get(domain) ?? 0) + weight);
+    const pinned = pinnedHostOf(group);
+    if (pinned !== undefined) add(this.#nodeNamed(pinned), PINNED_WEIGHT);
     // Two members that each wait for the other's volumes would never leave a lost node.
     const waitsForOthers = dataLocations(this.#view, this.#service).length === 0;
     for (const member of members) {
@@ -161,6 +171,12 @@ export class AffinityCheck {
     }
     const ranked = [...weights].flatMap(([domain, weight]) => (domain === undefined ? [] : [{ domain, weight }]));
     return ranked.sort((a, b) => b.weight - a.weight || compareText(a.domain, b.domain))[0]?.domain;
+  }
+
+  /** Returns the ID of a node, or a domain without nodes. A reinstalled machine has the hostname of its former node, which is down. */
+  #nodeNamed(hostname: string): string {
+    const nodes = this.#view.byName('node', hostname);
+    return (nodes.find(keepsTasks) ?? nodes[0])?.ID ?? '';
   }
 
   #isAwaitingNode(service: Service, slot: number): boolean {
@@ -188,9 +204,17 @@ export class AffinityCheck {
   }
 }
 
-/** Data outweighs any number of tasks, and data that must not be left outweighs data that may be. */
-const PREFERRED_DATA_WEIGHT = 2 ** 20;
+/** A named node outweighs any number of tasks, data outweighs both, and data that must not be left outweighs data that may be. */
+const PINNED_WEIGHT = 2 ** 20;
+const PREFERRED_DATA_WEIGHT = 2 ** 22;
 const REQUIRED_DATA_WEIGHT = 2 ** 40;
+
+/** Members disagree while a deployment changes their node. The latest write counts, so that the group moves with the first one. */
+function pinnedHostOf({ topology, members }: AffinityGroup): string | undefined {
+  const pinning = topology === undefined ? members.filter(({ Spec }) => pinnedHostname(Spec) !== undefined) : [];
+  const [latest] = pinning.sort((a, b) => b.Version.Index - a.Version.Index);
+  return latest && pinnedHostname(latest.Spec);
+}
 
 function describeDomain(topology: string | undefined): string {
   return topology === undefined ? 'on this node' : `in this ${topology}`;

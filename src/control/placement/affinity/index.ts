@@ -13,5 +13,6 @@ export {
   RuleGraph,
   relatedServices,
   relationsOf,
+  servicesRunningWith,
 } from './relations.ts';
 export { affinityViolations } from './violations.ts';

@@ -5,6 +5,7 @@ import {
   affinityScope,
   affinityTargetNames,
   describeAffinityRule,
+  hasGroupNode,
   nameKey,
   type Service,
   type ServiceId,
@@ -52,6 +53,14 @@ export function relationsOf(view: View, service: Service): Relations | undefined
   return new RuleGraph(view).relationsOf(service);
 }
 
+/**
+ * Returns the services that must run on one node with a service, including itself. That covers shared volumes, the API socket, the
+ * host's network and the user's own rules, because all of them become `ruche.placement.with`.
+ */
+export function servicesRunningWith(view: View, service: Service): readonly Service[] {
+  return relationsOf(view, service)?.groups.find(({ topology }) => topology === undefined)?.members ?? [service];
+}
+
 /** Returns the services whose tasks affect the placement of a service, including the service itself. */
 export function relatedServices({ service, groups, outgoing, incoming }: Relations): readonly ServiceId[] {
   const related = [
@@ -86,6 +95,29 @@ function findTarget(view: View, spec: ServiceSpec, rule: AffinityRule): Service 
 
 function requiresCompany({ rule }: Link): boolean {
   return rule.kind === 'with' && rule.isRequired;
+}
+
+/**
+ * A deployment labels the members of a group one after another. Until a member has its labels, the rules that name it are only
+ * preferences. Otherwise, the first one would have to be on all the nodes that the others have yet to leave.
+ */
+function effectiveLink(link: Link): Link {
+  const { rule, owner, target } = link;
+  if (!hasGroupNode(owner.Spec) || !requiresCompany(link) || rule.topology !== undefined) return link;
+  const isMutual = companionNames(target.Spec).has(nameKey(owner.Spec.Name ?? ''));
+  return isMutual ? link : { ...link, rule: { ...rule, isRequired: false } };
+}
+
+/** Specs are immutable, and each member of a group asks about every other one. */
+const knownCompanionNames = new WeakMap<ServiceSpec, ReadonlySet<string>>();
+
+function companionNames(spec: ServiceSpec): ReadonlySet<string> {
+  const known = knownCompanionNames.get(spec);
+  if (known !== undefined) return known;
+  const rules = affinityRules(spec).filter(({ kind }) => kind === 'with');
+  const names = new Set(rules.flatMap((rule) => affinityTargetNames(spec, rule)).map(nameKey));
+  knownCompanionNames.set(spec, names);
+  return names;
 }
 
 /** Resolves the rules of services on demand, and remembers the results. It is valid until a service changes. */
@@ -143,7 +175,7 @@ export class RuleGraph {
     for (const rule of affinityRules(owner.Spec)) {
       if (!targets.has(rule.service)) targets.set(rule.service, findTarget(this.#view, owner.Spec, rule));
       const target = targets.get(rule.service);
-      if (target !== undefined) links.push({ rule, owner, target });
+      if (target !== undefined) links.push(effectiveLink({ rule, owner, target }));
     }
     this.#links.set(owner.ID, links);
     return links;

@@ -2,9 +2,12 @@ import type { Instant } from '../../../base/index.ts';
 import {
   conditionsOf,
   describeVolumes,
+  desiredReplicas,
+  isJob,
   type Node,
   type NodeCondition,
   type NodeId,
+  type RevisionService,
   recordedMounts,
   type Service,
   type ServiceId,
@@ -22,7 +25,7 @@ import {
   locateData,
   locationOfRecords,
 } from '../../volumes/records/index.ts';
-import { AffinityCheck, locateInStore, relatedServices, relationsOf } from '../affinity/index.ts';
+import { AffinityCheck, locateInStore, type Relations, relatedServices, relationsOf } from '../affinity/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { type FilterName, hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
@@ -135,13 +138,51 @@ export function findRejection(
     const relations = relationsOf(view, service);
     const related = relations === undefined ? [] : relatedServices(relations);
     const hasPartner = services.some(({ ID }) => ID !== service.ID && related.includes(ID));
-    const allReasons = rejectionReasons(candidate, hasPartner ? request : withAffinity(view, request));
+    const allReasons = rejectionReasons(
+      candidate,
+      hasPartner || relations === undefined ? request : asArriving(view, request, relations),
+    );
     const reasons = allReasons.filter(({ filter }) => !ignored.includes(filter));
     if (reasons.length === 0)
       candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
     else if (index >= expected.length) return { service, reasons };
   }
   return undefined;
+}
+
+/** A group on one node follows its data, so its present node is no obstacle to a member that arrives with that data. */
+function asArriving(view: View, request: Request, relations: Relations): Request {
+  const groups = relations.groups.filter(({ topology }) => topology !== undefined);
+  return { ...request, affinity: new AffinityCheck(view, { ...relations, groups }, locateInStore(view)) };
+}
+
+/** Bounds the work for a service with a huge number of replicas. */
+const MAX_TRIAL_REPLICAS = 1_000;
+
+/** Reports whether a node could run all replicas of some services, which need not exist yet, in place of their present tasks. */
+export function fitsTogether(view: View, node: Node, services: readonly RevisionService[]): boolean {
+  const replaced = new Set(services.flatMap(({ Spec }) => view.byName('service', Spec.Name ?? '')).map(({ ID }) => ID));
+  const { candidate, services: states } = loadCandidate(view, node, ({ ServiceID }) => !replaced.has(ServiceID));
+  for (const { Spec, Pin } of services) {
+    const { Name = '', Labels = {}, TaskTemplate = {}, EndpointSpec = {} } = Spec;
+    const request = states.requestForTemplate(view, {
+      ServiceID: Name as ServiceId, // The trial only needs a distinct key.
+      SpecVersion: 0,
+      ServiceName: Name,
+      ServiceLabels: Labels,
+      Spec: TaskTemplate,
+      EndpointSpec,
+      ...(Pin && { Image: { State: 'pinned', Pin } }),
+      Internal: { Revision: 0 },
+    });
+    const replicas = isJob(Spec) ? 1 : Math.min(desiredReplicas(Spec), MAX_TRIAL_REPLICAS);
+    for (let placed = 0; placed < replicas; placed++) {
+      if (rejectionReasons(candidate, request).length > 0) return false;
+      if (!isJob(Spec))
+        candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
+    }
+  }
+  return true;
 }
 
 function loadCandidate(view: View, node: Node, remains: (task: Task) => boolean) {

@@ -10,6 +10,7 @@ export {
   explainVolumes,
   findRejection,
   fitsOnNode,
+  fitsTogether,
   hasCapacityFor,
   type NodeExplanation,
   type VolumeExplanation,

@@ -3,8 +3,10 @@ import {
   clockOffsetMs,
   compareStates,
   equalCanonical,
+  hasComposeStartup,
   isClusterWide,
   isTerminal,
+  mountsApiSocket,
   type Network,
   type NetworkId,
   NO_SERVICE,
@@ -12,6 +14,7 @@ import {
   newId,
   overlaps,
   parsePrefix,
+  STACK_LABEL,
   type Task,
   type TaskId,
 } from '../../../model/index.ts';
@@ -27,11 +30,28 @@ export interface AttachmentRequest {
   readonly addresses: readonly string[];
 }
 
-/** Throws Docker's error if standalone containers may not attach to the network. */
-export function requireAttachable(network: Network): void {
+/**
+ * Throws Docker's error if standalone containers may not attach to the network.
+ *
+ * @param nodeId The container's node. Without it, the network must be attachable from some node.
+ */
+export function requireAttachable(view: View, network: Network, nodeId?: NodeId): void {
   const name = network.Spec.Name ?? network.ID;
-  if (!isClusterWide(network.Spec) || network.Spec.Attachable !== true)
-    throw controlError('network-not-attachable', { name });
+  const isAttachable = network.Spec.Attachable === true || hasSocketUser(view, network, nodeId);
+  if (!isClusterWide(network.Spec) || !isAttachable) throw controlError('network-not-attachable', { name });
+}
+
+/**
+ * Under Compose, a service with the API socket can start containers on its networks. Its node is on those networks already, so
+ * that gives the node nothing new. The network of another stack keeps its own setting.
+ */
+function hasSocketUser(view: View, network: Network, nodeId: NodeId | undefined): boolean {
+  const stack = network.Spec.Labels?.[STACK_LABEL];
+  if (stack === undefined) return false;
+  return [...view.find('service', 'network', network.ID)]
+    .filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === stack && hasComposeStartup(Spec) && mountsApiSocket(Spec))
+    .flatMap(({ ID }) => [...view.tasksOfService(ID)])
+    .some((task) => !isTerminal(task.Status.State) && (nodeId === undefined || task.NodeID === nodeId));
 }
 
 /** Rejects an address outside the network's subnets, because the task would wait for it forever. */
@@ -52,7 +72,7 @@ export function attach(
 ): { readonly taskId: TaskId; readonly transaction: Transaction } {
   const network = view.get('network', id);
   if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
-  requireAttachable(network);
+  requireAttachable(view, network, nodeId);
   for (const address of addresses) requireAddressInSubnets(network, address);
   const timestamp = timestampOf({ now, clockOffsetMs: clockOffsetMs(view) });
   const task: Task = {

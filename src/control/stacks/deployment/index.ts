@@ -2,6 +2,7 @@
  * Deploys stacks. See docs/decisions/61-stack-deployments.md.
  *
  * - `request.ts` and `proposed-revision.ts` turn a request or an old revision into the content of a new revision.
+ * - `one-machine.ts` finds the services that assume one machine, and `colocation.ts` keeps them together.
  * - `compare.ts` compares such content with the live services. Plans and deployments both use it.
  * - `effects.ts` and `fit.ts` tell a plan what the changes mean for tasks and data, and whether the tasks find nodes.
  * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
@@ -13,6 +14,7 @@
  */
 
 export { withAuthors } from './authors.ts';
+export { withColocation } from './colocation.ts';
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 export {
   asRevisionService,

@@ -33,10 +33,12 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
-import type { WriteContext } from '../../runtime/write-context.ts';
+import type { Warning, WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, markClaims, networkCreation } from '../../services/writes/index.ts';
 import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
+import { hasPin, specFor } from './compare.ts';
+import { addsSocketUser, withLiveDerivedLabels } from './derived-labels.ts';
 import { baseRevision, contentOf, nameOfSpec, servicesOfStack, sourceOf, stackOfSpec } from './find.ts';
 import { describePartialHandover } from './handover.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
@@ -62,6 +64,8 @@ export interface ProposedRevision {
   /** Why it cannot be deployed. It tells about data on the nodes, so it is shown only after the authorization. */
   readonly conflict?: string | undefined;
   readonly source?: RevisionSource | undefined;
+  /** `withColocation` adds this. The notes say which services are kept together. */
+  readonly placement?: { readonly notes: readonly string[]; readonly warnings: readonly Warning[] };
   /** `withAuthors` adds this. */
   readonly inherited?: readonly InheritedInput[];
 }
@@ -99,13 +103,14 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
   for (const spec of request.networks) resolver.addNetwork(spec);
   for (const kind of ['secret', 'config'] as const) resolver.addPayloads(kind, request.payloads[kind]);
   const liveServices = servicesOfStack(view, stack);
+  const needsNames = addsSocketUser(liveServices.values(), request.services);
   const Services = request.services.map((service) =>
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
       const accepted = acceptContainerLabels(markClaims(view, resolved, context.permissions, live?.Spec), live?.Spec);
       const Spec = live
-        ? keepDeclaredLocations(view, live, keepResolvedImage(accepted, live.Spec, service.Pin))
+        ? keepDeclaredLocations(view, live, keepContainers({ ...service, Spec: accepted }, live, needsNames))
         : accepted;
       const Pin = choosePin(Spec, service.Pin, live);
       const Credentials = service.Credentials ?? (live && reusableCredentials(live, Spec));
@@ -404,6 +409,13 @@ function mapNetworks(spec: ServiceSpec, mapTarget: (target: string) => string): 
   if (Networks.length === 0) return spec;
   const { Networks: _legacy, ...rest } = spec;
   return { ...rest, TaskTemplate: { ...spec.TaskTemplate, Networks } };
+}
+
+/** Leaves out the differences that are no reason to replace the containers, unless those are replaced anyway. */
+function keepContainers(desired: RevisionService, live: Service, needsNames: boolean): ServiceSpec {
+  const Spec = keepResolvedImage(withLiveDerivedLabels(desired.Spec, live.Spec, needsNames), live.Spec, desired.Pin);
+  const hasSameImage = !isMutableReference(imageReferenceOf(Spec)) || hasPin(live, desired);
+  return hasSameImage && haveSameContainers(specFor(live, { ...desired, Spec }), live.Spec) ? Spec : desired.Spec;
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   hasCompleted,
+  hasGroupNode,
   hasHttpRoutes,
   isJob,
   type Service,
@@ -9,6 +10,7 @@ import {
   type TaskId,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { affinityViolations } from '../../placement/affinity/index.ts';
 import {
   crashesAmong,
   describeReplica,
@@ -120,6 +122,9 @@ function commonStage(
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
   const isChanging = replicas.length > desired || isRolling(service);
   if (stage !== 'settled' || isChanging) return { state: 'ready', message: 'checking that the tasks keep running' };
+  const isRegrouping =
+    hasGroupNode(service.Spec) && affinityViolations(view, service).some(({ obstacle }) => !obstacle);
+  if (isRegrouping) return { state: 'ready', message: 'moving to the node of its group' };
   const isOneShot = replicas.some(({ state, task }) => state === 'completed' && hasCompleted(service.Spec, task));
   return { state: 'settled', ...(isOneShot && { message: 'it has completed, and is not restarted' }) };
 }

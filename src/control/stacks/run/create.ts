@@ -8,6 +8,7 @@ import {
   enabledLabels,
   type NodeId,
   newId,
+  PRIVATE_FILES_LABEL,
   PROJECT_DIRECTORIES_LABEL,
   RUN_LEASE_MS,
   type Run,
@@ -123,7 +124,7 @@ function runContainer(origin: ContainerSpec, request: RunRequest): ContainerSpec
     // A `ruche.container.*` label takes effect only if it was authorized, which `EnabledLabels` records. The other ones
     // are not copied, because creating the run would enable them.
     Labels: {
-      ...pick(origin.Labels, (label) => label === STACK_LABEL),
+      ...pick(origin.Labels, (label) => label === STACK_LABEL || label === PRIVATE_FILES_LABEL),
       ...pick(enabledLabels(origin), (label) => isContainerOption(label) || label === PROJECT_DIRECTORIES_LABEL),
     },
     Env: mergeEnvironment(origin.Env ?? [], request.env),

@@ -5,7 +5,7 @@ import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 import { toContainerState } from './inspect.ts';
 import { isInNetwork, type ListedPort, listedPorts } from './networks.ts';
-import { isTaskContainer } from './record.ts';
+import { isTaskContainer, namesOf } from './record.ts';
 import type { ContainerTable } from './table.ts';
 
 type Predicate = (container: Container) => boolean;
@@ -19,8 +19,8 @@ const healthStatuses = ['starting', 'healthy', 'unhealthy', 'none'];
 function nameFilter(pattern: string, matcher: PatternMatcher): Predicate {
   const matches = matcher.compile(pattern);
   // As in Docker, a pattern that is not a valid regular expression is compared literally.
-  if (matches === undefined) return ({ record }) => record.name === pattern;
-  return ({ record }) => matches(record.name) || matches(`/${record.name}`);
+  if (matches === undefined) return ({ record }) => namesOf(record).includes(pattern);
+  return ({ record }) => namesOf(record).some((name) => matches(name) || matches(`/${name}`));
 }
 
 /** Parses a port or a range with an optional protocol, such as `80` or `8000-8080/udp`. */

@@ -1,5 +1,5 @@
 import type { ImageRunConfig } from '../../../images/index.ts';
-import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
+import { type ContainerId, containerAliasOf, TASK_ID_LABEL } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { OciHooks } from '../../interface/engine.ts';
@@ -159,3 +159,9 @@ const fieldValidators: Readonly<Record<string, (value: unknown) => boolean>> = {
   log: isObject,
   state: isPhase,
 };
+
+/** Returns the names under which a container is listed: its own, and the `container_name` of its service. */
+export function namesOf({ name, create }: ContainerRecord): string[] {
+  const alias = containerAliasOf(create.Labels);
+  return alias === undefined ? [name] : [name, alias];
+}

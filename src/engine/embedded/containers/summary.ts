@@ -5,6 +5,7 @@ import type { Container } from './container.ts';
 import { containerFilter } from './filters.ts';
 import { mountPoints, toContainerState, toUnixSeconds } from './inspect.ts';
 import { effectiveNetworkMode, listedPorts, toApiNetworks } from './networks.ts';
+import { namesOf } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
 import type { ContainerTable } from './table.ts';
 
@@ -54,7 +55,7 @@ function toContainerSummary(container: Container, now: Instant): Readonly<Record
   const { record } = container;
   return {
     Id: record.id,
-    Names: [`/${record.name}`],
+    Names: namesOf(record).map((name) => `/${name}`),
     Image: record.create.Image,
     ImageID: record.image.id,
     Command: formatCommand(record.args),

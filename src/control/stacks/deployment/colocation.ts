@@ -1,0 +1,252 @@
+/**
+ * Keeps the services together that assume one machine. It only adds the labels `ruche.placement.with` and `ruche.placement.node`, so
+ * everything else finds these groups as it finds any other. See docs/design/scheduler.md#groups-that-a-deployment-forms.
+ */
+import { compareText } from '../../../base/index.ts';
+import {
+  hasFeatureLevel,
+  hasRequiredData,
+  LEVEL_0_5,
+  mountsApiSocket,
+  type Node,
+  type NodeId,
+  nameOf,
+  pinnedHostname,
+  runsOnAnyNode,
+  type ServiceSpec,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { fitsTogether } from '../../placement/scheduler/index.ts';
+import { type Warning, warningsAbout } from '../../runtime/write-context.ts';
+import { nameOfSpec } from './find.ts';
+import { type NodeGroup, NodeGroups } from './node-groups.ts';
+import { findNeeds, isProxyBackend, listNames, type Need, usesSwarmApi } from './one-machine.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
+
+const WITH_LABEL = 'ruche.placement.with';
+const NODE_LABEL = 'ruche.placement.node';
+const ROUTES_ADVICE = "Ruche's own routes (ruche.http.host) work across nodes";
+
+interface Context {
+  readonly proposed: ProposedRevision;
+  readonly groups: NodeGroups;
+  readonly localNode: NodeId | undefined;
+}
+
+/** A group that the deployment forms. Without a hostname, the scheduler chooses its node, and replaces a node that fails. */
+interface PlannedGroup {
+  readonly members: NodeGroup;
+  readonly needs: readonly Need[];
+  readonly hostname: string | undefined;
+}
+
+/**
+ * Adds the placement labels to a proposed revision, and the lines that its plan shows about them.
+ *
+ * @param localNode The node that has received the request. It is the first choice for services that meet on the host.
+ */
+export function withColocation(proposed: ProposedRevision, localNode?: NodeId): ProposedRevision {
+  const { view, stack, content, kept } = proposed;
+  if (!hasFeatureLevel(view, LEVEL_0_5)) return proposed;
+  const specs = content.Services.map(({ Spec }) => Spec);
+  const needs = findNeeds(specs);
+  const isCluster = view.count('node') > 1;
+  const unmet = [...describeOutsideProxy(specs, needs), ...describeSwarmClients(view, specs)];
+  const warningsOf = (placement: readonly string[]) => (isCluster ? warningsAbout(stack, { placement }) : []);
+  if (needs.length === 0 && !specs.some(pinnedHostname))
+    return { ...proposed, placement: { notes: [], warnings: warningsOf(unmet) } };
+
+  const groups = new NodeGroups(view, stack, specs);
+  const context = { proposed, groups, localNode };
+  unmet.push(...needs.flatMap((need) => meetNeed(groups, need)), ...describeOverriddenPins(groups, specs));
+  const planned = planGroups(context, needs);
+  unmet.push(...planned.flatMap((group) => describeKeptMembers(context, group)));
+  const Services = content.Services.map((service) => {
+    const group = planned.find(({ members }) => members.includes(service.Spec));
+    if (group === undefined || kept?.has(nameOfSpec(service.Spec))) return service;
+    return { ...service, Spec: withGroupLabels(stack, service.Spec, group) };
+  });
+  const regrouped = isCluster ? planned.flatMap((group) => describeRegrouping(context, group)) : [];
+  const placement = { notes: planned.map(describeGroup), warnings: [...warningsOf(unmet), ...regrouped] };
+  return { ...proposed, content: { ...content, Services }, placement };
+}
+
+/** Returns the service that the others of a need join. */
+function anchorOf(groups: NodeGroups, { kind, specs }: Need): ServiceSpec {
+  const movable = kind === 'host' ? specs.find((spec) => groups.obstacleOf(spec) === undefined) : undefined;
+  return movable ?? specs[0] ?? {};
+}
+
+/** Groups as many services of a need as possible, and returns a warning about the rest. */
+function meetNeed(groups: NodeGroups, need: Need): string[] {
+  const anchor = anchorOf(groups, need);
+  const others = need.specs.filter((spec) => spec !== anchor);
+  if (others.length === 0) return describeLoneService(groups, anchor, need);
+  // If not all can join, the services that work now must keep working, so they come first.
+  const anchorNodes = new Set(groups.nodesOf(anchor));
+  const neighbors = others.filter((spec) => groups.nodesOf(spec).some((node) => anchorNodes.has(node)));
+  const obstacles = new Map<ServiceSpec, string>();
+  for (const spec of new Set([...neighbors, ...others])) {
+    const obstacle = groups.join(anchor, spec);
+    if (obstacle !== undefined && !arePlacedTogether(groups, anchor, spec)) obstacles.set(spec, obstacle);
+  }
+  if (obstacles.size === 0) return [];
+  const causes = [...new Set(obstacles.values())].join('; ');
+  const routes = need.specs.some(isProxyBackend) ? `; ${ROUTES_ADVICE}` : '';
+  return [
+    `${need.reason}, but ${anchor.Name} is not kept with ${listNames([...obstacles.keys()])} (${causes}); give them the same node, or accept this with the service label ${NODE_LABEL}=any${routes}`,
+  ];
+}
+
+function describeLoneService(groups: NodeGroups, spec: ServiceSpec, { kind, reason }: Need): string[] {
+  if (fixedNodeOf(spec) !== undefined) return [];
+  const advice = `accept this with the service label ${NODE_LABEL}=any`;
+  if (kind === 'socket') return [`${reason}; make it global, use its Swarm mode, or ${advice}`];
+  const obstacle = groups.obstacleOf(spec);
+  return obstacle === undefined
+    ? []
+    : [`${reason}, but the node can change (${obstacle}); constrain it to one node, or ${advice}`];
+}
+
+/** Returns the hostname or the ID of the only node on which the user lets a service run. */
+function fixedNodeOf(spec: ServiceSpec): string | undefined {
+  const constraints = spec.TaskTemplate?.Placement?.Constraints ?? [];
+  const [named] = constraints.flatMap((text) => /^\s*node\.(?:id|hostname)\s*==\s*(\S+)/i.exec(text)?.[1] ?? []);
+  return named ?? pinnedHostname(spec);
+}
+
+function arePlacedTogether(groups: NodeGroups, a: ServiceSpec, b: ServiceSpec): boolean {
+  if (fixedNodeOf(a) !== undefined && fixedNodeOf(a) === fixedNodeOf(b)) return true;
+  return groups.targetsOf(a, 'with').includes(b) || groups.targetsOf(b, 'with').includes(a);
+}
+
+function planGroups(context: Context, needs: readonly Need[]): PlannedGroup[] {
+  const { groups } = context;
+  const effective = needs.filter((need) => {
+    const anchor = anchorOf(groups, need);
+    return groups.obstacleOf(anchor) === undefined && (need.kind === 'host' || groups.of(anchor).length > 1);
+  });
+  const needsByGroup = Map.groupBy(effective, (need) => groups.of(anchorOf(groups, need)));
+  return Array.from(needsByGroup, ([members, own]) => ({
+    members,
+    needs: own,
+    hostname: chooseHost(context, members, own),
+  }));
+}
+
+function chooseHost(context: Context, members: NodeGroup, needs: readonly Need[]): string | undefined {
+  const { groups, proposed } = context;
+  const [dataHost] = groups.dataHostsOf(members);
+  const [written] = members.flatMap((spec) => pinnedHostname(spec) ?? []);
+  const [previous] = members.flatMap((spec) => pinnedHostname(groups.liveSpec(spec) ?? {}) ?? []);
+  const hostNeed = needs.find(({ kind }) => kind === 'host');
+  if (hostNeed !== undefined) {
+    const isPreviousPresent = previous !== undefined && proposed.view.byName('node', previous).length > 0;
+    return dataHost ?? written ?? (isPreviousPresent ? previous : bestHost(context, members, hostNeed));
+  }
+  // The scheduler knows only the data of services that are in the group already. A new member that comes before the one with the data
+  // could create its own volume elsewhere. The hostname then stays in the label, so that the next plan has no change.
+  const hasNewMember = members.some((spec) => groups.liveSpec(spec) === undefined);
+  const keepsLabel = previous !== undefined && members.some(hasRequiredData);
+  return hasNewMember || keepsLabel || written !== undefined ? (dataHost ?? written) : undefined;
+}
+
+/** The order does not depend on the load, so that a deployment chooses the node that its plan has named. */
+function bestHost({ groups, proposed, localNode }: Context, members: NodeGroup, need: Need): string | undefined {
+  const { view, content } = proposed;
+  const inUse = need.specs.flatMap((spec) => groups.nodesOf(spec));
+  const servicesOn = ({ ID }: Node) => inUse.filter((node) => node === ID).length;
+  const ranked = [...view.list('node')].sort(
+    (a, b) =>
+      servicesOn(b) - servicesOn(a) ||
+      Number(b.ID === localNode) - Number(a.ID === localNode) ||
+      compareText(nameOf('node', a), nameOf('node', b)),
+  );
+  const services = content.Services.filter(({ Spec }) => members.includes(Spec));
+  // If the group fits nowhere, the plan's forecast gives the scheduler's reason.
+  const best = ranked.find((node) => fitsTogether(view, node, services)) ?? ranked[0];
+  return best?.Description?.Hostname;
+}
+
+/** Each member names all members, so that the group holds in whichever order they are created. */
+function withGroupLabels(stack: string, spec: ServiceSpec, { members, hostname }: PlannedGroup): ServiceSpec {
+  const shortName = (name: string) => {
+    const key = name.slice(stack.length + 1);
+    return name === `${stack}_${key}` && /^[a-zA-Z0-9]/.test(key) ? key : name;
+  };
+  const names = members.map(nameOfSpec).map(shortName).sort();
+  const Labels = {
+    ...spec.Labels,
+    [NODE_LABEL]: pinnedHostname(spec) ?? hostname ?? 'auto',
+    ...(names.length > 1 && { [WITH_LABEL]: names.join(',') }),
+  };
+  return { ...spec, Labels };
+}
+
+function describeGroup({ members, needs, hostname }: PlannedGroup): string {
+  const reasons = needs.map(({ reason }) => reason).join(', and ');
+  const hasProxy = needs.some(({ kind, specs }) => kind === 'socket' && specs.some(isProxyBackend));
+  const advice = `to change that, set the service label ${NODE_LABEL} to a hostname or to "any"`;
+  const routes = hasProxy ? `; ${ROUTES_ADVICE}` : '';
+  return `${listNames(members)}: kept on ${hostname ?? 'one node'}, because ${reasons}; ${advice}${routes}`;
+}
+
+/** Returns a warning, which needs confirmation, if running services get new ties to each other or to a node. */
+function describeRegrouping({ groups, proposed }: Context, { members, hostname }: PlannedGroup): Warning[] {
+  const running = members.filter((spec) => groups.nodesOf(spec).length > 0);
+  const hasDataThere = hostname !== undefined && groups.dataHostsOf(running).includes(hostname);
+  const changed = running.filter((spec) => {
+    if (proposed.kept?.has(nameOfSpec(spec))) return false;
+    const live = groups.liveSpec(spec) ?? {};
+    const companions = groups.targetsOf(live, 'with');
+    const isSpread = groups.nodesOf(spec).length > 1;
+    const gainsCompanion = running.some((other) => (other !== spec || isSpread) && !companions.includes(other));
+    return gainsCompanion || (hostname !== undefined && hostname !== pinnedHostname(live) && !hasDataThere);
+  });
+  if (changed.length === 0) return [];
+  const message = `${listNames(changed)}: from now on kept on ${hostname ?? 'one node'}, so any task on another node stops and starts again there`;
+  return warningsAbout(proposed.stack, { regrouped: [message] });
+}
+
+/** A partial deployment cannot label the services that it leaves out. */
+function describeKeptMembers({ groups, proposed }: Context, { members }: PlannedGroup): string[] {
+  const kept = members.filter((spec) => proposed.kept?.has(nameOfSpec(spec)));
+  const outdated = kept.filter((spec) => new Set(groups.targetsOf(spec, 'with')).size < members.length);
+  return outdated.length === 0
+    ? []
+    : [`${listNames(outdated)}: not kept with the whole group until you deploy all services`];
+}
+
+function describeOverriddenPins(groups: NodeGroups, specs: readonly ServiceSpec[]): string[] {
+  return specs.flatMap((spec) => {
+    const written = pinnedHostname(spec);
+    const [dataHost] = groups.dataHostsOf(groups.of(spec));
+    if (written === undefined || dataHost === undefined || dataHost === written) return [];
+    return `${spec.Name} stays with the data on ${dataHost}, although ${NODE_LABEL} names ${written}; move the data with "ruche volume move"`;
+  });
+}
+
+/** A rule reaches only its own stack, so nothing keeps these services with a proxy in another one. */
+function describeOutsideProxy(specs: readonly ServiceSpec[], needs: readonly Need[]): string[] {
+  if (needs.some(({ kind }) => kind === 'socket') || specs.some((spec) => mountsApiSocket(spec) && runsOnAnyNode(spec)))
+    return [];
+  const backends = specs.filter(
+    (spec) => isProxyBackend(spec) && !runsOnAnyNode(spec) && fixedNodeOf(spec) === undefined,
+  );
+  if (backends.length === 0) return [];
+  return [
+    `${listNames(backends)}: a proxy finds container labels and VIRTUAL_HOST only through the API socket of the same node; name the proxy's node in the service label ${NODE_LABEL}; ${ROUTES_ADVICE}`,
+  ];
+}
+
+function describeSwarmClients(view: View, specs: readonly ServiceSpec[]): string[] {
+  const isPlaced = (spec: ServiceSpec) =>
+    spec.Labels?.[NODE_LABEL] !== undefined ||
+    spec.Mode?.Global !== undefined ||
+    spec.TaskTemplate?.Placement?.Constraints?.length;
+  const clients = specs.filter((spec) => mountsApiSocket(spec) && usesSwarmApi(spec, specs) && !isPlaced(spec));
+  if (clients.length === 0 || ![...view.list('node')].some(({ Spec }) => Spec.Role === 'worker')) return [];
+  return [
+    `${listNames(clients)}: only the API socket of a manager serves the Swarm API; add the constraint node.role==manager, or the service label ruche.api.role=viewer`,
+  ];
+}

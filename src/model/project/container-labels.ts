@@ -1,0 +1,50 @@
+/**
+ * The container labels that `ruche deploy` derives from a project. They grant nothing, and a node of an older version ignores them, so
+ * they are outside the label registry and need no feature level.
+ */
+
+type Labels = Readonly<Record<string, string>>;
+
+/** Proxies and log readers recognize the containers of one service by these labels of Compose. */
+export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project';
+export const COMPOSE_SERVICE_LABEL = 'com.docker.compose.service';
+/** The key `container_name`. The API socket of the task's node accepts it as a second name of the container. */
+export const CONTAINER_NAME_LABEL = 'ruche-container-name';
+/** The ports in the keys `expose` and `ports`, such as `80/tcp,53/udp`. A proxy takes the port of a backend from them. */
+export const EXPOSED_PORTS_LABEL = 'ruche-exposed-ports';
+export const MAX_EXPOSED_PORTS = 100;
+/** The paths of the private files that the task's user must be able to read, one on each line. */
+export const PRIVATE_FILES_LABEL = 'ruche-private-files';
+
+export const DERIVED_CONTAINER_LABELS: readonly string[] = [
+  COMPOSE_PROJECT_LABEL,
+  COMPOSE_SERVICE_LABEL,
+  CONTAINER_NAME_LABEL,
+  EXPOSED_PORTS_LABEL,
+  PRIVATE_FILES_LABEL,
+];
+
+/** Anyone can choose a second name, so it must look neither like a task's name, which has a dot, nor like a container's ID. */
+export function isContainerAlias(name: string): boolean {
+  return /^[a-zA-Z0-9][\w-]+$/.test(name) && !/^[0-9a-f]{12,}$/.test(name);
+}
+
+/** Returns the second name of a container with these labels, if it has a valid one. */
+export function containerAliasOf(labels: Labels | undefined): string | undefined {
+  const name = labels?.[CONTAINER_NAME_LABEL];
+  return name !== undefined && isContainerAlias(name) ? name : undefined;
+}
+
+/** Returns the absolute paths in the container of the private files that a project mounts one by one. */
+export function privateFilePaths(labels: Labels | undefined): string[] {
+  return labels?.[PRIVATE_FILES_LABEL]?.split('\n') ?? [];
+}
+
+/** Returns the `ExposedPorts` of a container with these labels. They are only a description, and open nothing. */
+export function exposedPortsOf(labels: Labels | undefined): Record<string, object> | undefined {
+  const entries = labels?.[EXPOSED_PORTS_LABEL]?.split(',', MAX_EXPOSED_PORTS) ?? [];
+  const ports = entries.filter(
+    (entry) => /^[1-9]\d*\/(tcp|udp|sctp)$/.test(entry) && Number.parseInt(entry, 10) <= 65_535,
+  );
+  return ports.length === 0 ? undefined : Object.fromEntries(ports.map((port) => [port, {}]));
+}
