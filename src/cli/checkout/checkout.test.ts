@@ -17,6 +17,7 @@ import { succeed } from '../../../test/support/command.ts';
 import { randomCases } from '../../../test/support/tier.ts';
 import type { ImagesPort } from '../../api/ports.ts';
 import type { VolumesPort } from '../../api/volumes-port.ts';
+import { mountedFileName } from '../../compose/index.ts';
 import type { DeployedCheckout, Plan } from '../../contract/index.ts';
 import { computeDigest, type Digest } from '../../images/index.ts';
 import { isInProgress } from '../../model/index.ts';
@@ -224,6 +225,33 @@ async function deployedConf() {
   const archiveFor = (name: string) => text(files.read(files.entries.filter(({ path }) => path === name)));
   return { paths: files.entries.map(({ path }) => path), archiveFor };
 }
+
+test('a private file that everyone in the container can read stays so in every checkout', async () => {
+  // This gives the spec that version 0.4 made of the bind mount.
+  const secrets = { key: { file: 'db.key', name: mountedFileName('site', 'db.key') } };
+  const project = (keys: object) => ({
+    'compose.yaml': JSON.stringify({ services: { db: { image: 'busybox', ...keys } }, secrets }),
+  });
+  write('laptop', project({ secrets: [{ source: 'key', target: '/db.key' }] }));
+  await deploy('laptop');
+  for (const checkout of ['laptop', 'ci']) {
+    write(checkout, project({ volumes: ['./db.key:/db.key:ro'] }));
+    expect((await plan(checkout)).changed).toEqual([]);
+  }
+});
+
+test('a host path inside the project does not become an empty volume', async () => {
+  const project = (option: string) => ({
+    'compose.yaml': `services: {db: {image: busybox, volumes: ["${root}/laptop/rows:/rows${option}"]}}`,
+  });
+  write('laptop', project(':rprivate'));
+  await deploy('laptop');
+  write('laptop', project(''));
+  expect(await plan('laptop')).toMatchObject({
+    DataWarnings: [],
+    output: expect.stringContaining('stays a path on the nodes'),
+  });
+});
 
 test('neither the path, umask, owner and times of a checkout nor its missing untracked files change the plan', async () => {
   await deploy('laptop');

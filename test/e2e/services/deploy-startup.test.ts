@@ -45,7 +45,7 @@ describe.each([
   const service = (log: string, script: string, keys: object = {}) => ({
     image: 'busybox',
     command: shell(`trap 'echo stop >> /out/${log}; exit 0' TERM; echo start >> /out/${log}; ${script}`),
-    volumes: [`${join(directory, engine)}:/out`],
+    volumes: [`${join(directory, engine)}:/out:rprivate`],
     networks: ['shop.lan'],
     deploy: { placement: { constraints: [`node.hostname==${host}`] } },
     ...keys,

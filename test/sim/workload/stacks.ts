@@ -11,6 +11,7 @@ import {
   type RevisionContext,
   rollbackTarget,
   runToCompletion,
+  withColocation,
   withComposeStartup,
 } from '../../../src/control/index.ts';
 import { STACK_LABEL, type StackRequest, type StoredStack, stackId } from '../../../src/model/index.ts';
@@ -126,7 +127,7 @@ export async function sendStackAction(
 function propose(view: View, action: StackAction, context: RevisionContext): ProposedRevision {
   if (action.kind === 'deploy') {
     const request = runToCompletion(acceptStackRequest(action.stack, requestOf(action.stack, action.services)));
-    return withComposeStartup(proposeRequest(view, request, context));
+    return withComposeStartup(withColocation(proposeRequest(view, request, context)));
   }
   const stack = findStack(view, action.stack);
   if (action.kind === 'remove') return proposeRemoval(view, action.stack);

@@ -40,7 +40,7 @@ function plan(services: object) {
   return {
     groups: notes.map((note) => note.replace(/, because.*/, '').replaceAll('shop_', '')),
     warnings: warnings.map(({ message }) => message).join('\n'),
-    asks: warnings.some(({ code }) => code === 'regrouped'),
+    needsConfirmation: warnings.some(({ code }) => code === 'regrouped'),
   };
 }
 
@@ -49,7 +49,7 @@ function deploy(services: object): void {
   const { Services = [], ...rest } = requestOf(services);
   expect(world.deploy(Services, rest).State).toBe('succeeded');
   expect(world.start(Services, rest).transaction).toBeUndefined();
-  expect(plan(services).asks).toBe(false);
+  expect(plan(services).needsConfirmation).toBe(false);
 }
 
 const nodeOf = (key: string) => world.assignedTask(world.named(key).ID).NodeID;
@@ -78,7 +78,7 @@ test.each([
   ['a service that opts out', { proxy: { ...proxy, ...withNode('any') }, web }, []],
   ['equal constraints', { proxy: { ...proxy, ...on('host2') }, web: { ...web, ...on('host2') } }, []],
 ])('plans a project with %s without a warning', (_title, services, groups) => {
-  expect(plan(services)).toEqual({ groups, warnings: '', asks: false });
+  expect(plan(services)).toEqual({ groups, warnings: '', needsConfirmation: false });
 });
 
 test.each([
@@ -96,7 +96,7 @@ test.each([
   ['ruche.http.host', { web }],
   ['make it global', { reader }],
 ])('warns instead of grouping: %s', (text, services) => {
-  expect(plan(services)).toEqual({ groups: [], warnings: expect.stringContaining(text), asks: false });
+  expect(plan(services)).toEqual({ groups: [], warnings: expect.stringContaining(text), needsConfirmation: false });
 });
 
 test('a proxy and its backends leave a failed node together', () => {
@@ -142,10 +142,10 @@ test.each(['app:1', 'app:2'])('a running stack is regrouped at its data, and sep
   deploy(apart);
   const database = world.taskIds('db');
   const together = { ...chain, app: { ...app, image }, reader, files };
-  expect(plan(together).asks).toBe(true);
+  expect(plan(together).needsConfirmation).toBe(true);
   deploy(together);
   expect(hostsOf('app', 'web', 'db', 'reader', 'files')).toEqual(['host3']);
-  expect(plan({ ...together, added: app }).asks).toBe(false);
+  expect(plan({ ...together, added: app }).needsConfirmation).toBe(false);
   deploy(apart);
   expect(hostsOf('app', 'web', 'db')).toHaveLength(3);
   expect(world.taskIds('db')).toEqual(database);
@@ -173,7 +173,7 @@ test.each([
   world.startMove('db');
   world.work(60);
   expect(hostsOf(...Object.keys(services))).toEqual(['host4']);
-  expect(plan(services).asks).toBe(false);
+  expect(plan(services).needsConfirmation).toBe(false);
 });
 
 test('only the node of a service with the API socket can attach containers to its networks', () => {
@@ -184,4 +184,16 @@ test('only the node of a service with the API socket can attach containers to it
   expect(() => requireAttachable(world.view, network, nodeOf('reader'))).not.toThrow();
   const other = world.addNode();
   expect(() => requireAttachable(world.view, network, other.ID)).toThrow('attachable');
+});
+
+test('the labels for the API socket replace a task only for its container_name or for a change of the file', () => {
+  const named = { ...app, container_name: 'named' };
+  const labelsOf = (key: string) => world.named(key).Spec.TaskTemplate?.ContainerSpec?.Labels;
+  deploy({ db, named });
+  deploy({ db, named, proxy, web });
+  expect(labelsOf('db')).not.toHaveProperty(['com.docker.compose.service']);
+  expect(labelsOf('named')).toMatchObject({ 'ruche-container-name': 'named' });
+  deploy({ db: { ...db, image: 'app:2' }, named, proxy, web: { ...web, expose: [81] } });
+  expect(labelsOf('db')).toMatchObject({ 'com.docker.compose.service': 'db' });
+  expect(labelsOf('web')).toMatchObject({ 'ruche-exposed-ports': '81/tcp' });
 });

@@ -1,7 +1,7 @@
 import {
+  COMPOSE_SERVICE_LABEL,
   CONTAINER_NAME_LABEL,
   DERIVED_CONTAINER_LABELS,
-  haveSameContainers,
   mountsApiSocket,
   type RevisionService,
   type Service,
@@ -24,7 +24,10 @@ export function addsSocketUser(live: Iterable<Service>, requested: readonly Revi
  * @param needsNames Whether a new service may look for the containers by their `container_name`, which cannot wait.
  */
 export function withLiveDerivedLabels(spec: ServiceSpec, live: ServiceSpec, needsNames: boolean): ServiceSpec {
-  if (haveSameContainers(spec, live) || (needsNames && CONTAINER_NAME_LABEL in labelsOf(spec))) return spec;
+  // If both specs have the labels, a difference comes from the file, such as from `expose`.
+  const areBothLabeled = [spec, live].every((each) => COMPOSE_SERVICE_LABEL in labelsOf(each));
+  if (areBothLabeled || (needsNames && CONTAINER_NAME_LABEL in labelsOf(spec))) return spec;
+  if (![spec, live].some((each) => Object.entries(labelsOf(each)).some(isDerived))) return spec;
   const written = Object.entries(labelsOf(spec)).filter((entry) => !isDerived(entry));
   const Labels = Object.fromEntries([...written, ...Object.entries(labelsOf(live)).filter(isDerived)]);
   return {
