@@ -121,21 +121,17 @@ test('untracked files are named before their volume exists, and copied with thei
   expect(await chooseLocalData(directories, existing, flags)).toEqual({ copied: [], warnings: [] });
 });
 
-test(
-  'a private file keeps an owner that was chosen for a container',
-  skipUnless(process.getuid?.() === 0, 'requires root'),
-  async () => {
-    for (const name of ['user', 'group', 'mine']) write(name, 'key', 0o640);
-    fs.chownSync(join(root, 'user'), 999, 999);
-    fs.chownSync(join(root, 'group'), 0, 70);
-    const { stack } = await read('./user:/a:ro', './group:/b:ro', './mine:/c:ro');
-    const files = stack.services[0]?.spec.TaskTemplate?.ContainerSpec?.Secrets?.map(({ File }) => File);
-    expect(files).toEqual(
-      expect.arrayContaining([
-        { Name: '/a', UID: '999', GID: '999', Mode: 0o640 },
-        { Name: '/b', UID: '0', GID: '70', Mode: 0o640 },
-        { Name: '/c', UID: '0', GID: '0', Mode: 0o444 },
-      ]),
-    );
-  },
-);
+test('a private file keeps its owner and its mode', skipUnless(process.getuid?.() === 0, 'requires root'), async () => {
+  for (const name of ['user', 'group', 'mine']) write(name, 'key', 0o640);
+  fs.chownSync(join(root, 'user'), 999, 999);
+  fs.chownSync(join(root, 'group'), 0, 70);
+  const { stack } = await read('./user:/a:ro', './group:/b:ro', './mine:/c:ro');
+  const files = stack.services[0]?.spec.TaskTemplate?.ContainerSpec?.Secrets?.map(({ File }) => File);
+  expect(files).toEqual(
+    expect.arrayContaining([
+      { Name: '/a', UID: '999', GID: '999', Mode: 0o640 },
+      { Name: '/b', UID: '0', GID: '70', Mode: 0o640 },
+      { Name: '/c', UID: '0', GID: '0', Mode: 0o640 },
+    ]),
+  );
+});
