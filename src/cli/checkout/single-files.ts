@@ -69,15 +69,15 @@ function attributesOf({ Kind, UID, GID, Mode }: DeployedCheckout['Payloads'][num
 }
 
 /**
- * Version 0.4 let every user in the container read a private file, and a running program may depend on that. Such a file stays as it
- * is deployed, until it gets another owner than root or the owner of the project.
+ * Root and the owner of the project differ between checkouts, so a private file of theirs keeps its deployed owner. Version 0.4 let every
+ * user in the container read such a file. That stays too, because a running program may depend on it.
  */
 function untrackedFile(checkout: Checkout, path: string, info: FileInfo, project: FileInfo['owner']): FileInfo {
   const { owner, ...withoutOwner } = info;
   const deployed = mountedPayload(checkout, path);
-  if (owner === undefined || deployed?.Kind !== 'secret' || (deployed.Mode & 0o004) === 0) return info;
+  if (owner === undefined || deployed?.Kind !== 'secret') return info;
   const isChosen = owner.uid === 0 ? owner.gid !== 0 && owner.gid !== project?.gid : owner.uid !== project?.uid;
-  return isChosen ? info : withoutOwner;
+  return isChosen ? info : { ...attributesOf(deployed), ...withoutOwner };
 }
 
 function trackedFile(checkout: Checkout, path: string, info: FileInfo): FileInfo {
