@@ -86,14 +86,15 @@ describe('a project that assumes one machine', hasMicromamba ? requiresReference
     const deploy = (placements: Record<string, object>, flags = '') =>
       ruche(`deploy --pull never -f ${writeProject('/var/run/docker.sock', placements)}${flags}`);
     const db = on('node3');
+    // A worker's socket knows nothing about other nodes.
+    const proxy = { labels: { 'ruche.placement.node': 'node2' } };
     expect(await deploy({ proxy: on('node1'), web: on('node2'), api: on('node3'), db })).toContain(
       'shop_proxy is not kept with shop_api, shop_web',
     );
-    await expect(deploy({ db })).rejects.toThrow('brings running services together');
-    expect(await deploy({ db }, ' --yes')).toContain('shop_api, shop_proxy, shop_web: kept on one node');
-    const node = await docker('service ps -f desired-state=running --format {{.Node}} shop_proxy');
-    expect(await observe(swarm.socketOf(node))).toBe(expected);
-    expect(await deploy({ db })).toContain('is unchanged');
+    await expect(deploy({ proxy, db })).rejects.toThrow('brings running services together');
+    expect(await deploy({ proxy, db }, ' --yes')).toContain('shop_api, shop_proxy, shop_web: kept on node2');
+    expect(await observe(swarm.socketOf('node2'))).toBe(expected);
+    expect(await deploy({ proxy, db })).toContain('is unchanged');
   });
 
   test("a private file stays private, and belongs to the task's user", async () => {
