@@ -29,7 +29,7 @@ test('the offline mode prints the services, the other objects and the notes', as
   const output = await deploy('--offline');
   expect(output).toMatch(/shop_web +replicated \(1\) +nginx:latest +\*:80->80\/tcp/);
   expect(output).toMatch(/secret +shop_token +from a file/);
-  expect(output).toContain('compose.yaml:2: services.web.expose: This key has no effect');
+  expect(output).toContain('compose.yaml:2: services.web.expose: This key only informs');
 });
 
 test('the JSON has the specs, but not the content of a secret', async () => {
