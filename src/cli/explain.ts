@@ -74,7 +74,7 @@ export function formatExplanation(explanation: FullExplanation, showsAll = false
   ].join('\n\n');
 }
 
-function formatHeadline({ Service, Task, Image }: Explanation): string {
+function formatHeadline({ Service, Task, Image, UserNamespace }: Explanation): string {
   if (Service === undefined)
     return paint('bold', `Task ${Task?.ID}: ${Task?.State} (desired state: ${Task?.DesiredState})`);
   const { Name, Mode, RunningTasks, UnreadyTasks, DesiredTasks, CompletedTasks, Rollout } = Service;
@@ -84,9 +84,10 @@ function formatHeadline({ Service, Task, Image }: Explanation): string {
   const rollout =
     Rollout === undefined || Rollout.State === 'completed' ? '' : `\nRollout: ${printable(Rollout.Message)}`;
   const image = Image === undefined ? '' : `\nImage: ${printable(Image)}`;
+  const users = UserNamespace === undefined ? '' : `\nUser namespace: ${printable(UserNamespace)}`;
   const unready = UnreadyTasks === undefined ? '' : `, ${UnreadyTasks} not ready`;
   const skipped = Service.Skipped ? '\nA rollback or a recovery restored this job without running it again.' : '';
-  return paint('bold', `Service ${Name}: ${counts}${unready}`) + skipped + image + rollout;
+  return paint('bold', `Service ${Name}: ${counts}${unready}`) + skipped + image + users + rollout;
 }
 
 function formatMembers({ Service, Members = [] }: Explanation): string[] {

@@ -684,6 +684,14 @@ export { expandContainer } from './service/template-check.ts';
 export { unsharedData } from './service/unshared-data.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export type { UpdateReason } from './service/update-reason.ts';
+export {
+  chooseUserNamespace,
+  findHostUserOption,
+  hasUserNamespace,
+  MAX_UNMAPPED_SERVICES,
+  optOutTargets,
+  userNamespaceHint,
+} from './service/user-namespace.ts';
 export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';
 export {
   type BuildRecord,

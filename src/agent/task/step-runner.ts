@@ -11,6 +11,7 @@ import {
   type Mount,
   type NetworkId,
   type NodeDescription,
+  optOutTargets,
   type PullCredentials,
   payloadFiles,
   pinnedReference,
@@ -333,6 +334,7 @@ export class StepRunner {
     const namesNetwork = endpoints.length > 0 || create.HostConfig?.NetworkMode !== undefined;
     const MacAddress = namesNetwork ? undefined : network.defaultMacAddress?.(target.task.ID);
     const pinned = { ...create, ...(!isPinnedById && { Image: image }), ...(MacAddress && { MacAddress }) };
+    const spec = template.Spec.ContainerSpec;
     const options = {
       ...(isPinnedById && { imageId: image }),
       ...(sandbox?.path !== undefined && { networkNamespace: sandbox.path }),
@@ -340,6 +342,7 @@ export class StepRunner {
       ...(sandbox?.networks !== undefined && { networks: sandbox.networks }),
       ...(endpoints.length > 0 && { endpoints }),
       ...(hooks !== undefined && { hooks }),
+      ...(spec?.UserNamespace === 'private' && { userNamespace: { optOutTargets: optOutTargets(spec) } }),
     };
     const deadline = { what: `creating container ${name}`, timeoutMs: CREATE_TIMEOUT_MS, signal };
     try {

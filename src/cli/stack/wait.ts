@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { formatList, formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
 import { type DeploymentStatus, describeFailure, v1 } from '../../contract/index.ts';
-import { isInProgress } from '../../model/index.ts';
+import { isInProgress, userNamespaceHint } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
@@ -150,5 +150,7 @@ function describeLog({ Revision, FailureLog, FailureLogError }: DeploymentStatus
   if (FailureLog === undefined) return [];
   if (FailureLog.length === 0) return ['The failed task wrote nothing to its log.'];
   const lines = FailureLog.map((line) => `  ${paint('dim', '|')} ${printable(line)}`);
+  const hint = userNamespaceHint(FailureLog);
+  if (hint !== undefined) lines.push(hint);
   return ['', printable(`Last log lines of ${Revision.Failure?.Service}:`), ...lines, ''];
 }

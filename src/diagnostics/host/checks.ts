@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
-import { findRunc } from '../../os/index.ts';
+import { findRunc, findUserNamespaceObstacle } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 import { type Run, runOnHost } from '../network/inspect.ts';
 import { checkNftFeatures } from '../network/nft-features.ts';
@@ -170,6 +170,14 @@ export function programFinding(
 
 const runc: Check = async () => checkEmbeddedRunc(await findRunc(), runOnHost);
 
+const userNamespaces: Check = async ({ stateDirectory }) => {
+  const name = 'user namespaces';
+  const obstacle = await findUserNamespaceObstacle(stateDirectory);
+  if (obstacle === undefined) return { name, state: 'ok', detail: 'available' };
+  const detail = `root in a task is root on this node, because ${obstacle}`;
+  return { name, state: 'note', detail, fix: 'remove the cause, and then restart Ruche and the services' };
+};
+
 const wireguard: Check = async () => {
   const directory = `/lib/modules/${release()}`;
   const lists = ['modules.dep', 'modules.builtin'].map((name) =>
@@ -293,7 +301,7 @@ export function checkHost(configuration: HostSettings, readDockerVersion: () => 
   const engine =
     configuration.engine === 'docker'
       ? [dockerEngine, dockerRunc, ...networkPrograms.map(program), wireguard]
-      : [runc, ...programs.map(program), wireguard, overlay, btrfs, seccomp, appArmor, inotify];
+      : [runc, ...programs.map(program), wireguard, overlay, btrfs, seccomp, appArmor, userNamespaces, inotify];
   return Promise.all(
     [
       root,

@@ -75,7 +75,10 @@ export interface CreateOptions {
    */
   readonly endpoints?: readonly ContainerEndpoint[];
   /** Only the embedded engine provides user namespaces. If its host cannot, the node's description says why. */
-  readonly wantsUserNamespace?: boolean;
+  readonly userNamespace?: {
+    /** If the mount at one of these paths cannot be idmapped, the container gets no user namespace. Any other such mount is an error. */
+    readonly optOutTargets: readonly string[];
+  };
   /** They run as root on the host, so they must never come from a request. Only the embedded engine supports them. */
   readonly hooks?: OciHooks;
   readonly signal: AbortSignal;

@@ -79,6 +79,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly CdiAliases?: readonly CdiAlias[];
     /** Why the embedded engine runs all tasks without user namespaces. */
     readonly UserNamespaceObstacle?: string;
+    /** The IDs of the services whose tasks have no user namespaces here, because one of their mounts cannot be idmapped. */
+    readonly UnmappedServices?: readonly string[];
     /** Read it with `runcWarning`. */
     readonly Runc?: RuncReport;
   };

@@ -147,6 +147,11 @@ export type ContainerSpec = Static<typeof containerSpecSchema> & {
    * neither set nor see it. It is part of the spec so that it follows rollbacks and reaches the agent.
    */
   readonly EnabledLabels?: readonly string[];
+  /**
+   * Whether the tasks get user namespaces; see `chooseUserNamespace`. Clients can neither set nor see this field either. A service from
+   * before version 0.5 lacks it, and runs like one with `host`.
+   */
+  readonly UserNamespace?: 'private' | 'host';
 };
 
 export const genericResourceSchema = struct('GenericResource', {

@@ -74,6 +74,7 @@ function normalContainer(container: ContainerSpec): object {
     CapabilityAdd: asSet(container.CapabilityAdd?.map(capabilityName)),
     CapabilityDrop: asSet(container.CapabilityDrop?.map(capabilityName)),
     Ulimits: sorted(container.Ulimits, ({ Name = '' }) => Name),
+    UserNamespace: container.UserNamespace === 'private' ? 'private' : undefined,
     StopGracePeriod: stopGraceMs(container),
     Privileges: {
       ...Privileges,
@@ -93,7 +94,8 @@ function normalHosts(hosts: readonly string[] | undefined): readonly string[] | 
   return new Set(names).size === names.length ? hosts?.toSorted() : hosts;
 }
 
-function capabilityName(name: string): string {
+/** Returns the name of a capability in capitals and without its prefix. */
+export function capabilityName(name: string): string {
   return name.toUpperCase().replace(/^CAP_/, '');
 }
 

@@ -48,6 +48,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
+    ...(containerOf(service)?.UserNamespace ? [{ name: 'user namespaces', level: LEVEL_0_5 } as const] : []),
     ...(['KeepsCompletion', 'CompletedBeforeRestore'] as const)
       .filter((field) => service.Internal[field])
       .map((field) => ({ name: `the field ${field}`, level: LEVEL_0_5 }) as const),

@@ -60,7 +60,7 @@ test('networks use the configured address pool, data path interface and port', a
   expect(await docker(0, 'network inspect front -f', '{{range .IPAM.Config}}{{.Subnet}}{{end}}')).toBe('10.99.0.64/26');
   await docker(
     0,
-    'service create -qd --no-resolve-image --mode global --network front --name web busybox',
+    'service create -qd --no-resolve-image --mode global --network front --cap-add NET_RAW --name web busybox',
     ...runUntilStopped(),
   );
   await waitForReplicas(daemon(0), 'web', 2);

@@ -92,7 +92,9 @@ test('a rotated secret keeps its path, and a config is mounted under its name', 
 
 test('an unnamed service pings an address outside the swarm', async () => {
   const gateway = await shell("ip route show default | cut -d ' ' -f 3");
-  const [id] = (await shell(`docker tag busybox alpine; docker service create alpine ping ${gateway}`)).split('\n');
+  // Unlike Alpine's ping, that of this stand-in needs a raw socket.
+  const create = `docker service create --cap-add NET_RAW alpine ping ${gateway}`;
+  const [id] = (await shell(`docker tag busybox alpine; ${create}`)).split('\n');
   expect(await shell(`docker service ps ${id}`)).toMatch(/alpine:latest +node\d +Running +Running/);
   await eventually(`docker service logs ${id}`).toContain(`64 bytes from ${gateway}`);
   await shell(`docker service rm ${id}`);

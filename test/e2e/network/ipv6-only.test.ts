@@ -44,7 +44,10 @@ test('the join command that init prints works with the default listen address', 
 test('tasks reach each other and the outside, and serve published ports and logs', async () => {
   await first.docker('network create -d overlay --ipv6 both');
   const flags = '--mode global --network both -p 8080:8080 --hostname {{.Node.Hostname}}';
-  await first.docker(`service create -qd --no-resolve-image --name web ${flags} busybox`, ...SERVE_HTTP);
+  await first.docker(
+    `service create -qd --no-resolve-image --cap-add NET_RAW --name web ${flags} busybox`,
+    ...SERVE_HTTP,
+  );
   await waitForReplicas(daemons[0] as Daemon, 'web', 2);
   const task = await first.docker('ps -q');
   for (const family of ['-4', '-6'])

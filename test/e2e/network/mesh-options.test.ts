@@ -158,7 +158,7 @@ test.each([
       name,
     );
     for (const host of ['node4', 'node3'])
-      await create(`${name}-${host}`, `--network ${name} --constraint node.hostname==${host}`);
+      await create(`${name}-${host}`, `--cap-add NET_RAW --network ${name} --constraint node.hostname==${host}`);
     const running = async () => (await docker('node4', 'ps', '-q', '-f', `name=${name}-node4`)) || undefined;
     const task = await waitFor('the task is running', running);
     const inside = (script: string) => docker('node4', 'exec', task, 'sh', '-c', script);

@@ -82,7 +82,19 @@ function listenOnHost(port: number): ChildProcess {
 }
 
 test('a task without a network, or with --network bridge, has outbound access as soon as it starts', async () => {
-  const ping = ['-q', '-d', '--restart-condition', 'none', 'who:1', 'ping', '-c', '1', '-W', '5', OUTSIDER];
+  const ping = [
+    '-qd',
+    '--cap-add=NET_RAW',
+    '--restart-condition',
+    'none',
+    'who:1',
+    'ping',
+    '-c',
+    '1',
+    '-W',
+    '5',
+    OUTSIDER,
+  ];
   await daemon.dockerOk(['service', 'create', '--name', 'first', ...ping]);
   await daemon.dockerOk(['service', 'create', '--name', 'bridged', '--network', 'bridge', ...ping]);
   for (const name of ['first', 'bridged'])
@@ -102,6 +114,7 @@ test('lists a task without a network on `bridge`, with the address that its host
     '-d',
     '--name',
     'shown',
+    '--cap-add=NET_RAW',
     '--stop-signal',
     'KILL',
     'who:1',
@@ -222,7 +235,7 @@ test.each([
   await waitForResponse('outside', `${HOST}/8076`, `one ${OUTSIDER}`);
   await daemon.kill();
   await daemon.launch();
-  await create('other', '--network', 'near');
+  await create('other', '--cap-add=NET_RAW', '--network', 'near');
   await waitForReplicas(daemon, 'other');
   const other = await daemon.dockerOk(['ps', '-q', '-f', 'name=other']);
   const script = `ping -c1 -W5 ${OUTSIDER} > /dev/null && wget -qO- http://one/cgi-bin/who`;

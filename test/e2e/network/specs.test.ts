@@ -50,7 +50,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
     for (const [name, flags] of Object.entries(networks)) await docker(`network create -d overlay ${flags} ${name}`);
     const common = '-q -d --no-resolve-image --mode global --hostname {{.Node.Hostname}} --stop-grace-period 2m';
     for (const [name, flags] of Object.entries(services))
-      await docker(`service create ${common} --name ${name} ${flags} busybox sh -c`, SERVER);
+      await docker(`service create ${common} --cap-add NET_RAW --name ${name} ${flags} busybox sh -c`, SERVER);
     for (const name of Object.keys(services)) {
       await waitForReplicas(cluster.manager, name, 2);
       for (const node of NODES)

@@ -99,7 +99,7 @@ async function expectPublished(): Promise<void> {
 }
 
 test('without nft, a task on the embedded engine starts and is reachable from its node', async () => {
-  await create('plain');
+  await create('plain', '--cap-add=NET_RAW');
   await waitForReplicas(manager, 'plain');
   await waitForResponse(`tcp/${await addressOf('plain')}/80`, `plain ${HOST_ADDRESS}`, networks[0]);
 });

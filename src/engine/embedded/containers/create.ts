@@ -129,6 +129,7 @@ async function createBundle(
     steps = [];
     await resolveMounts(context, requests, { container: record.id, bundle, layers: image.layers }, mounts);
   }
+  const userNamespace = context.userNamespaceObstacle === undefined ? options.userNamespace : undefined;
   const created: ContainerRecord = {
     ...record,
     ...network,
@@ -137,7 +138,7 @@ async function createBundle(
     ...(options.addresses === undefined ? {} : { addresses: options.addresses }),
     ...(options.networks === undefined ? {} : { networks: options.networks }),
     ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
-    ...(options.wantsUserNamespace && context.userNamespaceObstacle === undefined && { hasUserNamespace: true }),
+    ...(userNamespace && { hasUserNamespace: true, optOutTargets: userNamespace.optOutTargets }),
     state: { kind: 'created' },
   };
   await context.files.perform([

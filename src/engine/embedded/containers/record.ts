@@ -33,7 +33,11 @@ export interface ContainerRecord {
   readonly stopSignal: string;
   readonly mounts: readonly ResolvedMount[];
   readonly networkNamespace?: string;
-  readonly hasUserNamespace?: true;
+  readonly hasUserNamespace?: boolean;
+  /** See `CreateOptions.userNamespace`. */
+  readonly optOutTargets?: readonly string[];
+  /** The one of these for which the container has given up its user namespace. */
+  readonly unmappedTarget?: string;
   /** The hooks of the container's CDI devices. */
   readonly hooks?: OciHooks;
   /** The addresses that the container's hostname resolves to. */

@@ -106,7 +106,7 @@ class RuncStartError extends Error {}
 async function launchMonitor(context: EngineContext, container: Container): Promise<MonitorOutcome> {
   const { record, bundle } = container;
   const { host, runc } = context;
-  const stage = record.hasUserNamespace && (await runtimeConfig(context, record)).stage;
+  const stage = record.hasUserNamespace ? (await runtimeConfig(context, record)).stage : undefined;
   return await startMonitor(
     {
       id: record.id,
@@ -129,6 +129,23 @@ async function launchMonitor(context: EngineContext, container: Container): Prom
     },
     context.launcher,
   );
+}
+
+/** Only the node can tell that a path is on a file system such as NFS. The node's description reports each such case. */
+async function launchOrOptOut(context: EngineContext, container: Container): Promise<MonitorOutcome> {
+  const outcome = await launchMonitor(context, container);
+  const unmappedTarget = outcome.kind === 'failed' ? outcome.unmappedTarget : undefined;
+  const { record } = container;
+  if (unmappedTarget === undefined || !record.optOutTargets?.includes(unmappedTarget)) return outcome;
+  context.log.warn(
+    { container: record.id, target: unmappedTarget },
+    'mount cannot be idmapped; using no user namespace',
+  );
+  const changes = { hasUserNamespace: false, unmappedTarget };
+  // After a crash between these writes, the next start arrives here again.
+  await context.files.perform(await bundleFileSteps(context, { ...record, ...changes }));
+  await container.amend(changes);
+  return await launchMonitor(context, container);
 }
 
 /** Lets a container's user open /dev/stdout, to which many images link their logs. runc cannot do this from a user namespace. */
@@ -171,7 +188,7 @@ async function run(
   await requireResponsiveMounts(context, container.record.mounts);
   await ensureDevDirectory(container.bundle, container.record.image.layers);
   const mountPoints = await checkMountTargets(container.bundle, container.record);
-  const outcome = await launchMonitor(context, container);
+  const outcome = await launchOrOptOut(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
   await verifyMounts(outcome.pid, container.record, mountPoints);
   if (container.record.hasUserNamespace) await chownStandardStreams(outcome.pid, container.record.user);

@@ -1,4 +1,10 @@
-import { LOG_DRIVERS, type NodeDescription, runcReport } from '../../../model/index.ts';
+import {
+  LOG_DRIVERS,
+  MAX_UNMAPPED_SERVICES,
+  type NodeDescription,
+  runcReport,
+  SERVICE_ID_LABEL,
+} from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import type { HostInfo } from './host-info.ts';
 
@@ -29,11 +35,12 @@ const NANO = 1_000_000_000;
 
 /** Returns the swarm node description of this host. Each label has the form `name=value`. */
 export function describeNode(
-  { host, userNamespaceObstacle }: Pick<EngineContext, 'host' | 'userNamespaceObstacle'>,
+  { host, containers, userNamespaceObstacle }: EngineContext,
   version: string,
   labels: readonly string[],
   volumeDrivers: readonly string[],
 ): NodeDescription {
+  const UnmappedServices = unmappedServices(containers);
   const Runc = runcReport(host.runcVersion, 'embedded');
   return {
     Hostname: host.hostname,
@@ -48,8 +55,24 @@ export function describeNode(
         ...volumeDrivers.map((Name) => ({ Type: 'Volume', Name })),
       ],
     },
-    Internal: { ...(Runc && { Runc }), ...(userNamespaceObstacle && { UserNamespaceObstacle: userNamespaceObstacle }) },
+    Internal: {
+      ...(Runc && { Runc }),
+      ...(userNamespaceObstacle && { UserNamespaceObstacle: userNamespaceObstacle }),
+      ...(UnmappedServices.length > 0 && { UnmappedServices }),
+    },
   };
+}
+
+/** The newest container of a service counts even if it has exited. Otherwise, each run of a job would change the description. */
+function unmappedServices(containers: EngineContext['containers']): string[] {
+  const started = containers.all().filter(({ record }) => ['running', 'exited'].includes(record.state.kind));
+  started.sort((a, b) => Date.parse(b.record.createdAt) - Date.parse(a.record.createdAt));
+  const unmapped: string[] = [];
+  for (const [service, own] of Map.groupBy(started, ({ record }) => record.create.Labels?.[SERVICE_ID_LABEL] ?? '')) {
+    const current = own.filter(({ isRunning }, index) => isRunning || index === 0);
+    if (current.some(({ record }) => record.unmappedTarget !== undefined)) unmapped.push(service);
+  }
+  return unmapped.sort().slice(0, MAX_UNMAPPED_SERVICES);
 }
 
 function splitLabel(label: string): readonly [string, string] {

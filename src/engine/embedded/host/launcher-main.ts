@@ -46,8 +46,7 @@ async function superviseOnStage(program: SupervisedProgram, timeoutMs: number): 
     return await startOnStage(program.stage, start);
   } catch (error) {
     if (!(error instanceof StageError)) throw error;
-    writeFileSync(program.errorPath, error.message, { mode: 0o600 });
-    return '';
+    return JSON.stringify({ message: error.message, unmappedTarget: error.unmappedTarget });
   }
 }
 

@@ -30,7 +30,7 @@ export interface SupervisedProgram {
   readonly env: Readonly<Record<string, string>>;
   /** The file that receives the program's standard error. */
   readonly errorPath: string;
-  /** The namespaces and mounts in which the program starts. If they are not possible, `errorPath` receives the reason. */
+  /** The namespaces and mounts in which the program starts. If they are not possible, the status line is a `StageError` as JSON. */
   readonly stage?: StagePlan;
 }
 

@@ -50,8 +50,8 @@ export interface MonitorOptions {
 
 export type MonitorOutcome =
   | { readonly kind: 'created'; readonly pid: number; readonly monitorPid: number }
-  /** runc failed to create the container. `message` is runc's error. */
-  | { readonly kind: 'failed'; readonly message: string };
+  /** runc failed to create the container. `message` is runc's error, or that of a `StageError`. */
+  | { readonly kind: 'failed'; readonly message: string; readonly unmappedTarget?: string | undefined };
 
 function monitorArguments(options: MonitorOptions): string[] {
   const { id, bundle, log } = options;
@@ -95,9 +95,9 @@ function monitorCommand(options: MonitorOptions): Pick<SupervisedProgram, 'file'
 
 /** Parses conmon's one-line sync message: `{"data":PID}` or `{"data":-1,"message":…}`. */
 function parseSync(line: string): MonitorOutcome | { readonly kind: 'pid'; readonly pid: number } {
-  const sync = JSON.parse(line) as { data?: number; message?: string }; // Trusted output from conmon.
+  const sync = JSON.parse(line) as { data?: number; message?: string; unmappedTarget?: string }; // Trusted output.
   if (typeof sync.data === 'number' && sync.data > 0) return { kind: 'pid', pid: sync.data };
-  return { kind: 'failed', message: runcMessage(sync.message ?? '') };
+  return { kind: 'failed', message: runcMessage(sync.message ?? ''), unmappedTarget: sync.unmappedTarget };
 }
 
 /**

@@ -27,7 +27,15 @@ import {
 } from './stage.ts';
 
 /** The container's own settings are at fault, so another attempt would fail too. */
-export class StageError extends Error {}
+export class StageError extends Error {
+  /** The mount point of the source that cannot be idmapped, if that is the cause. */
+  readonly unmappedTarget: string | undefined;
+
+  constructor(message: string, unmappedTarget?: string) {
+    super(message);
+    this.unmappedTarget = unmappedTarget;
+  }
+}
 
 /** The kernel takes only the mapping from this namespace, so one serves all mounts. No container runs in it. */
 let mappingNamespace: Promise<number> | undefined;
@@ -70,8 +78,8 @@ export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => 
   });
 }
 
-function rejectBind({ source, destination }: StagedBind, reason: string): never {
-  throw new StageError(`cannot mount ${source} at ${destination}: ${reason}`);
+function rejectBind({ source, destination }: StagedBind, reason: string, unmappedTarget?: string): never {
+  throw new StageError(`cannot mount ${source} at ${destination}: ${reason}`, unmappedTarget);
 }
 
 function layerBinds({ bundle, layerCount }: StagePlan): StagedBind[] {
@@ -91,7 +99,8 @@ function configureMount(mount: number, bind: StagedBind, idMap: number): void {
   } catch (error) {
     // EPERM means that the mount is idmapped already.
     if (errorCode(error) !== 'EINVAL' && errorCode(error) !== 'EPERM') throw error;
-    rejectBind(bind, `its file system, or one below it, does not support idmapped mounts; ${OPT_OUT_HINT}`);
+    const reason = `its file system, or one below it, does not support idmapped mounts; ${OPT_OUT_HINT}`;
+    rejectBind(bind, reason, bind.destination);
   }
   if (bind.readOnly === 'top') changeMountSync(mount, { isRecursive: false, isReadOnly: true });
 }
