@@ -9,6 +9,7 @@ import type {
   NodeId,
   ProjectEntry,
   ProjectFileSet,
+  ReportedSnapshot,
   VolumeCheck,
   VolumeReference,
 } from '../model/index.ts';
@@ -68,8 +69,17 @@ export interface VolumesPort {
     archive: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<string>;
-  /** Streams a tar archive of a volume while its writers are paused. The stream is complete, or it throws. */
+  /** Streams a tar archive of a volume as of one instant. The stream is complete, or it throws. */
   exportVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Takes manual snapshots of those of a node's volumes that are in its pool, in one pause. */
+  takeSnapshots(
+    nodeId: NodeId,
+    volumes: readonly VolumeReference[],
+    signal: AbortSignal,
+  ): Promise<readonly ReportedSnapshot[]>;
+  listLocalSnapshots(nodeId: NodeId, signal: AbortSignal): Promise<readonly ReportedSnapshot[]>;
+  /** Streams a tar archive. The stream is complete, or it throws. */
+  readLocalSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Prunes this node's volumes except for required data. Returns the response, or `undefined` to leave the request to the engine. */
   prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
   /** Reports whether this node is in a cluster that requires the data in one of its volumes. */

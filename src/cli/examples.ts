@@ -150,7 +150,9 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche volume reset': ['ruche volume reset shop_data', 'ruche volume reset shop_data --to node3'],
   'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
   'ruche volume snapshot ls': ['ruche volume snapshot ls shop_data'],
+  'ruche volume snapshot create': ['ruche volume snapshot create shop_db'],
   'ruche volume restore': [
+    'ruche volume restore shop_data --at 10m',
     'ruche volume restore shop_data --snapshot 4f2a9c1e --node node3',
     'ruche volume restore shop_db --snapshot latest',
     'ruche volume restore shop_db --snapshot latest --output dump.sql',

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { nanosToMs, parseDuration } from '../model/index.ts';
+import { nanosToMs, parseDurationWithDays } from '../model/index.ts';
 import { cliError } from './errors.ts';
 
 export interface ListFlags {
@@ -44,9 +44,4 @@ export function parseTime(text: string): string {
 export function parseWholeNumber(text: string): number {
   if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('Use a whole number.');
   return Number(text);
-}
-
-/** Parses a duration into nanoseconds. Unlike Go, it also accepts a leading number of days, as in `7d` or `1d12h`. */
-function parseDurationWithDays(text: string): number | undefined {
-  return parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
 }

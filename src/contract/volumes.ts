@@ -1,6 +1,6 @@
 /** The requests and responses for volumes, their backups, restores and moves. */
 import * as Type from 'typebox';
-import { OPERATION_PHASES } from '../model/index.ts';
+import { OPERATION_PHASES, SNAPSHOT_REASONS } from '../model/index.ts';
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { warningProperties } from './warnings.ts';
@@ -173,9 +173,37 @@ const snapshotsSchema = Type.Array(
       IsAfterReset: Type.Optional(Type.Boolean()),
       Path: text("The snapshot's only file."),
       SizeBytes: Type.Integer(),
+      Local: Type.Optional(
+        Type.Object(
+          {
+            Reason: choice(SNAPSHOT_REASONS, 'Why it was taken.'),
+            UnchangedUntil: time('When the volume was last known to have the same data.'),
+            ExpiresAt: time('When the node deletes it at the latest.'),
+          },
+          {
+            description: 'It is set if the snapshot is on its node instead of in the repository. SizeBytes is then 0.',
+          },
+        ),
+      ),
     },
     { title: 'BackupSnapshot' },
   ),
+);
+
+const localSnapshotsSchema = Type.Object(
+  {
+    Snapshots: snapshotsSchema,
+    Missing: list(
+      Type.Object({ NodeID: text(), Hostname: text(), Reason: text() }),
+      'The nodes whose snapshots could not be listed.',
+    ),
+  },
+  { title: 'LocalSnapshots' },
+);
+
+const snapshotRequestSchema = Type.Object(
+  { Name: Type.String({ minLength: 1, maxLength: 255, description: 'the name of a volume or a service' }) },
+  strict('SnapshotRequest', 'Name'),
 );
 
 const restoreRequestSchema = Type.Object(
@@ -187,6 +215,12 @@ const restoreRequestSchema = Type.Object(
     }),
     Node: Type.Optional(Type.String({ maxLength: 255, description: 'the name or ID of a node' })),
     Name: Type.Optional(Type.String({ maxLength: 255, description: 'another name for the volume' })),
+    Stack: Type.Optional(
+      Type.String({
+        pattern: '^[a-zA-Z0-9][a-zA-Z0-9_-]{0,62}$',
+        description: 'the name of another stack for the volumes',
+      }),
+    ),
     Volumes: Type.Optional(
       Type.Array(Type.String({ maxLength: 255, description: 'the name of a volume' }), {
         maxItems: MAX_RESTORED_VOLUMES,
@@ -196,7 +230,7 @@ const restoreRequestSchema = Type.Object(
     Confirmed: Type.Optional(Type.Boolean({ description: 'true to allow replacing data and stopping tasks' })),
     DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
   },
-  strict('RestoreRequest', 'Snapshots, Node, Name, Volumes, Confirmed and DryRun'),
+  strict('RestoreRequest', 'Snapshots, Node, Name, Stack, Volumes, Confirmed and DryRun'),
 );
 export type RestoreRequest = Type.Static<typeof restoreRequestSchema>;
 
@@ -221,7 +255,7 @@ const operationSchema = Type.Object(
   {
     ID: Type.String(),
     CreatedAt: time('When the operation started.'),
-    Kind: choice(['node', 'snapshot', 'dump', 'upload', 'conversion'], 'Where the data comes from.'),
+    Kind: choice(['node', 'snapshot', 'local-snapshot', 'dump', 'upload', 'conversion'], 'Where the data comes from.'),
     Source: text('The hostname of the node, the short IDs of the snapshots, or "upload".'),
     Target: text('The hostname of the node that gets the data.'),
     Replica: Type.Optional(text('The replica that the request for a move named.')),
@@ -233,6 +267,7 @@ const operationSchema = Type.Object(
     ProgressBytes: integer('What the phase has transferred. A move can exceed TotalBytes, because files change.'),
     TotalBytes: integer('It is 0 until it is known. A snapshot counts twice, because it is also verified.'),
     OldCopies: list(Type.Object({ Name: text(), Hostname: text() }), 'The volumes that have the previous data.'),
+    UndoCommand: Type.Optional(text('The command that undoes a complete operation.')),
     StoppedMs: Type.Optional(integer('The time from the request to stop the tasks until all of them ran again.')),
   },
   { title: 'VolumeOperation' },
@@ -547,6 +582,22 @@ export const volumeOperations = {
     summary: 'List the snapshots in the backup repository, oldest first',
     permission: ['snapshot', 'list'],
     deadline: 'unbounded',
+    response: snapshotsSchema,
+  },
+  'GET /local-snapshots': {
+    id: 'listLocalSnapshots',
+    summary:
+      'List the snapshots that the nodes keep, oldest first. They are exported and restored like those in the repository.',
+    permission: ['snapshot', 'list'],
+    deadline: 'unbounded',
+    response: localSnapshotsSchema,
+  },
+  'POST /local-snapshots': {
+    id: 'createLocalSnapshots',
+    summary: 'Take a snapshot of a volume, or of all volumes of a service',
+    permission: ['snapshot', 'create'],
+    deadline: 'unbounded',
+    request: snapshotRequestSchema,
     response: snapshotsSchema,
   },
   'POST /snapshots/{id}/export': {

@@ -9,7 +9,7 @@ import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
 import { type ImageResolver, imageJobs } from './services/images/index.ts';
 import { failureLogJob, type LogTailReader } from './stacks/deployment/index.ts';
-import { type VolumeCheckIo, volumeCheckJob } from './volumes/records/index.ts';
+import { snapshotJob, type TakeSnapshots, type VolumeCheckIo, volumeCheckJob } from './volumes/records/index.ts';
 
 /** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
 export interface LeaderIo {
@@ -29,6 +29,7 @@ export interface VolumeIo {
   readonly backups: BackupIo & MaintenanceIo;
   readonly operations: VolumeOperationIo;
   readonly checks: VolumeCheckIo;
+  readonly takeSnapshots: TakeSnapshots;
 }
 
 export interface NotificationIo {
@@ -50,12 +51,13 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   ];
 }
 
-function volumeJobs({ ready, backups, operations, checks }: VolumeIo): readonly LeaderJob[] {
+function volumeJobs({ ready, backups, operations, checks, takeSnapshots }: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
     maintenanceJob(backups),
     volumeOperationJob(operations),
     volumeCheckJob(checks),
+    snapshotJob(takeSnapshots),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

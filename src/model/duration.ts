@@ -68,3 +68,8 @@ function decimal(value: bigint, unit: bigint): string {
     .replace(/0+$/, '');
   return fraction === '' ? `${value / unit}` : `${value / unit}.${fraction}`;
 }
+
+/** Parses a duration into nanoseconds. Unlike Go, it also accepts a leading number of days, as in `7d` or `1d12h`. */
+export function parseDurationWithDays(text: string): number | undefined {
+  return parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
+}

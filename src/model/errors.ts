@@ -210,6 +210,17 @@ export const modelError = defineErrors({
     () =>
       'the label ruche.backup.schedule has nothing to back up: mount a named, writable local volume, or set the label ruche.backup.command',
   ),
+  'snapshots-global': invalidArgument(
+    () => 'the label ruche.volume.snapshots does not work with a global service: use the replicated mode',
+  ),
+  'snapshots-without-data': invalidArgument(
+    () =>
+      'the label ruche.volume.snapshots needs a named, writable local volume: host paths, network volumes and the volumes of plugins cannot have snapshots',
+  ),
+  'snapshots-driver-options': invalidArgument(
+    ({ path }: { path: string }) =>
+      `the label ruche.volume.snapshots does not work with the volume at ${path}, which has driver options: use a volume without options, or list that path in ruche.volume.ignore`,
+  ),
   'affinity-global': invalidArgument(
     () =>
       'a global service runs on every node, so it cannot have ruche.placement.with or ruche.placement.apart, or name a node in ruche.placement.node: use a constraint, or set the label on the other service',

@@ -125,7 +125,7 @@ export {
   configSpecSchema,
 } from './config/config.ts';
 export { containerCreateSchema, execCreateSchema, hostConfigSchema, networkConnectSchema } from './container/create.ts';
-export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
+export { formatDuration, msToNanos, nanosToMs, parseDuration, parseDurationWithDays } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
 export { expandFields, expandTemplate, type TemplateContext } from './go-template/expand.ts';
@@ -594,6 +594,7 @@ export {
   potentialDataMounts,
   rebuildsVolumes,
   recordedMounts,
+  snapshotMounts,
   volumeAffinityOf,
   writtenDataNames,
 } from './service/local-volumes.ts';
@@ -824,6 +825,14 @@ export {
   usageSteps,
 } from './usage.ts';
 export { fromLegacyMove, fromLegacyRestore, toLegacyMove, toLegacyRestore } from './volume/legacy-operations.ts';
+export {
+  isLocalSnapshotId,
+  LOCAL_SNAPSHOT_PREFIX,
+  type ReportedSnapshot,
+  SNAPSHOT_REASONS,
+  type SnapshotGroup,
+  type SnapshotReason,
+} from './volume/local-snapshot.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export type { VolumeLocation } from './volume/volume-location.ts';
@@ -843,6 +852,7 @@ export {
   oldCopiesOf,
   sourceAs,
   subjectOfOperation,
+  undoCommandOf,
   type VolumeOperation,
   type VolumeSource,
   volumeLock,

@@ -9,6 +9,7 @@ import {
   BackupRunner,
   exportVolume,
   hasArchivedState,
+  isSnapshotRequest,
   type OpenImage,
   openFileSet,
   operationRunner,
@@ -17,10 +18,12 @@ import {
   Restic,
   type RunOperation,
   resultOf,
+  SnapshotHost,
   Subpaths,
   serveOperation,
   TaskMounts,
   TaskUsers,
+  takeSnapshots,
   VolumeHost,
   VolumePool,
   VolumeTransport,
@@ -89,7 +92,9 @@ export async function openNodeVolumes(
     stateDirectory: join(stateDirectory, 'project-files'),
   });
   const users = new TaskUsers(node.engine, node.volumes);
+  const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
   const runLocally: RunOperation = async function* (request, input, signal) {
+    if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
     if (request.operation === 'read' && request.snapshot !== undefined)
       yield* projects.archivePrefix(request.volume, request.snapshot.hasUntracked, signal);
@@ -145,6 +150,11 @@ export async function openNodeVolumes(
       forgetVolume: (...request) => transport.forget(...request),
       stageImport: (...request) => transport.stageImport(...request),
       exportVolume: (...request) => exportVolume(options, manager().view(), ...request),
+      takeSnapshots: (nodeId, volumes, signal) =>
+        takeSnapshots(options, manager().view(), { nodeId, volumes, reason: 'manual' }, signal),
+      listLocalSnapshots: (nodeId, signal) => transport.listSnapshots(nodeId, signal),
+      readLocalSnapshot: (nodeId, id, signal) =>
+        transport.readSnapshot(nodeId, { id, listsProjectFiles: false }, signal),
       prune: (filters, signal) => host.prune(filters, signal),
       isRequired: async (name, signal) =>
         Boolean(selfId()) && VOLUME_NAME.test(name) && (await host.marks.isRequired(name, signal)),
@@ -156,7 +166,16 @@ export async function openNodeVolumes(
       listsProjectFiles: (access, snapshot, signal) => hasArchivedState(restic.read(access, snapshot, signal)),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
-    leaderIo: { ready: attached.promise, backups, operations: operationRunner(options), checks: transport },
+    leaderIo: {
+      ready: attached.promise,
+      backups,
+      operations: operationRunner(options),
+      checks: transport,
+      takeSnapshots(nodeId, group, signal) {
+        const volumes = group.volumes.map(({ volume }) => volume);
+        return takeSnapshots(options, manager().view(), { nodeId, volumes, reason: 'automatic' }, signal);
+      },
+    },
     attach(opened) {
       swarm = opened;
       attached.resolve();

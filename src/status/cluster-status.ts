@@ -43,7 +43,7 @@ import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
-import { poolProblems } from './volume-pools.ts';
+import { conversionFindings, poolProblems } from './volume-pools.ts';
 
 /** What a manager knows about its cluster. */
 export interface StatusSource {
@@ -117,6 +117,7 @@ export function* assessCluster(
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
+      ...withCode('data', conversionFindings(view, permissions)),
       ...withCode('backup', backups.problems),
       ...withCode('data', backups.notes),
       ...withCode('cron-run', cron.problems),

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
+import { web } from '../../test/support/control/specs.ts';
+import { World } from '../../test/support/control/world.ts';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import { poolProblems } from './volume-pools.ts';
+import { LEVEL_0_4 } from '../model/index.ts';
+import { conversionFindings, poolProblems } from './volume-pools.ts';
 
 test('a broken pool is a problem, and only those who see all stacks learn its cause', () => {
   const store = cluster();
@@ -9,4 +12,18 @@ test('a broken pool is a problem, and only those who see all stacks learn its ca
   const Key = `volume-pool/${node.ID}`;
   expect(poolProblems(store, true)).toEqual([{ Key, Message: 'the volume pool of host1: volume a_data' }]);
   expect(poolProblems(store, false)).toEqual([{ Key, Message: expect.not.stringContaining('a_data') }]);
+});
+
+test('warns about a conversion that waits', () => {
+  const world = new World();
+  world.setFeatureLevel(LEVEL_0_4);
+  world.addNode();
+  const Mounts = [{ Type: 'volume' as const, Source: 'data', Target: '/data' }];
+  const { ID } = world.createService(web(1, { TaskTemplate: { ContainerSpec: { Image: 'web:1', Mounts } } }));
+  world.run(10);
+  expect(conversionFindings(world.view, undefined)).toEqual([]);
+  world.updateService(ID, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '1h' } }));
+  expect(conversionFindings(world.view, undefined)).toEqual([
+    { Message: expect.stringContaining('not in effect yet') },
+  ]);
 });

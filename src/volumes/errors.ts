@@ -4,6 +4,10 @@ export const volumeDataError = defineErrors({
   /** The operation has changed nothing, and it would fail again. */
   'volume-operation-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'volume-writers-changed': {
+    kind: 'conflict',
+    message: ({ container }: { container: string }) => `${container} ran while the snapshot was taken; try again`,
+  },
   'volume-node-failed': {
     kind: 'internal',
     message: ({ node, reason }: { node: string; reason: string }) => `on ${node}, ${reason}`,

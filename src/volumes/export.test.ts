@@ -9,6 +9,8 @@ test('ends the pause when the client stops reading', async () => {
   let pause: AbortSignal | undefined;
   const transport: Parameters<typeof exportVolume>[0]['transport'] = {
     check: async () => [],
+    takeSnapshots: () => expect.unreachable(),
+    readSnapshot: () => expect.unreachable(),
     async pause(_node, _volumes, signal) {
       pause = signal;
       return async () => undefined;

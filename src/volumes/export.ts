@@ -3,20 +3,28 @@ import type { NodeId, VolumeReference } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { failed } from './errors.ts';
 import { requireRecordedData } from './recorded-data.ts';
+import { takeSnapshots } from './take-snapshots.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
 /** A client that stops reading, such as a laptop that goes to sleep, must not keep a database paused. */
 export const EXPORT_STALL_MS = 60_000;
 
-/** Yields a tar archive of a volume, and keeps its writers paused meanwhile. The archive is consistent only if the stream ends without an error. */
+/** Yields a tar archive of a volume. Its writers are paused meanwhile, unless it has snapshots. The archive is consistent only if the stream ends without an error. */
 export async function* exportVolume(
-  options: { readonly clock: Clock; readonly transport: Pick<VolumeTransport, 'check' | 'pause' | 'read'> },
+  options: {
+    readonly clock: Clock;
+    readonly transport: Pick<VolumeTransport, 'check' | 'pause' | 'read' | 'takeSnapshots' | 'readSnapshot'>;
+  },
   view: View,
   nodeId: NodeId,
   volume: VolumeReference,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const { clock, transport } = options;
+  const [snapshot] = await takeSnapshots(options, view, { nodeId, volumes: [volume], reason: 'automatic' }, signal);
+  if (snapshot !== undefined)
+    return yield* transport.readSnapshot(nodeId, { id: snapshot.id, listsProjectFiles: false }, signal);
+
   await requireRecordedData(options, view, nodeId, [volume.Name], signal);
   // Aborting this resumes the writers.
   const ended = new AbortController();

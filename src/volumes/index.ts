@@ -1,7 +1,7 @@
 /**
  * Moves, backs up and restores the data of volumes.
  * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
- * - `pool/` keeps the btrfs file system for volumes with snapshots.
+ * - `pool/` keeps the btrfs file system for volumes with snapshots, and `snapshot-host.ts` takes them.
  * - `project/` puts the files of Compose projects into volumes.
  * - `operation-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
  */
@@ -22,8 +22,10 @@ export { Subpaths } from './project/subpaths.ts';
 export { TaskMounts } from './project/task-mounts.ts';
 export { TaskUsers } from './project/task-users.ts';
 export { requireRecordedData } from './recorded-data.ts';
+export { SnapshotHost } from './snapshot-host.ts';
 export { resultOf } from './streams.ts';
+export { takeSnapshots } from './take-snapshots.ts';
 export { prepareTask } from './task-preview.ts';
-export type { RunOperation } from './transport/operations.ts';
+export { isSnapshotRequest, type RunOperation } from './transport/operations.ts';
 export { VolumeTransport } from './transport/transport.ts';
 export { serveOperation } from './transport/wire.ts';

@@ -1,10 +1,12 @@
-import { assert, withTimeout } from '../base/index.ts';
+import { assert, RucheError, withTimeout } from '../base/index.ts';
 import { loadStart, operationProgress, repositoryAccess, type VolumeOperationIo } from '../control/index.ts';
-import { sourceAs } from '../model/index.ts';
+import { type NodeId, sourceAs } from '../model/index.ts';
 import type { RunnerOptions } from './backups/backup-runner.ts';
 import { withProgress } from './backups/progress.ts';
 import { moveRunner } from './move-runner.ts';
 import { counted, resultOf, withStallTimeout } from './streams.ts';
+import { takeSnapshots } from './take-snapshots.ts';
+import type { Staging } from './transport/operations.ts';
 
 /** It covers the node's sync of the unpacked files. */
 const STALL_MS = 15 * 60_000;
@@ -22,6 +24,23 @@ export function operationRunner(options: Omit<RunnerOptions, 'exportImage' | 'ex
     return withProgress(clock, local, progress, work);
   }
 
+  /** Has a node unpack an archive, and compare the files with a second reading of it. Returns the receipt. */
+  async function stageArchive(
+    nodeId: NodeId,
+    staging: Staging,
+    sizeBytes: number,
+    archive: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string> {
+    await withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress) =>
+      transport.stage(nodeId, staging, sizeBytes, counted(archive(inner), onProgress), inner),
+    );
+    // tar reads the holes of a sparse file without taking any input, so only the job's deadline applies here.
+    const ended = new AbortController();
+    const inner = AbortSignal.any([signal, ended.signal]);
+    return await transport.verify(nodeId, staging, archive(inner), inner).finally(() => ended.abort());
+  }
+
   return {
     ...moveRunner(options),
     unpack({ ID: operationId, Spec }, signal) {
@@ -37,16 +56,40 @@ export function operationRunner(options: Omit<RunnerOptions, 'exportImage' | 'ex
           assert(snapshot !== undefined, 'each volume has a snapshot');
           const staging = { operationId, volume };
           const archive = (inner: AbortSignal) => counted(restic.read(access, snapshot, inner), onBytes);
-          await withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress) =>
-            transport.stage(NodeID, staging, snapshot.SizeBytes, counted(archive(inner), onProgress), inner),
-          );
-          // tar reads the holes of a sparse file without taking any input, so only the job's deadline applies here.
-          const ended = new AbortController();
-          const inner = AbortSignal.any([signal, ended.signal]);
-          Receipts.push(await transport.verify(NodeID, staging, archive(inner), inner).finally(() => ended.abort()));
+          Receipts.push(await stageArchive(NodeID, staging, snapshot.SizeBytes, archive, signal));
         }
         return { Receipts };
       });
+    },
+    async clone({ ID: operationId, Spec }, signal) {
+      const { NodeID: from, SnapshotIDs } = sourceAs('local-snapshot', { Spec });
+      const { NodeID: to } = Spec.Target;
+      using _held = await transport.holdSnapshots(from, SnapshotIDs, signal);
+      const Receipts = await Array.fromAsync(Spec.Volumes, async ({ Volume: volume }, at) => {
+        const id = SnapshotIDs[at];
+        assert(id !== undefined, 'each volume has a snapshot');
+        const staging = { operationId, volume };
+        if (from === to && volume.IsPooled) return await transport.cloneSnapshot(to, id, staging, signal);
+        const sizeBytes = await transport.measureSnapshot(from, id, signal);
+        const archive = (inner: AbortSignal) => transport.readSnapshot(from, { id, listsProjectFiles: true }, inner);
+        return await reporting(operationId, 2 * sizeBytes, (onBytes) =>
+          stageArchive(to, staging, sizeBytes, (inner) => counted(archive(inner), onBytes), signal),
+        );
+      });
+      return { Receipts };
+    },
+    async preserve({ Spec: { Target, Volumes } }, signal) {
+      const volumes = Volumes.map(({ Volume }) => Volume);
+      const request = { nodeId: Target.NodeID, volumes, reason: 'before-restore' } as const;
+      try {
+        const taken = await takeSnapshots(options, manager().view(), request, signal);
+        return taken.length === volumes.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
+      } catch (error) {
+        // Broken data must not prevent its own restore. The swap keeps it in another volume, and the user is told that name instead.
+        if (error instanceof RucheError && ['volume-node-failed', 'volume-operation-refused'].includes(error.code))
+          return {};
+        throw error;
+      }
     },
     async stageEmpty({ ID: operationId, Spec }, signal) {
       const { Snapshot } = sourceAs('dump', { Spec });

@@ -1,5 +1,6 @@
 import { type Clock, formatMs } from '../base/index.ts';
 import { failed } from './errors.ts';
+import { PAUSE_LEASE_MS } from './transport/operations.ts';
 
 /** Runs a generator to its end, and returns its result. What it yields is discarded. */
 export async function resultOf<Result>(generator: AsyncGenerator<unknown, Result>): Promise<Result> {
@@ -51,4 +52,16 @@ export async function withStallTimeout<T>(
     cancel();
     ended.abort(failed('the transfer has ended'));
   }
+}
+
+/** Yields once, to confirm a lease. It then lasts until the manager's heartbeats end, fail or are silent for too long. */
+export async function* serveLease(
+  clock: Clock,
+  heartbeats: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, void> {
+  yield new Uint8Array(1);
+  await withStallTimeout(clock, { timeoutMs: PAUSE_LEASE_MS, signal }, async (_signal, onProgress) => {
+    for await (const _heartbeat of heartbeats) onProgress();
+  });
 }

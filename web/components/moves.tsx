@@ -28,7 +28,14 @@ const phases: Readonly<Record<VolumeOperationInfo['Phase'], State>> = {
   failed: { tone: 'bad', label: 'Failed' },
 };
 
-const nouns = { node: 'move', snapshot: 'restore', dump: 'restore', upload: 'import', conversion: 'conversion' };
+const nouns = {
+  node: 'move',
+  snapshot: 'restore',
+  'local-snapshot': 'restore',
+  dump: 'restore',
+  upload: 'import',
+  conversion: 'conversion',
+};
 
 const hasEnded = ({ Phase }: VolumeOperationInfo) => Phase === 'complete' || Phase === 'failed';
 const isCancelable = (move: VolumeOperationInfo) => !hasEnded(move) && move.Phase !== 'starting';

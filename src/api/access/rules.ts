@@ -107,7 +107,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
     delete: backup.startOperation,
   },
   backupRecord: { list: anyUser },
-  snapshot: { list: anyOperator, export: anyOperator },
+  snapshot: { list: anyOperator, create: backup.startOperation, export: anyOperator },
   volumeOperation: { list: anyUser, read: anyUser, create: backup.startOperation, update: anyOperator },
   plugin: { list: anyUser, read: anyUser, update: adminOnly, delete: adminOnly },
   endpoint: { read: adminOnly, update: adminOnly },

@@ -1,13 +1,14 @@
 import { type Command, Option } from 'commander';
 import { withConnection } from '../connection.ts';
-import { collect, quietOption } from '../options.ts';
+import { collect, parseTime, quietOption } from '../options.ts';
 import { type BackupFlags, backUp, listBackups, withBackupOptions } from './backup.ts';
 import { usageError } from './errors.ts';
 import { listVolumes } from './list.ts';
 import { move } from './move.ts';
 import { listOperations } from './operation.ts';
 import { discardVolumes, inspectVolumes } from './records.ts';
-import { listSnapshots, restore } from './restore.ts';
+import { restore } from './restore.ts';
+import { createSnapshots, listSnapshots } from './snapshots.ts';
 import { exportVolume, importVolume } from './transfer.ts';
 
 export function registerVolume(program: Command): void {
@@ -36,7 +37,15 @@ export function registerVolume(program: Command): void {
     .option('-y, --yes', 'Do not prompt before replacing data')
     .action(importVolume);
   withConnection(volume.command('export <volume> <destination>'))
-    .description('Copy a volume to a .tar or .tar.gz file, or to a new directory. Its writers are paused meanwhile')
+    .description(
+      'Copy a volume to a .tar or .tar.gz file, or to a new directory. Without snapshots, its writers are paused meanwhile',
+    )
+    .addOption(
+      new Option('--snapshot <id>', 'Export this snapshot instead of the current data')
+        .argParser(collect)
+        .conflicts('node'),
+    )
+    .addOption(atOption().conflicts('node'))
     .option('--node <node>', 'Node that has the data, if several have a volume of that name')
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Do not prompt before pausing tasks')
@@ -62,19 +71,25 @@ export function registerVolume(program: Command): void {
     if (flags.files || flags.detach || flags.cancel) throw usageError('name the service to back up');
     return listBackups(flags);
   });
-  const snapshot = volume.command('snapshot').description('List the snapshots in the backup repository');
+  const snapshot = volume.command('snapshot').description('List and take snapshots of volumes');
   withConnection(snapshot.command('ls [volume-or-service]'))
-    .description('List the snapshots that can be restored')
+    .description('List the snapshots on the nodes and in the backup repository')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listSnapshots);
+  withConnection(snapshot.command('create <volume-or-service>'))
+    .description('Take a local snapshot now. The service needs the label ruche.volume.snapshots')
+    .option('--json', 'Print the snapshots as JSON')
+    .addOption(quietOption('IDs'))
+    .action(createSnapshots);
   withConnection(volume.command('restore [volume-or-service]'))
     .description('Restore files or a dump from a snapshot, or save one to a file')
     .option(
       '--snapshot <id>',
-      'Snapshot to restore, or "latest". Repeat it to restore several volumes together',
+      'Snapshot to restore, or "latest" for the last backup. Repeat it to restore several volumes together',
       collect,
     )
+    .addOption(atOption().conflicts(['cancel', 'json']))
     .option('--node <node>', 'Node to restore to; the service follows its data (default: where the volume is)')
     .addOption(
       new Option('--volume <volume>', 'Volume that a dump replaces, if its service has several. Repeat it for more')
@@ -82,6 +97,12 @@ export function registerVolume(program: Command): void {
         .conflicts(['as', 'output', 'cancel']),
     )
     .option('--as <volume>', 'Restore to a volume with another name')
+    .addOption(
+      new Option(
+        '--to-stack <stack>',
+        'Restore to the volumes of another stack. It need not be deployed yet',
+      ).conflicts(['volume', 'output', 'cancel']),
+    )
     .addOption(
       new Option('-o, --output <file>', 'Save the dump or the tar archive to a file').conflicts([
         'node',
@@ -102,6 +123,15 @@ export function registerVolume(program: Command): void {
     )
     .addOption(new Option('--json').hideHelp().conflicts(['snapshot', 'cancel']))
     .action(restore);
+}
+
+function atOption(): Option {
+  return new Option(
+    '--at <time>',
+    'Use the newest snapshot at or before a time, such as 10m (ago) or 2030-01-31T08:00Z',
+  )
+    .argParser(parseTime)
+    .conflicts('snapshot');
 }
 
 function withDiscardOptions(command: Command): Command {

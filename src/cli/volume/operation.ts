@@ -53,7 +53,7 @@ async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<Vo
     const steps = {
       staging: `Preparing the data on ${Target}${amount}`,
       stopping: 'Stopping the tasks',
-      finishing: 'Copying the last changes and verifying',
+      finishing: noun === 'restore' ? 'Keeping the current data' : 'Copying the last changes and verifying',
       swapping: 'Putting the volumes in place',
       initializing: 'Starting the task that loads the dump',
       loading: `Loading the dump${amount}`,

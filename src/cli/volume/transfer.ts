@@ -6,14 +6,16 @@ import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
 import { printNote, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
+import { usageError } from './errors.ts';
 import { checkDestination, saveExport } from './export-destination.ts';
 import { type ImportSource, openDirectory, openImportSource } from './import-source.ts';
 import { awaitOperation, START_OPTIONS } from './operation.ts';
 import { withByteProgress } from './output.ts';
+import { chooseSnapshots, describeSnapshot, type SnapshotChoice } from './snapshots.ts';
 
 const planOptions = { timeoutMs: 0 };
 
-interface TransferFlags extends ConnectionOptions {
+interface TransferFlags extends ConnectionOptions, SnapshotChoice {
   readonly node?: string;
   readonly stack?: string;
   readonly dryRun?: true;
@@ -80,18 +82,14 @@ export async function exportVolume(name: string, path: string, flags: TransferFl
     ? 'the files will belong to you; to keep their owners, export to a .tar file or run as root'
     : undefined;
   const daemon = await resolveDaemon(flags);
-  const plan = await fetchApi(
-    daemon,
-    v1('GET /volume-export/plan', { query: { name, node: flags.node } }),
-    planOptions,
-  );
-  const query = { name, ...confirmationOf(plan) };
+  const readsSnapshot = (flags.snapshot ?? flags.at) !== undefined;
+  const { plan, request } = await (readsSnapshot ? planSnapshotExport : planExport)(daemon, name, flags);
   if (!(await confirmPlan(plan, warning, flags))) return;
 
   const ended = new AbortController();
   async function* archive() {
     try {
-      yield* await openDownload(daemon, v1('POST /volume-export', { query }).path, {}, ended.signal);
+      yield* await openDownload(daemon, request.path, {}, ended.signal);
     } catch (cause) {
       throw errorCode(cause) === 'ECONNRESET' ? clientError('download-incomplete', { file: path, cause }) : cause;
     }
@@ -104,6 +102,27 @@ export async function exportVolume(name: string, path: string, flags: TransferFl
   };
   await cancelOnInterrupt(cancel, () => saving);
   printPlain(`Exported volume ${name} on ${plan.Hostname} to ${path}.`);
+}
+
+async function planExport(daemon: DaemonAddress, name: string, { node }: TransferFlags) {
+  const plan = await fetchApi(daemon, v1('GET /volume-export/plan', { query: { name, node } }), planOptions);
+  return { plan, request: v1('POST /volume-export', { query: { name, ...confirmationOf(plan) } }) };
+}
+
+async function planSnapshotExport(daemon: DaemonAddress, name: string, choice: SnapshotChoice) {
+  const [snapshot, other] = (await chooseSnapshots(daemon, name, choice)).filter(({ Volume }) => Volume === name);
+  if (snapshot === undefined || other !== undefined)
+    throw usageError(
+      `an export needs one snapshot of the files of a volume; to list them, run: ruche volume snapshot ls ${name}`,
+    );
+  const { ID, NodeID, Hostname } = snapshot;
+  const plan: TransferPlan = {
+    NodeID,
+    Hostname,
+    Steps: [`Export ${describeSnapshot(snapshot)}.`],
+    NeedsConfirmation: false,
+  };
+  return { plan, request: v1('POST /snapshots/{id}/export', { id: ID }) };
 }
 
 /** Returns the query parameters that carry out a plan. */

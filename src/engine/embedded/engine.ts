@@ -42,6 +42,7 @@ import { connectNetwork, disconnectNetwork, restoreSandboxes } from './container
 import { startContainer } from './containers/start.ts';
 import { containerStats } from './containers/stats.ts';
 import {
+  awaitShortPause,
   killContainer,
   pauseContainer,
   removeContainer,
@@ -371,7 +372,9 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async createExec(container: ContainerId, create: ExecCreate, signal: AbortSignal): Promise<ExecId> {
     signal.throwIfAborted();
-    return this.#execs.create(await this.#requireAfterStart(container), create);
+    const target = await this.#requireAfterStart(container);
+    if (target.isPaused) await awaitShortPause(this.#context, target, signal);
+    return this.#execs.create(target, create);
   }
 
   async startExec(id: ExecId, signal: AbortSignal): Promise<ExecStream> {

@@ -4,6 +4,7 @@ import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
+import type { SnapshotReason } from '../volume/local-snapshot.ts';
 
 export const BACKUP_REPOSITORY_ID = 'backup-repository';
 
@@ -90,6 +91,8 @@ export interface SavedSnapshot {
   readonly FormerSizeBytes?: number;
   /** It is the output of a pipeline, and the image has no shell that notices a failure in the middle of one. */
   readonly HasUncheckedPipeline?: true;
+  /** The local snapshot that was archived. A node returns the same one for as long as the data is unchanged. */
+  readonly LocalID?: string;
   readonly At: Instant;
 }
 
@@ -154,4 +157,6 @@ export interface BackupSnapshot {
   /** The snapshot's only file. */
   readonly Path: string;
   readonly SizeBytes: number;
+  /** It is set for a snapshot that is in the pool of its node instead. Its size is unknown, and reported as 0. */
+  readonly Local?: { readonly Reason: SnapshotReason; readonly UnchangedUntil: string; readonly ExpiresAt: string };
 }

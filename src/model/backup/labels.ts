@@ -36,6 +36,6 @@ export const backupLabels = {
     level: LEVEL_0_4,
     privilege: 'none',
     description:
-      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.backup.command, the task is paused during the copy.",
+      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.backup.command or ruche.volume.snapshots, the task is paused during the copy.",
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

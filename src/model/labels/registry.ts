@@ -22,6 +22,7 @@ import {
   pathListType,
   positiveDurationType,
   promotionType,
+  retentionType,
   textType,
   volumeAffinities,
   wholeNumberType,
@@ -299,6 +300,14 @@ export const labelRegistry = {
     default: 'false',
     description:
       'Declares that the replicas copy their data from each other. A replica whose node was removed starts with empty volumes on another node, while another replica is ready. A dump is restored into one replica, and the others then start empty. It implies ruche.volume.affinity=require.',
+  },
+  'ruche.volume.snapshots': {
+    scope: 'service',
+    type: retentionType,
+    level: LEVEL_0_5,
+    privilege: 'none',
+    description:
+      "Takes a snapshot of the service's volumes every five minutes, and keeps that history on their node for this long, such as 24h or 7d. Backups and exports then read a snapshot while the service runs. Adding or removing the label copies the data, with a short stop. It implies ruche.volume.affinity=require.",
   },
   ...containerOptionLabels,
   ...portLabels,

@@ -1,4 +1,4 @@
-import { nanosToMs, parseDuration } from '../duration.ts';
+import { nanosToMs, parseDuration, parseDurationWithDays } from '../duration.ts';
 
 /** The syntax of a label's value. Validation and reading both use `parse`, so they cannot disagree. */
 export interface LabelType<T> {
@@ -35,6 +35,19 @@ export const positiveDurationType: LabelType<number> = {
   name: 'duration',
   expected: 'a positive duration such as 1m30s',
   parse: (text) => (parseDuration(text) === 0 ? undefined : durationType.parse(text)),
+};
+
+/** A snapshot must outlast the interval until the next one. */
+const MIN_RETENTION_MS = 10 * 60_000;
+const MAX_RETENTION_MS = 90 * 24 * 3_600_000;
+
+export const retentionType: LabelType<number> = {
+  name: 'duration',
+  expected: 'a duration from 10m to 90d, such as 24h',
+  parse(text) {
+    const retentionMs = nanosToMs(parseDurationWithDays(text) ?? 0);
+    return retentionMs >= MIN_RETENTION_MS && retentionMs <= MAX_RETENTION_MS ? retentionMs : undefined;
+  },
 };
 
 /** The slots of a canary are stored on the service and searched for each task. */

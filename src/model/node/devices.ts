@@ -1,8 +1,10 @@
 // The devices and addresses that a container needs from its node, and how they are matched with what a node reports.
 import { containerLabelValue } from '../labels/container.ts';
+import type { Labels } from '../labels/lookup.ts';
 import { formatGpuRequest, type GpuRequest } from '../labels/option-types.ts';
 import { isLoopbackAddress } from '../network/address.ts';
 import type { ContainerSpec, GenericResource } from '../service/container-spec.ts';
+import { hasSnapshots } from '../service/local-volumes.ts';
 import { CDI_RESOURCE_PREFIX } from './generic-resources.ts';
 import type { Node } from './node.ts';
 
@@ -27,13 +29,23 @@ export interface HostNeeds {
   /** The IPv4 addresses on which it publishes ports, except for loopback. */
   readonly addresses: readonly string[];
   readonly gpus: readonly GpuRequest[];
+  readonly needsPool?: true;
 }
 
 /** Specs are immutable, so each one is parsed only once. */
 const needsCache = new WeakMap<ContainerSpec, HostNeeds | undefined>();
 
 /** Returns `undefined` if the container can run on any node. */
-export function hostNeedsOf(container: ContainerSpec | undefined): HostNeeds | undefined {
+export function hostNeedsOf(
+  container: ContainerSpec | undefined,
+  serviceLabels: Labels | undefined,
+): HostNeeds | undefined {
+  const needs = containerNeedsOf(container);
+  if (!hasSnapshots({ Labels: serviceLabels })) return needs;
+  return { devices: [], addresses: [], gpus: [], ...needs, needsPool: true };
+}
+
+function containerNeedsOf(container: ContainerSpec | undefined): HostNeeds | undefined {
   if (container?.EnabledLabels === undefined) return undefined;
   if (!needsCache.has(container)) needsCache.set(container, parseNeeds(container));
   return needsCache.get(container);
@@ -51,7 +63,7 @@ function parseNeeds(container: ContainerSpec): HostNeeds | undefined {
 /** Names what is missing on a node, such as `device /dev/fuse`. GPUs that other tasks have reserved count as present. */
 export function unmetNeeds(needs: HostNeeds | undefined, node: Node): readonly string[] {
   if (needs === undefined) return [];
-  const { Devices = [], Ranges = [] } = node.Description?.Internal ?? {};
+  const { Devices = [], Ranges = [], PoolUnsupported } = node.Description?.Internal ?? {};
   // A list that was cut off does not prove that a device is missing.
   const devices = Devices.length >= MAX_REPORTED_DEVICES ? [] : needs.devices.filter((path) => !Devices.includes(path));
   const addresses = needs.addresses.filter(
@@ -61,6 +73,7 @@ export function unmetNeeds(needs: HostNeeds | undefined, node: Node): readonly s
   return [
     ...devices.map((path) => `device ${path}`),
     ...addresses.map((address) => `address ${address}`),
+    ...(needs.needsPool && PoolUnsupported ? ['support for snapshots (btrfs and the embedded engine)'] : []),
     ...(hasGpus ? [] : [`GPUs (${needs.gpus.map(formatGpuRequest).join(',')})`]),
   ];
 }

@@ -74,6 +74,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly RecordingErrors?: RecordingErrors;
     /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
     readonly PoolProblem?: string;
+    /** Set if the node cannot have a volume pool, because it has no btrfs or uses the Docker Engine. */
+    readonly PoolUnsupported?: true;
     /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
     readonly Devices?: readonly string[];
     readonly CdiAliases?: readonly CdiAlias[];

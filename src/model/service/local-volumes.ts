@@ -131,9 +131,14 @@ export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
   return rebuildsVolumes(spec) || hasSnapshots(spec) ? 'require' : labelValue(spec, 'ruche.volume.affinity');
 }
 
-/** Reports whether a service's volumes belong in the pool. The label is not registered yet, so the API rejects it. See docs/design/snapshots.md. */
-export function hasSnapshots(spec: ServiceSpec): boolean {
+/** Reports whether a service's volumes belong in the pool. See docs/design/snapshots.md. */
+export function hasSnapshots(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
   return spec.Labels?.['ruche.volume.snapshots'] !== undefined;
+}
+
+/** Returns the mounts of the volumes that a service keeps in the pool. */
+export function snapshotMounts(spec: ServiceSpec): readonly Mount[] {
+  return hasSnapshots(spec) ? dataMounts(spec).filter(isLocalVolume) : none;
 }
 
 /** Reports whether a replica that starts with empty volumes copies its data from the others. */

@@ -15,7 +15,7 @@ import type { ContainerSpec, Healthcheck, ResourceRequirements } from './contain
 import { checkConversion } from './convert-checks.ts';
 import { checkExclusiveSpec } from './exclusive.ts';
 import { checkFeasible } from './feasibility.ts';
-import { localVolumeMounts } from './local-volumes.ts';
+import { hasSnapshots, localVolumeMounts, snapshotMounts } from './local-volumes.ts';
 import { forwardsPackets, hasNetAdmin } from './policies.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -42,6 +42,7 @@ const MAX_COUNT = 2n ** 63n - 1n;
 export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number = NEWEST_MINOR): ServiceSpec {
   const spec = acceptSpecBeforeImageVolumes(requested, apiMinor);
   checkBackupLabels(spec);
+  checkSnapshotLabel(spec);
   return spec;
 }
 
@@ -59,6 +60,7 @@ export function acceptSpecBeforeImageVolumes(requested: ServiceSpec, apiMinor: n
 export function checkDataLabels(spec: ServiceSpec): void {
   checkCanaryLabels(spec);
   checkBackupLabels(spec);
+  checkSnapshotLabel(spec);
 }
 
 /** Runs SwarmKit's control API checks on a canonical spec, and then rejects specs that could never work. */
@@ -194,4 +196,14 @@ function withDefaultRegistry(text: string): string {
 function checkBackupLabels({ Labels = {}, TaskTemplate }: ServiceSpec): void {
   if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return;
   if (localVolumeMounts(TaskTemplate).length === 0) throw modelError('backup-without-data');
+}
+
+function checkSnapshotLabel(spec: ServiceSpec): void {
+  if (!hasSnapshots(spec)) return;
+  if ((spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined) throw modelError('snapshots-global');
+  const mounts = snapshotMounts(spec);
+  if (mounts.length === 0) throw modelError('snapshots-without-data');
+  for (const { Target = '', VolumeOptions } of mounts)
+    if (Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0)
+      throw modelError('snapshots-driver-options', { path: Target });
 }

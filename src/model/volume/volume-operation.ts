@@ -63,6 +63,8 @@ export type VolumeSource =
   | DumpSource
   /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
   | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
+  /** A snapshot in the pool of one node for each volume, in the same order. That node need not be the target. */
+  | { readonly Kind: 'local-snapshot'; readonly NodeID: NodeId; readonly SnapshotIDs: readonly string[] }
   /** The volumes on the target itself, which enter or leave its pool. */
   | { readonly Kind: 'conversion' }
   /** An archive that a client sends to any manager. */
@@ -72,6 +74,7 @@ export type VolumeSource =
 export const OPERATION_NOUNS = {
   node: 'move',
   snapshot: 'restore',
+  'local-snapshot': 'restore',
   dump: 'restore',
   upload: 'import',
   conversion: 'conversion',
@@ -108,6 +111,8 @@ export interface VolumeOperation extends Meta {
     readonly Receipts?: readonly string[];
     /** The volumes on the target that have the replaced data. */
     readonly KeptVolumes?: readonly string[];
+    /** The IDs of the local snapshots that have the replaced data. */
+    readonly UndoSnapshots?: readonly string[];
     /** The volumes on other nodes that the new data has made obsolete. */
     readonly OldCopies?: readonly VolumeCopy[];
     /** The services of the stack that worked before the stop. They must work again afterward. */
@@ -176,6 +181,13 @@ export function derivedVolumeName(name: string, role: 'staged' | 'before', opera
 /** Returns every volume with previous data that an operation has left. Only users delete them. */
 export function oldCopiesOf({ Spec, Status: { KeptVolumes = [], OldCopies = [] } }: VolumeOperation): VolumeCopy[] {
   return [...KeptVolumes.map((Name) => ({ Name, Hostname: Spec.Target.Hostname })), ...OldCopies];
+}
+
+/** Returns the command that undoes an operation after its swap, if there is one. */
+export function undoCommandOf({ Spec: { Source }, Status: { UndoSnapshots } }: VolumeOperation): string | undefined {
+  if (Source.Kind === 'node') return `ruche volume move ${Source.Replica} ${Source.Hostname}`;
+  const options = UndoSnapshots?.map((id) => `--snapshot ${id.slice(0, 8)}`);
+  return options && `ruche volume restore ${options.join(' ')}`;
 }
 
 /** Returns the source of an operation, in code that only one kind of source can reach. */

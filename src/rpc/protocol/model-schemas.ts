@@ -203,6 +203,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       Proxy: proxyReport,
       RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
       PoolProblem: conditionMessage,
+      PoolUnsupported: oneOf(true),
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
       UserNamespaceObstacle: conditionMessage,

@@ -5,6 +5,7 @@ import {
   type BackupResult,
   type BackupTarget,
   backupProgress,
+  backupStateOf,
   currentImages,
   imagesToReplicate,
   type MaintenanceIo,
@@ -21,6 +22,7 @@ import {
   isReadingSnapshots,
   type NodeId,
   nameOf,
+  type ReportedSnapshot,
   type SavedSnapshot,
   type Service,
   STACK_LABEL,
@@ -33,6 +35,7 @@ import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { requireRecordedData } from '../recorded-data.ts';
 import { counted, withStallTimeout } from '../streams.ts';
+import { isInPool, takeSnapshots } from '../take-snapshots.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 import { withProgress } from './progress.ts';
 import type { Restic } from './restic.ts';
@@ -238,8 +241,9 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     return errors;
   }
 
-  async #backUpReplica({ node, slot, volumes, dump, owners, untracked = [] }: BackupTarget, run: Run): Promise<void> {
-    const { clock, transport } = this.#options;
+  async #backUpReplica(target: BackupTarget, run: Run): Promise<void> {
+    const { node, slot, volumes, dump, owners } = target;
+    const { transport } = this.#options;
     const replica = { NodeID: node.ID, Hostname: nameOf('node', node), Slot: slot };
     const names = volumes.map(({ Name }) => Name);
     const view = this.#options.manager().view();
@@ -255,27 +259,89 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       return;
     }
 
-    // One pause covers all volumes, so that their snapshots are consistent with each other. Leaving this call ends it in any case.
-    const deadline = { timeoutMs: PAUSED_STALL_MS, signal: run.signal };
-    await withStallTimeout(clock, deadline, async (signal, onProgress, stopWatching) => {
-      const resume = await transport.pause(node.ID, volumes, signal);
-      const onBytes = (bytes: number) => {
-        onProgress();
-        run.onBytes(bytes);
-      };
-      for (const volume of volumes) {
-        async function* source(inner: AbortSignal) {
-          yield* transport.read(node.ID, volume, inner, { hasUntracked: untracked.includes(volume.Name) });
-          // The task need not wait while restic uploads the rest.
-          if (volume !== volumes.at(-1)) return;
-          await resume();
-          stopWatching();
-        }
-        const own = records.filter(({ Name }) => Name === volume.Name);
-        const origin = { ...replica, ...identityOf(own), Kind: 'files', Volume: volume.Name } as const;
-        run.snapshots.push(await this.#save({ ...run, onBytes, signal }, origin, [volume.Name], source));
-      }
-    });
+    const originOf = (Volume: string) => {
+      const own = records.filter(({ Name }) => Name === Volume);
+      return { ...replica, ...identityOf(own), Kind: 'files', Volume } as const;
+    };
+    await this.#backUpFiles(target, originOf, run);
+  }
+
+  /** Saves all volumes of a replica as of one instant. The tasks stay paused only while those outside the pool are read. */
+  async #backUpFiles(
+    { node, slot, volumes, untracked = [] }: BackupTarget,
+    originOf: (volume: string) => Origin & { readonly Kind: 'files' },
+    run: Run,
+  ): Promise<void> {
+    const { clock, transport, manager } = this.#options;
+    const view = manager().view();
+    const plain = volumes.filter((volume) => !isInPool(view, node.ID, volume));
+    using held = new DisposableStack();
+    const takeAndHold = async (signal: AbortSignal) => {
+      const taken = await takeSnapshots(this.#options, view, { nodeId: node.ID, volumes, reason: 'automatic' }, signal);
+      const ids = taken.map(({ id }) => id);
+      held.use(await transport.holdSnapshots(node.ID, ids, run.signal));
+      return taken;
+    };
+    // Leaving this call ends the pause in any case.
+    const takeAndSavePlain = () =>
+      withStallTimeout(
+        clock,
+        { timeoutMs: PAUSED_STALL_MS, signal: run.signal },
+        async (signal, onProgress, stopWatching) => {
+          const resume = await transport.pause(node.ID, volumes, signal);
+          const taken = await takeAndHold(signal);
+          const onBytes = (bytes: number) => {
+            onProgress();
+            run.onBytes(bytes);
+          };
+          for (const volume of plain) {
+            async function* source(inner: AbortSignal) {
+              yield* transport.read(node.ID, volume, inner, { hasUntracked: untracked.includes(volume.Name) });
+              // The task need not wait while restic uploads the rest.
+              if (volume !== plain.at(-1)) return;
+              await resume();
+              stopWatching();
+            }
+            run.snapshots.push(
+              await this.#save({ ...run, onBytes, signal }, originOf(volume.Name), [volume.Name], source),
+            );
+          }
+          return taken;
+        },
+      );
+
+    const local = plain.length === 0 ? await takeAndHold(run.signal) : await takeAndSavePlain();
+    const unchanged = plain.length === 0 ? await this.#findSaved(local, slot, run) : undefined;
+    if (unchanged !== undefined) {
+      run.snapshots.push(...unchanged.map((saved) => ({ ...saved, At: run.startedAt })));
+      return;
+    }
+    for (const { id, volume } of local) {
+      const source: Source = (signal) => transport.readSnapshot(node.ID, { id, listsProjectFiles: true }, signal);
+      run.snapshots.push({ ...(await this.#save(run, originOf(volume), [volume], source)), LocalID: id });
+    }
+  }
+
+  /**
+   * Returns the archives of some local snapshots, if the replica's newest backup in the repository has all of them. Reusing only some
+   * would not do, because a restore recognizes the archives of one backup by their common time.
+   */
+  async #findSaved(local: readonly ReportedSnapshot[], slot: number, run: Run): Promise<SavedSnapshot[] | undefined> {
+    const { manager, restic } = this.#options;
+    const { ClusterID, ServiceID = '' } = run.origin;
+    const view = manager().view();
+    const earlier = backupStateOf(view, ServiceID)?.record?.Snapshots ?? [];
+    const saved = local.flatMap(({ id }) => earlier.find(({ LocalID }) => LocalID === id) ?? []);
+    if (saved.length < local.length || requireRepository(view).Internal.Damage !== undefined) return undefined;
+    const stored = (await restic.listOrigins(run.access, ClusterID, run.signal)).filter(
+      (snapshot) => snapshot.ServiceID === ServiceID && snapshot.Slot === slot,
+    );
+    const newestTime = stored
+      .map(({ Time }) => Time)
+      .sort()
+      .at(-1);
+    const newest = stored.filter(({ Time }) => Time === newestTime);
+    return saved.every(({ ID }) => newest.some((snapshot) => snapshot.ID.startsWith(ID))) ? saved : undefined;
   }
 
   async #store(run: Run, origin: Origin, source: Source): Promise<Pick<SavedSnapshot, 'ID' | 'SizeBytes'>> {

@@ -7,7 +7,7 @@ import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import { STACK_LABEL, taskIdOf, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
 import { isEmptyHostDirectory, statHostPath } from '../../os/index.ts';
 import { refused } from '../errors.ts';
-import { createPooledData, requireReachable } from '../pool/pooled-data.ts';
+import { createPooledData, type InitialData, requireReachable } from '../pool/pooled-data.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import type { VolumeEngine } from './volume-engine.ts';
 
@@ -48,12 +48,12 @@ export async function findDirectory(
   return directory;
 }
 
-/** Arranges for a volume that does not exist yet to be created in the pool, with space for `sizeBytes`. */
-export async function reserveInPool({ volumes, pool }: HostEngines, name: string, sizeBytes = 0): Promise<void> {
+/** Arranges for a volume that does not exist yet to be created in the pool. */
+export async function reserveInPool({ volumes, pool }: HostEngines, name: string, initial: InitialData): Promise<void> {
   if (!VOLUME_NAME.test(name)) throw refused(`${JSON.stringify(name)} is not the name of a volume`);
   if (pool === undefined || volumes.dataPath === undefined)
     throw refused('snapshots need the embedded engine, but this node uses the Docker Engine');
-  await createPooledData(pool, volumes.dataPath(name), sizeBytes);
+  await createPooledData(pool, volumes.dataPath(name), initial);
 }
 
 /** Both engines still list a local volume whose directory someone has deleted, but no container can mount it. This makes it an empty one. */

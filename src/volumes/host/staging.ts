@@ -6,7 +6,7 @@
  */
 
 import { chmod, chown, mkdir, stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { basename, dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { normalizeTar } from '../../images/tar/index.ts';
 import { derivedVolumeName, type ExpectedVolume, normalPath, type VolumeReference } from '../../model/index.ts';
@@ -19,7 +19,7 @@ import {
   undefinedIfNotFound,
 } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import { isPooled, moveData, removePooledData } from '../pool/pooled-data.ts';
+import { isPooled, moveData, removePooledData, subvolumeOf } from '../pool/pooled-data.ts';
 import {
   type AdoptionRequest,
   isReadOnlyPass,
@@ -84,6 +84,21 @@ export async function stageEmpty(
   return await receiptOf(directory);
 }
 
+/** Stages a writable clone of the snapshot at a path, which copies no data. Returns the receipt that `swap` needs. */
+export async function stageClone(
+  engines: HostEngines,
+  staging: Staging,
+  snapshot: string,
+  signal: AbortSignal,
+): Promise<string> {
+  // No task stops for a volume that the swap would refuse.
+  await findDirectory(engines, staging.volume, signal);
+  const staged = stagedVolume(staging);
+  await engines.volumes.remove(staged.Name);
+  await reserveInPool(engines, staged.Name, { snapshot });
+  return await receiptOf(await createVolume(engines, staged, signal));
+}
+
 async function createStaged(
   engines: HostEngines,
   limits: SpaceLimits,
@@ -94,7 +109,7 @@ async function createStaged(
   await findDirectory(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
-  if (staging.volume.IsPooled) await reserveInPool(engines, staged.Name, staging.sizeBytes);
+  if (staging.volume.IsPooled) await reserveInPool(engines, staged.Name, { sizeBytes: staging.sizeBytes });
   const directory = await createVolume(engines, staged, signal);
   await requireSpace(limits, directory, staging.sizeBytes);
   return directory;
@@ -128,7 +143,8 @@ export async function* receiveStaged(
   // A volume that the swap would refuse is not worth the transfer.
   await findDirectory(engines, request.volume, signal);
   const staged = stagedVolume(request);
-  if (pass === 'live' && request.volume.IsPooled) await reserveInPool(engines, staged.Name, sizeBytes);
+  if (pass === 'live' && request.volume.IsPooled)
+    await reserveInPool(engines, staged.Name, { sizeBytes: sizeBytes ?? 0 });
   const directory = await (pass === 'live' ? createVolume : requireDirectory)(engines, staged, signal);
   if (sizeBytes !== undefined) await requireSpace(limits, directory, sizeBytes - (await measure(directory, signal)));
   // A verification writes nothing, so the sync of the previous pass can overlap with it.
@@ -363,5 +379,9 @@ export async function identityOf(directory: string | undefined): Promise<string 
   // An administrator may have mounted a file share on the directory.
   await requireResponsivePath(directory);
   const stats = await stat(directory, { bigint: true }).catch(undefinedIfNotFound);
-  return stats && `${stats.ino}-${stats.birthtimeNs}`;
+  if (stats === undefined) return undefined;
+  const inode = `${stats.ino}-${stats.birthtimeNs}`;
+  // A clone of a snapshot has the inode numbers and the birth times of its original.
+  const subvolume = await subvolumeOf(directory);
+  return subvolume === undefined ? inode : `${inode}-${basename(subvolume)}`;
 }

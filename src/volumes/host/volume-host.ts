@@ -12,17 +12,11 @@ import {
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
-import { failed, refused } from '../errors.ts';
+import { failed, refused, volumeDataError } from '../errors.ts';
 import { isPooled, requireReachable } from '../pool/pooled-data.ts';
 import { CONTENT_VOLUME } from '../project/task-mounts.ts';
-import { resultOf, withStallTimeout } from '../streams.ts';
-import {
-  type NodeVolume,
-  type OperationStream,
-  PAUSE_LEASE_MS,
-  type SyncPass,
-  type VolumeRequest,
-} from '../transport/operations.ts';
+import { resultOf, serveLease } from '../streams.ts';
+import type { NodeVolume, OperationStream, Staging, SyncPass, VolumeRequest } from '../transport/operations.ts';
 import { pack } from './archive.ts';
 import {
   describeContainer,
@@ -49,6 +43,7 @@ import {
   revert,
   setAside,
   stage,
+  stageClone,
   stageEmpty,
   stageImport,
   swap,
@@ -167,10 +162,43 @@ export class VolumeHost {
         ),
       );
     const { Name, State, IsPooled } = expectedVolume;
-    if (State === 'new' && IsPooled) await reserveInPool(this.#engines, Name);
+    if (State === 'new' && IsPooled) await reserveInPool(this.#engines, Name, { sizeBytes: 0 });
     const directory = this.#dataPath(Name);
     if (directory !== undefined) await requireReachable(Name, directory);
     return await this.marks.check(expectedVolume, signal);
+  }
+
+  /** See `stageClone`. */
+  stageClone(staging: Staging, snapshot: string, signal: AbortSignal): Promise<string> {
+    return resultOf(
+      this.#step(staging.operationId, signal, (inner) => stageClone(this.#engines, staging, snapshot, inner)),
+    );
+  }
+
+  /**
+   * Runs `work` while all containers that can write to the volumes are paused or stopped.
+   *
+   * @throws {RucheError} `volume-writers-changed` if one of them has started or resumed meanwhile.
+   */
+  async whilePaused<T>(names: readonly string[], work: () => Promise<T>, signal: AbortSignal): Promise<T> {
+    const inspectWriters = async () =>
+      (await Array.fromAsync(names, (name) => inspectUsers(this.#engines, name, 'writers', signal))).flat();
+    const holder = {};
+    try {
+      await this.#pauses.pause(
+        holder,
+        (await inspectWriters()).map(({ Id }) => Id),
+      );
+      const before = await inspectWriters();
+      const result = await work();
+      const running = before.find(({ State }) => State.Running && !State.Paused);
+      const writer = running ?? findWriter(before, await inspectWriters());
+      if (writer !== undefined)
+        throw volumeDataError('volume-writers-changed', { container: describeContainer(writer) });
+      return result;
+    } finally {
+      await this.#pauses.release(holder);
+    }
   }
 
   async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
@@ -211,7 +239,7 @@ export class VolumeHost {
 
   /** A host path is never deleted. */
   async #forget({ Name, Labels }: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
-    const { engine, volumes } = this.#engines;
+    const { engine, volumes, pool } = this.#engines;
     const found = isHostPath(Name) ? undefined : await engine.findVolume(Name, signal);
     if (
       found !== undefined &&
@@ -224,6 +252,7 @@ export class VolumeHost {
     if (found !== undefined && deletesData) {
       await removeEndedTasks(this.#engines, Name, signal);
       await volumes.remove(Name);
+      await pool?.snapshots.prune(pool.snapshots.list().filter(({ volume }) => volume === Name));
     }
     await this.marks.forget(Name, signal);
   }
@@ -277,10 +306,7 @@ export class VolumeHost {
     const holder = {};
     try {
       await this.#pauses.pause(holder, writers);
-      yield new Uint8Array(1);
-      await withStallTimeout(this.#clock, { timeoutMs: PAUSE_LEASE_MS, signal }, async (_signal, onProgress) => {
-        for await (const _heartbeat of heartbeats) onProgress();
-      });
+      yield* serveLease(this.#clock, heartbeats, signal);
     } finally {
       await this.#pauses.release(holder);
     }

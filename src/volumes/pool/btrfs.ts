@@ -1,6 +1,7 @@
 /** The calls of btrfs-progs, and what the kernel reports about a mounted btrfs. All paths are absolute, and the daemon chooses them. */
 import { existsSync } from 'node:fs';
 import { readdir, readFile, realpath } from 'node:fs/promises';
+import { release } from 'node:os';
 import { basename, join } from 'node:path';
 import { execOutput, readIfExists, TOOL_ENVIRONMENT, undefinedIfNotFound } from '../../os/index.ts';
 
@@ -12,6 +13,12 @@ const SYSFS = '/sys/fs/btrfs';
 
 export function runTool(program: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
   return execOutput(program, args, { env: TOOL_ENVIRONMENT, timeoutMs: COMMAND_TIMEOUT_MS, signal });
+}
+
+/** Reports whether btrfs-progs is installed, and the kernel has btrfs or a module for it. */
+export function isBtrfsAvailable(): boolean {
+  const hasTools = (TOOL_ENVIRONMENT.PATH ?? '').split(':').some((directory) => existsSync(join(directory, 'btrfs')));
+  return hasTools && [SYSFS, `/lib/modules/${release()}/kernel/fs/btrfs`].some((path) => existsSync(path));
 }
 
 export interface MountEntry {
@@ -47,6 +54,17 @@ export async function hasDeviceErrors(device: string): Promise<boolean> {
 /** The listing is not parsed, because a container chooses the names in it, and they can contain line breaks. */
 export async function hasNestedSubvolumes(subvolume: string, signal?: AbortSignal): Promise<boolean> {
   return (await runTool('btrfs', ['subvolume', 'list', '-o', subvolume], signal)) !== '';
+}
+
+/**
+ * Reports whether a subvolume has changed since one of its snapshots. The caller must sync the pool first, because a generation counts
+ * only committed writes. Even with `nodatacow`, the first write to a block that a snapshot shares changes the subvolume's tree.
+ */
+export async function hasChangedSince(subvolume: string, snapshot: string, signal: AbortSignal): Promise<boolean> {
+  const show = (path: string) => runTool('btrfs', ['subvolume', 'show', path], signal);
+  const [, current] = /^\s+Generation:\s+(\d+)$/m.exec(await show(subvolume)) ?? [];
+  const [, atSnapshot] = /^\s+Gen at creation:\s+(\d+)$/m.exec(await show(snapshot)) ?? [];
+  return current === undefined || atSnapshot === undefined || BigInt(current) > BigInt(atSnapshot);
 }
 
 /** Deletes a subvolume that nothing uses, with any that are nested in it. It succeeds if there is none. The space returns later. */

@@ -33,15 +33,20 @@ export async function requireReachable(name: string, directory: string): Promise
   if ((await isPooled(directory)) && !existsSync(directory)) throw volumeDataError('volume-pool-unavailable', { name });
 }
 
-/** Provides the directory of a volume that the engine is about to create, with space for `sizeBytes`. An existing directory stays as it is. */
-export async function createPooledData(pool: VolumePool, directory: string, sizeBytes: number): Promise<void> {
+/** A new volume is empty with space for a size, or it is a clone of the snapshot at a path. */
+export type InitialData = { readonly sizeBytes: number } | { readonly snapshot: string };
+
+/** Returns the volume's files in a subvolume or a snapshot. A container that had the top could snapshot it, or make it read-only. */
+export const dataOf = (subvolume: string): string => join(subvolume, 'data');
+
+/** Provides the directory of a volume that the engine is about to create. An existing directory stays as it is. */
+export async function createPooledData(pool: VolumePool, directory: string, initial: InitialData): Promise<void> {
   if ((await lstat(directory).catch(undefinedIfNotFound)) !== undefined) return;
-  await pool.requireSpace(sizeBytes);
-  const subvolume = await pool.createSubvolume();
-  // A container that had the top of the subvolume could snapshot it, or make it read-only.
-  const data = join(subvolume, 'data');
+  if ('sizeBytes' in initial) await pool.requireSpace(initial.sizeBytes);
+  const subvolume = await pool.createSubvolume('snapshot' in initial ? initial.snapshot : undefined);
+  const data = dataOf(subvolume);
   try {
-    await mkdir(data);
+    await mkdir(data, { recursive: true });
     await runTool('sync', ['--file-system', data]);
     await mkdir(dirname(directory), { recursive: true });
     await symlink(data, directory);

@@ -9,7 +9,11 @@ function snapshotAt(minute: number, fields: Partial<LocalSnapshot> = {}): LocalS
   return {
     id: String(minute),
     volume: 'data',
+    recordId: 'record',
+    subvolume: '/subvolume',
+    reason: 'automatic',
     takenAt,
+    unchangedUntil: takenAt,
     expiresAt: takenAt + DAY_MINUTES * MINUTE_MS,
     holds: [],
     ...fields,
@@ -43,4 +47,10 @@ test('makes space by thinning, then drops the oldest, and never a held snapshot'
     history = history.filter((snapshot) => !chosen.includes(snapshot));
   }
   expect(rounds).toEqual([['2', '4'], ['3'], ['1'], ['5']]);
+});
+
+test('does not thin the last 100 requested snapshots, but lets them expire', () => {
+  const history = Array.from({ length: 102 }, (_, minute) => snapshotAt(minute, { reason: 'manual' }));
+  expect(findObsolete(history, 600 * MINUTE_MS)).toEqual(history.slice(0, 2));
+  expect(findObsolete(history, Number.MAX_SAFE_INTEGER)).toEqual(history);
 });

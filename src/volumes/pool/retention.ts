@@ -1,10 +1,9 @@
 /** Decides which local snapshots to delete. All times are wall times in milliseconds. */
+import type { ReportedSnapshot } from '../../model/index.ts';
 
-export interface LocalSnapshot {
-  readonly id: string;
-  readonly volume: string;
-  readonly takenAt: number;
-  readonly expiresAt: number;
+export interface LocalSnapshot extends ReportedSnapshot {
+  /** The path of the subvolume of which it was taken. */
+  readonly subvolume: string;
   /** Who needs the snapshot, such as a standby or an operation. With a hold, neither its age nor a lack of space deletes it. */
   readonly holds: readonly string[];
 }
@@ -12,6 +11,8 @@ export interface LocalSnapshot {
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
+/** Beyond this number for one volume, the older ones are thinned like automatic snapshots. */
+const MAX_REQUESTED_SNAPSHOTS = 100;
 
 /** Each spacing is a multiple of the previous one, so a snapshot that a later one needs has survived the earlier ones. */
 function spacingAt(ageMs: number): number {
@@ -27,17 +28,20 @@ function unheldHistories(snapshots: readonly LocalSnapshot[]): LocalSnapshot[][]
 
 const byTime = (a: LocalSnapshot, b: LocalSnapshot) => a.takenAt - b.takenAt;
 
-/** Returns the snapshots that have expired, or that are not the last one of their minute, hour or day. */
+/** Returns the snapshots that have expired, and the automatic ones that are not the last one of their minute, hour or day. */
 export function findObsolete(snapshots: readonly LocalSnapshot[], now: number): LocalSnapshot[] {
-  return unheldHistories(snapshots).flatMap((history) =>
-    history.filter(({ takenAt, expiresAt }, at) => {
+  return unheldHistories(snapshots).flatMap((history) => {
+    const requested = history.filter(({ reason }) => reason !== 'automatic').slice(-MAX_REQUESTED_SNAPSHOTS);
+    return history.filter((snapshot, at) => {
+      const { takenAt, expiresAt } = snapshot;
       if (expiresAt <= now) return true;
+      if (requested.includes(snapshot)) return false;
       const next = history[at + 1];
       if (next === undefined || next.expiresAt < expiresAt) return false;
       const spacingMs = spacingAt(now - next.takenAt);
       return Math.floor(takenAt / spacingMs) === Math.floor(next.takenAt / spacingMs);
-    }),
-  );
+    });
+  });
 }
 
 /**

@@ -10,18 +10,24 @@ import type { LocalSnapshot } from './retention.ts';
 
 const SNAPSHOT_ID = /^[0-9a-z]{1,64}$/;
 
+type Times = Pick<LocalSnapshot, 'takenAt' | 'unchangedUntil' | 'expiresAt'>;
+/** Runs `work` while nothing writes to the volumes. A snapshot must have no write from after the time that this returns for it. */
+export type WhilePaused = (work: (signal: AbortSignal) => Promise<unknown>) => Promise<Times>;
+
 /**
  * The read-only snapshots in a pool. Each is the subvolume `snapshots/VOLUME/ID`, and has the record `records/ID.json`.
  *
  * A record is written before its subvolume gets that name, and removed after the subvolume. Only one with both counts as a snapshot.
  */
 export class SnapshotStore {
-  /** The volumes whose last snapshot was refused because of a nested subvolume, by the path of their own subvolume. */
-  readonly incomplete = new Map<string, string>();
+  /** Why the last snapshot of a volume has failed, by the path of its subvolume. It is reported `until` a monotonic time. */
+  readonly failures = new Map<string, { readonly message: string; readonly until: number }>();
   readonly #root: string;
   readonly #snapshots = new Map<string, LocalSnapshot>();
-  /** Failed attempts are deleted later, because the writers of their volumes are still paused. */
+  /** Failed attempts are deleted later, because an aborted command may still be running. */
   readonly #abandoned = new Set<LocalSnapshot>();
+  /** The holds that end with this process. */
+  readonly #readers = new Set<{ readonly id: string }>();
   /** Keeps a snapshot from getting a hold while it is being deleted. */
   readonly #lock = new Semaphore(1);
 
@@ -41,7 +47,23 @@ export class SnapshotStore {
   }
 
   list(): LocalSnapshot[] {
-    return [...this.#snapshots.values()];
+    return Array.from(this.#snapshots.values(), (snapshot) =>
+      this.#isOpen(snapshot) ? { ...snapshot, holds: [...snapshot.holds, 'reader'] } : snapshot,
+    );
+  }
+
+  /**
+   * Holds a snapshot until the result is disposed of, or the daemon exits.
+   *
+   * @throws {RucheError} `volume-operation-refused` if it has been deleted.
+   */
+  open(id: string): Promise<Disposable & { readonly path: string }> {
+    return this.#lock.run(async () => {
+      const path = this.pathOf(this.#require(id));
+      const reader = { id };
+      this.#readers.add(reader);
+      return { path, [Symbol.dispose]: () => void this.#readers.delete(reader) };
+    });
   }
 
   /** No container may ever get this path, because the owner of a snapshot can make it writable. */
@@ -50,31 +72,56 @@ export class SnapshotStore {
   }
 
   /**
-   * Takes a durable snapshot. It shows one instant only if the caller has paused or stopped all writers.
+   * Takes durable snapshots of several volumes. It does as little as possible during the pause.
    *
-   * @throws {RucheError} `volume-operation-refused` if the volume has a nested subvolume, whose files the snapshot would lack.
+   * @throws {RucheError} `volume-operation-refused` if a volume has a nested subvolume, whose files the snapshot would lack.
    */
-  async take(subvolume: string, snapshot: LocalSnapshot, signal: AbortSignal): Promise<void> {
-    const { id, volume } = snapshot;
-    if (!VOLUME_NAME.test(volume) || !SNAPSHOT_ID.test(id) || existsSync(this.#recordOf(snapshot)))
-      throw refused(`${JSON.stringify(`${volume}/${id}`)} cannot be the name of a new snapshot`);
-    const path = this.pathOf(snapshot);
-    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    await this.#write(snapshot);
+  async take(
+    planned: ReadonlyArray<Omit<LocalSnapshot, keyof Times>>,
+    whilePaused: WhilePaused,
+    signal: AbortSignal,
+  ): Promise<LocalSnapshot[]> {
+    // These first records only serve to clean up after a crash.
+    const snapshots = planned.map((snapshot) => ({ ...snapshot, takenAt: 0, unchangedUntil: 0, expiresAt: 0 }));
+    for (const snapshot of snapshots) {
+      const { id, volume } = snapshot;
+      if (!VOLUME_NAME.test(volume) || !SNAPSHOT_ID.test(id) || existsSync(this.#recordOf(snapshot)))
+        throw refused(`${JSON.stringify(`${volume}/${id}`)} cannot be the name of a new snapshot`);
+    }
+    const temporaryPath = (snapshot: LocalSnapshot) => `${this.pathOf(snapshot)}.new`;
+    const create = (snapshot: LocalSnapshot, inner: AbortSignal) =>
+      runTool('btrfs', ['subvolume', 'snapshot', '-r', snapshot.subvolume, temporaryPath(snapshot)], inner);
     try {
-      if (await hasNestedSubvolumes(subvolume, signal)) {
-        this.incomplete.set(subvolume, volume);
-        throw refused(describeNestedSubvolume(volume));
+      for (const snapshot of snapshots) {
+        await mkdir(dirname(this.pathOf(snapshot)), { recursive: true, mode: 0o700 });
+        await this.#write(snapshot);
       }
-      this.incomplete.delete(subvolume);
-      await runTool('btrfs', ['subvolume', 'snapshot', '-r', subvolume, `${path}.new`], signal);
+      // Concurrent commands can share one commit of the file system.
+      const times = await whilePaused((inner) => Promise.all(snapshots.map((snapshot) => create(snapshot, inner))));
+      for (const { subvolume, volume } of snapshots)
+        if (await hasNestedSubvolumes(subvolume, signal))
+          throw refused(`a container has created a btrfs subvolume in ${volume}; replace that with a directory`);
+      const taken = snapshots.map((snapshot) => ({ ...snapshot, ...times }));
+      for (const snapshot of taken) await this.#write(snapshot);
       // An aborted command may still take its snapshot, after the writers have resumed. That one never gets the final name.
-      await renameDurably(`${path}.new`, path);
+      for (const snapshot of taken) await renameDurably(temporaryPath(snapshot), this.pathOf(snapshot));
+      for (const snapshot of taken) this.#snapshots.set(snapshot.id, snapshot);
+      return taken;
     } catch (error) {
-      this.#abandoned.add(snapshot);
+      for (const snapshot of snapshots) this.#abandoned.add(snapshot);
       throw error;
     }
-    this.#snapshots.set(id, snapshot);
+  }
+
+  /** Notes that a snapshot still has the current data of its volume. It never shortens the snapshot's life. */
+  renew(id: string, unchangedUntil: number, expiresAt: number): Promise<LocalSnapshot> {
+    return this.#lock.run(async () => {
+      const snapshot = this.#require(id);
+      const renewed = { ...snapshot, unchangedUntil, expiresAt: Math.max(expiresAt, snapshot.expiresAt) };
+      await this.#write(renewed);
+      this.#snapshots.set(id, renewed);
+      return renewed;
+    });
   }
 
   /**
@@ -84,9 +131,8 @@ export class SnapshotStore {
    */
   setHold(id: string, holder: string, isHeld: boolean): Promise<void> {
     return this.#lock.run(async () => {
-      const snapshot = this.#snapshots.get(id);
-      if (snapshot === undefined && isHeld) throw refused(`snapshot ${id} no longer exists`);
-      if (snapshot === undefined) return;
+      if (!isHeld && !this.#snapshots.has(id)) return;
+      const snapshot = this.#require(id);
       const others = snapshot.holds.filter((each) => each !== holder);
       const changed = { ...snapshot, holds: isHeld ? [...others, holder] : others };
       await this.#write(changed);
@@ -97,13 +143,24 @@ export class SnapshotStore {
   /** Deletes those of the snapshots that have no hold by now, and what failed attempts have left. */
   async prune(snapshots: readonly LocalSnapshot[]): Promise<void> {
     for (const snapshot of this.#abandoned) {
-      await this.#discard(snapshot);
+      await this.#lock.run(() => this.#discard(snapshot));
       this.#abandoned.delete(snapshot);
     }
     for (const snapshot of snapshots)
       await this.#lock.run(async () => {
-        if (this.#snapshots.get(snapshot.id)?.holds.length === 0) await this.#discard(snapshot);
+        if (this.#snapshots.get(snapshot.id)?.holds.length === 0 && !this.#isOpen(snapshot))
+          await this.#discard(snapshot);
       });
+  }
+
+  #require(id: string): LocalSnapshot {
+    const snapshot = this.#snapshots.get(id);
+    if (snapshot === undefined) throw refused(`snapshot ${id} no longer exists`);
+    return snapshot;
+  }
+
+  #isOpen({ id }: LocalSnapshot): boolean {
+    return [...this.#readers].some((reader) => reader.id === id);
   }
 
   async #discard(snapshot: LocalSnapshot): Promise<void> {
@@ -122,8 +179,4 @@ export class SnapshotStore {
   #recordOf({ id }: LocalSnapshot): string {
     return join(this.#root, 'records', `${id}.json`);
   }
-}
-
-export function describeNestedSubvolume(volume: string): string {
-  return `volume ${volume} gets no snapshots, because a container has created a btrfs subvolume in it; replace that with a directory`;
 }

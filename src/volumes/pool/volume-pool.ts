@@ -13,10 +13,18 @@ import {
 } from '../../base/index.ts';
 import { type DiskThresholds, measureDisk, spareBytes } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import { deleteSubvolume, findMount, hasDeviceErrors, type MountEntry, runTool, waitForFreedSpace } from './btrfs.ts';
+import {
+  deleteSubvolume,
+  findMount,
+  hasDeviceErrors,
+  isBtrfsAvailable,
+  type MountEntry,
+  runTool,
+  waitForFreedSpace,
+} from './btrfs.ts';
 import { LoopFile } from './loop-file.ts';
-import { chooseForSpace, findObsolete } from './retention.ts';
-import { describeNestedSubvolume, SnapshotStore } from './snapshot-store.ts';
+import { chooseForSpace, findObsolete, type LocalSnapshot } from './retention.ts';
+import { SnapshotStore } from './snapshot-store.ts';
 
 const MIB = 1024 ** 2;
 /** The free space that a pool keeps. It must last until the next check has grown the pool. */
@@ -81,6 +89,17 @@ export class VolumePool {
     return this.#problem;
   }
 
+  get isSupported(): boolean {
+    return this.#isLoaded || isBtrfsAvailable();
+  }
+
+  /** @throws {RucheError} if the node has a pool that is not mounted, whose history must not appear to be empty. */
+  listSnapshots(): LocalSnapshot[] {
+    if (!this.#isLoaded && this.#problem !== undefined)
+      throw failed('the volume pool is not mounted; see "ruche status"');
+    return this.snapshots.list();
+  }
+
   /** The pool stays mounted, because containers outlive the daemon. */
   async close(): Promise<void> {
     this.#closing.abort();
@@ -105,13 +124,15 @@ export class VolumePool {
     });
   }
 
-  /** Creates an empty subvolume, and returns its path. */
-  async createSubvolume(): Promise<string> {
-    await this.requireSpace(0);
+  /** Creates an empty subvolume, or a writable clone of the snapshot at a path. Returns its path. */
+  async createSubvolume(snapshot?: string): Promise<string> {
+    // A clone takes almost no space, and a restore must also work in a pool that is nearly full.
+    if (snapshot === undefined) await this.requireSpace(0);
     const id = Buffer.from(this.#options.random.bytes(ID_BYTES)).toString('hex');
     const subvolume = join(this.#root, 'volumes', id);
     await mkdir(dirname(subvolume), { recursive: true, mode: 0o700 });
-    await runTool('btrfs', ['subvolume', 'create', subvolume]);
+    const action = snapshot === undefined ? ['create'] : ['snapshot', snapshot];
+    await runTool('btrfs', ['subvolume', ...action, subvolume]);
     return subvolume;
   }
 
@@ -120,7 +141,7 @@ export class VolumePool {
     // Without the mount, the subvolume would seem to be gone already.
     if (!existsSync(subvolume) && this.#file?.exists !== false) await this.#lock.run(() => this.#mount());
     await deleteSubvolume(subvolume);
-    this.snapshots.incomplete.delete(subvolume);
+    this.snapshots.failures.delete(subvolume);
   }
 
   /** Frees space, thins the history and updates `problem`. It never rejects, and it starts no program unless there is work. */
@@ -144,8 +165,8 @@ export class VolumePool {
     if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
     if ((await this.#missingBytes(0)) > (await this.#hostSpareBytes(0)))
       return 'it is nearly full, and no more snapshots can be deleted; delete data, or enlarge the disk';
-    const [incomplete] = this.snapshots.incomplete.values();
-    if (incomplete !== undefined) return describeNestedSubvolume(incomplete);
+    const failure = [...this.snapshots.failures.values()].find(({ until }) => clock.now() < until);
+    if (failure !== undefined) return failure.message;
     if (this.#file !== undefined && configuration.volumePool !== '')
       return `the setting volumePool is not in effect, because ${this.#file.path} exists; move its volumes away, delete it, and reboot the node`;
     return undefined;

@@ -174,11 +174,16 @@ export class ProjectVolumes {
       }
     }
     const identity = String(await verify(observed()));
-    const archived = decodeArchivedState(Buffer.concat(start));
-    if (archived === undefined) return identity;
+    await this.noteRestored(name, identity, Buffer.concat(start));
+    return identity;
+  }
+
+  /** Like `noteSnapshot`, for data that is staged already. `prefix` starts with what `archivePrefix` has yielded. */
+  async noteRestored(name: string, identity: string, prefix: Buffer): Promise<void> {
+    const archived = decodeArchivedState(prefix);
+    if (archived === undefined) return;
     const { bases, hasUntracked } = archived;
     await this.#save(stagedKey(name, identity), { identity, bases, earlierVersions: [], restored: { hasUntracked } });
-    return identity;
   }
 
   /** Notes that staged data is an exact copy of a volume. It would otherwise be assumed to have the files of its next task already. */
@@ -186,6 +191,14 @@ export class ProjectVolumes {
     const directory = await findDirectory(this.#options.engines, volume, signal);
     const state = await this.#find(volume.Name, await identityOf(directory));
     if (state !== undefined) await this.#save(stagedKey(volume.Name, identity), { ...state, identity });
+  }
+
+  /** Runs `work` while no update writes to the volumes, and no other such call has any of them. */
+  withoutUpdates<T>(names: readonly string[], signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    // Taking the locks in one order prevents a deadlock.
+    const [first, ...others] = [...new Set(names)].sort();
+    if (first === undefined) return work();
+    return this.#exclusively(first, signal, () => this.withoutUpdates(others, signal, work));
   }
 
   /** Deletes a volume, unless `isUsed` returns true. No update runs in between. */

@@ -4,6 +4,10 @@ import type { TaskImage } from '../../agent/index.ts';
 import {
   type ExpectedVolume,
   type FileComparisonRequest,
+  LOCAL_SNAPSHOT_PREFIX,
+  SNAPSHOT_REASONS,
+  type SnapshotGroup,
+  type SnapshotReason,
   VOLUME_NAME,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -91,6 +95,19 @@ export type VolumeRequest =
   | ({ readonly operation: 'revert' } & RevertRequest)
   | ({ readonly operation: 'swap' } & SwapRequest);
 
+/** The requests that a node's `SnapshotHost` serves. Version 0.4 has none of them. */
+export type SnapshotRequest =
+  | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
+  | { readonly operation: 'snapshot-list' }
+  | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
+  | { readonly operation: 'snapshot-measure'; readonly id: string }
+  | { readonly operation: 'snapshot-read'; readonly id: string; readonly listsProjectFiles: boolean }
+  | ({ readonly operation: 'snapshot-clone'; readonly id: string } & Staging);
+
+export function isSnapshotRequest(request: NodeRequest): request is SnapshotRequest {
+  return request.operation.startsWith('snapshot-');
+}
+
 /** What a node checks before a task moves there. */
 export interface TaskPreview {
   readonly serviceName: string;
@@ -99,9 +116,10 @@ export interface TaskPreview {
   readonly bindSources: readonly string[];
 }
 
-/** `prepareTask` serves `prepare`, `ProjectVolumes` serves `compare-files`, and the `VolumeHost` all others. */
+/** `prepareTask` serves `prepare`, `ProjectVolumes` serves `compare-files`, and the `VolumeHost` each `VolumeRequest`. */
 export type NodeRequest =
   | VolumeRequest
+  | SnapshotRequest
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
   | ({ readonly operation: 'compare-files' } & FileComparisonRequest);
 
@@ -116,6 +134,7 @@ export type RunOperation = (
 
 const MAX_LISTED_VOLUMES = 20_000;
 export const MAX_LISTED_CONFLICTS = 20;
+const MAX_LISTED_SNAPSHOTS = 20_000;
 const MAX_SWAPPED_VOLUMES = 32;
 
 /** Plugins have their own rules for names, so this is free text. */
@@ -137,7 +156,7 @@ const volumeCheck = Type.Object({
   isPooled: Type.Optional(Type.Literal(true)),
 });
 
-const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
+const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}(-[0-9a-f]{24})?$' });
 
 const digestSchema = Type.String({ pattern: '^[0-9a-f]{64}$' });
 
@@ -157,6 +176,23 @@ const swapResponseSchema = Type.Union([
 ]);
 export type SwapResponse = Type.Static<typeof swapResponseSchema>;
 
+const sizeSchema = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
+const wallTimeSchema = Type.Number({ minimum: 0, maximum: Date.UTC(9999, 0) });
+
+const snapshotsSchema = Type.Array(
+  Type.Object({
+    id: Type.String({ pattern: `^${LOCAL_SNAPSHOT_PREFIX}[0-9a-f]{24}$` }),
+    volume: text,
+    recordId: text,
+    stack: Type.Optional(text),
+    reason: Type.Enum(SNAPSHOT_REASONS),
+    takenAt: wallTimeSchema,
+    unchangedUntil: wallTimeSchema,
+    expiresAt: wallTimeSchema,
+  }),
+  { maxItems: MAX_LISTED_SNAPSHOTS },
+);
+
 /** The result of each operation that has one. */
 export const resultSchemas = {
   list: Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES }),
@@ -171,11 +207,15 @@ export const resultSchemas = {
   import: receiptSchema,
   'stage-empty': receiptSchema,
   verify: receiptSchema,
-  measure: Type.Integer({ minimum: 0, maximum: 2 ** 48 }),
+  measure: sizeSchema,
   digest: digestSchema,
   'digest-staged': digestSchema,
   swap: swapResponseSchema,
   check: Type.Array(volumeCheck),
   receive: syncResponseSchema,
+  'snapshot-take': snapshotsSchema,
+  'snapshot-list': snapshotsSchema,
+  'snapshot-measure': sizeSchema,
+  'snapshot-clone': receiptSchema,
 } satisfies Partial<Record<NodeRequest['operation'], Type.TSchema>>;
 export type VolumeResults = { [Name in keyof typeof resultSchemas]: Type.Static<(typeof resultSchemas)[Name]> };

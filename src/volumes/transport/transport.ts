@@ -17,6 +17,7 @@ import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../ba
 import { volumeTransfer } from '../../contract/index.ts';
 import {
   type ExpectedVolume,
+  equalCanonical,
   type FileComparison,
   type FileComparisonRequest,
   type FileVersions,
@@ -24,6 +25,9 @@ import {
   type Node,
   type NodeId,
   nameOf,
+  type ReportedSnapshot,
+  type SnapshotGroup,
+  type SnapshotReason,
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -144,7 +148,11 @@ export class VolumeTransport {
    * Pauses every container that can write to the volumes. Resolves with a function that resumes them, which may be called more than
    * once. They also resume if the signal aborts, if the node loses this manager, and when the node's daemon restarts.
    */
-  async pause(nodeId: NodeId, volumes: readonly VolumeReference[], signal: AbortSignal): Promise<() => Promise<void>> {
+  pause(nodeId: NodeId, volumes: readonly VolumeReference[], signal: AbortSignal): Promise<() => Promise<void>> {
+    return this.#lease(nodeId, { operation: 'pause', volumes }, signal);
+  }
+
+  async #lease(nodeId: NodeId, request: NodeRequest, signal: AbortSignal): Promise<() => Promise<void>> {
     const { clock } = this.#options;
     const released = new AbortController();
     const ended = AbortSignal.any([signal, released.signal]);
@@ -154,7 +162,7 @@ export class VolumeTransport {
         await sleep(clock, HEARTBEAT_MS, ended);
       }
     }
-    const call = this.#call(nodeId, { operation: 'pause', volumes }, signal, heartbeats());
+    const call = this.#call(nodeId, request, signal, heartbeats());
     await call.next().catch((error: unknown) => {
       released.abort();
       throw error;
@@ -170,6 +178,52 @@ export class VolumeTransport {
   /** Streams a tar archive of a volume. It throws unless every container that can write to it is paused or stopped throughout. */
   read(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal, snapshot?: SnapshotOptions): Bytes {
     return this.#call(nodeId, { operation: 'read', volume, ...(snapshot && { snapshot }) }, signal);
+  }
+
+  /** See `SnapshotHost.take`. */
+  async takeSnapshots(
+    nodeId: NodeId,
+    group: SnapshotGroup,
+    reason: SnapshotReason,
+    signal: AbortSignal,
+  ): Promise<ReportedSnapshot[]> {
+    const taken = await this.#result(nodeId, { operation: 'snapshot-take', group, reason }, signal);
+    const expected = group.volumes.map(({ volume, recordId }) => [volume.Name, recordId]);
+    const actual = taken.map(({ volume, recordId }) => [volume, recordId]);
+    if (!equalCanonical(actual, expected)) throw this.#invalidResult(nodeId);
+    return taken;
+  }
+
+  /** Lists the snapshots in a node's pool. The caller must compare their names and records with the store. */
+  listSnapshots(nodeId: NodeId, signal: AbortSignal): Promise<ReportedSnapshot[]> {
+    return this.#result(nodeId, { operation: 'snapshot-list' }, signal);
+  }
+
+  /** Keeps a node from deleting snapshots until the result is disposed of. Like a pause, that also ends if the node loses this manager. */
+  async holdSnapshots(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<Disposable> {
+    const released = new AbortController();
+    if (ids.length > 0)
+      await this.#lease(nodeId, { operation: 'snapshot-hold', ids }, AbortSignal.any([signal, released.signal]));
+    return { [Symbol.dispose]: () => released.abort(failed('the snapshots were released')) };
+  }
+
+  /** Like `measure`, for a local snapshot. */
+  measureSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): Promise<number> {
+    return this.#result(nodeId, { operation: 'snapshot-measure', id }, signal);
+  }
+
+  /** Streams a tar archive of a local snapshot. A restore needs `listsProjectFiles`; see `project/archived-state.ts`. */
+  readSnapshot(
+    nodeId: NodeId,
+    request: { readonly id: string; readonly listsProjectFiles: boolean },
+    signal: AbortSignal,
+  ): Bytes {
+    return this.#call(nodeId, { operation: 'snapshot-read', ...request }, signal);
+  }
+
+  /** Stages a clone of a snapshot in the same pool, and returns the receipt for `swap`. */
+  cloneSnapshot(nodeId: NodeId, id: string, staging: Staging, signal: AbortSignal): Promise<string> {
+    return this.#result(nodeId, { operation: 'snapshot-clone', id, ...staging }, signal);
   }
 
   /** Streams the output of a shell command in a container. It throws at the end unless there was output and the exit code is 0. */

@@ -1,6 +1,6 @@
 /** The steps of volume operations on volumes in the pool, with the real engine and without a cluster. */
 import { existsSync } from 'node:fs';
-import { readdir, readFile, rename, rmdir, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rename, rmdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -10,7 +10,11 @@ import type { NodeId, VolumeReference } from '../../../src/model/index.ts';
 import { Store } from '../../../src/store/index.ts';
 import {
   embeddedVolumeEngine,
+  isSnapshotRequest,
+  ProjectVolumes,
   removePooledData,
+  resultOf,
+  SnapshotHost,
   VolumeHost,
   VolumePool,
   VolumeTransport,
@@ -45,10 +49,14 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
   let pool: VolumePool;
   let engine: EmbeddedEngine;
   let host: VolumeHost;
+  let snapshots: SnapshotHost;
   const transport = new VolumeTransport({
     clock,
     selfId: () => NODE,
-    runLocally: (request, input, signal) => host.run(request as VolumeRequest, input, signal),
+    runLocally: (request, input, signal) =>
+      isSnapshotRequest(request)
+        ? snapshots.run(request, input, signal)
+        : host.run(request as VolumeRequest, input, signal),
     findNode: ignore,
     openTunnel: () => expect.unreachable(),
   });
@@ -64,7 +72,17 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     pool = await VolumePool.open({ configuration, clock, random: systemRandom, log, headroomBytes: 128 * 1024 ** 2 });
     engine = await openEngine(directories, undefined, { removeLinkedData: (path) => removePooledData(pool, path) });
     const engines = { engine, volumes: embeddedVolumeEngine(engine), pool };
-    host = await VolumeHost.open(engines, directories.root, { clock, thresholds: configuration, pool }, log);
+    const limits = { clock, thresholds: configuration, pool };
+    host = await VolumeHost.open(engines, directories.root, limits, log);
+    const stateDirectory = join(directories.root, 'project-files');
+    const projects = new ProjectVolumes({
+      engines,
+      limits,
+      log,
+      stateDirectory,
+      openImage: () => expect.unreachable(),
+    });
+    snapshots = new SnapshotHost({ engines, host, projects, clock, random: systemRandom });
   });
   afterAll(async () => {
     await engine.close();
@@ -161,6 +179,84 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     expect(await readdir(pathOf(name))).toEqual([]);
     await transport.revert(NODE, { operationId: 'op', volumes: [volume], keptVolumes: [kept] }, never);
     expect([await noteOf(name), await subvolumes()]).toEqual(['old', before]);
+  });
+
+  function take(...names: string[]) {
+    const volumes = names.map((name) => ({ volume: plain(name), recordId: name, hasUntracked: false }));
+    return snapshots.take({ volumes, retentionMs: 3_600_000 }, 'automatic', never);
+  }
+  const takeOne = async (name: string) => (await take(name))[0] ?? expect.unreachable();
+  const historyOf = (name: string) => pool.snapshots.list().filter(({ volume }) => volume === name);
+
+  test('has snapshots of the same instant as the other volumes of its writer, whose commands still succeed', async () => {
+    const names = ['left', 'right'];
+    for (const name of names) await create(pooled(name), '');
+    const Mounts = names.map((Source) => ({ Type: 'volume' as const, Source, Target: `/${Source}` }));
+    const script = 'until [ -e /left/stop ]; do echo >> /left/note; echo >> /right/note; done';
+    const writing = runShell(engine, script, { HostConfig: { Mounts } });
+    await expect.poll(() => noteOf('right')).not.toBe('');
+    const volumes = embeddedVolumeEngine(engine);
+    const [writer = expect.unreachable()] = await volumes.containersOf('left');
+    try {
+      for (let round = 0; round < 8; round++) {
+        const [left = 0, right = 0] = await Array.fromAsync(
+          await take(...names),
+          async (snapshot) => (await stat(join(pool.snapshots.pathOf(snapshot), 'data/note'))).size,
+        );
+        expect(right).toBeGreaterThan(0);
+        expect([0, 1]).toContain(left - right);
+      }
+      const startCommand = async () => ({ exitCode: resultOf(volumes.exec(writer.Id, { Cmd: ['true'] }, never)) });
+      expect(await (await host.whilePaused(names, startCommand, never)).exitCode).toBe(0);
+    } finally {
+      await writeFile(join(pathOf('left'), 'stop'), '');
+      await writing;
+    }
+  });
+
+  test('keeps its last snapshot while it is unchanged, and notices an overwrite that is not synced', async () => {
+    await create(pooled('idle'), 'a'.repeat(65_536));
+    const first = await takeOne('idle');
+    await noteOf('idle');
+    const renewed = await takeOne('idle');
+    expect(renewed.id).toBe(first.id);
+    expect(renewed.expiresAt).toBeGreaterThan(first.expiresAt);
+    await writeFile(join(pathOf('idle'), 'note'), 'b', { flag: 'r+' });
+    expect((await takeOne('idle')).id).not.toBe(first.id);
+  });
+
+  test('is replaced by a clone of its snapshot, although that has the same inodes, and is deleted with its history', async () => {
+    const volume = pooled('cloned');
+    await create(volume, 'first');
+    const { id } = await takeOne('cloned');
+    await writeFile(join(pathOf('cloned'), 'note'), 'second');
+    await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
+    expect([await noteOf('cloned'), await noteOf('cloned-before-op')]).toEqual(['first', 'second']);
+    await transport.forget(NODE, volume, true, never);
+    expect(historyOf('cloned')).toEqual([]);
+  });
+
+  test('keeps a snapshot for as long as a manager holds it', async () => {
+    await create(pooled('held'), 'first');
+    const snapshot = await takeOne('held');
+    const prune = () => pool.snapshots.prune([snapshot]).then(() => historyOf('held').length);
+    const hold = await transport.holdSnapshots(NODE, [snapshot.id], never);
+    expect(await prune()).toBe(1);
+    hold[Symbol.dispose]();
+    await expect.poll(prune).toBe(0);
+  });
+
+  test('is a problem of the pool while its snapshots fail', async () => {
+    const problem = () => pool.maintain().then(() => pool.problem);
+    const nested = join(pathOf('nesting'), 'nested');
+    await create(pooled('nesting'));
+    await takeOne('nesting');
+    await succeed('btrfs', ['subvolume', 'create', nested]);
+    await expect(take('nesting')).rejects.toThrow('has created a btrfs subvolume');
+    expect(await problem()).toContain('the snapshot of volume nesting has failed');
+    await rmdir(nested);
+    await take('nesting');
+    expect(await problem()).toBeUndefined();
   });
 
   test('is never taken for an empty volume while the pool is not mounted', async () => {

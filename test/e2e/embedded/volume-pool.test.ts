@@ -56,14 +56,20 @@ async function createPool() {
   const note = join(subvolume, 'note');
   await writeFile(note, 'first');
   const take = async (day: number, holds: string[] = []) => {
-    const snapshot = {
+    const planned = {
       id: `day${day}`,
       volume: 'data',
-      takenAt: day * 86_400_000,
-      expiresAt: Number.MAX_SAFE_INTEGER,
+      recordId: 'record',
+      subvolume,
+      reason: 'automatic',
       holds,
-    };
-    await pool.snapshots.take(subvolume, snapshot, never);
+    } as const;
+    const times = { takenAt: day * 86_400_000, unchangedUntil: 0, expiresAt: Number.MAX_SAFE_INTEGER };
+    const [snapshot = expect.unreachable()] = await pool.snapshots.take(
+      [planned],
+      (work) => work(never).then(() => times),
+      never,
+    );
     return pool.snapshots.pathOf(snapshot);
   };
   return { ...host, pool, subvolume, note, take };
@@ -146,7 +152,7 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     for (const path of [nested, join(nested, 'inner')]) await runTool('btrfs', ['subvolume', 'create', path]);
     await runTool('btrfs', ['property', 'set', nested, 'ro', 'true']);
     await expect(take(1)).rejects.toThrow('has created a btrfs subvolume');
-    expect(await problemOf(pool)).toContain('volume data gets no snapshots');
+    expect(pool.snapshots.list()).toEqual([]);
     await pool.deleteSubvolume(subvolume);
     expect(existsSync(subvolume)).toBe(false);
     expect(await problemOf(pool)).toBeUndefined();

@@ -110,6 +110,8 @@ export class ClusterData {
         }),
       unpack: (restore, signal) =>
         stage(restore, signal, async (_name, at) => saved(sourceAs('snapshot', restore).Snapshots[at]?.ID)),
+      clone: noPool,
+      preserve: noPool,
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
       swap: ({ ID, Spec: { Source, Target }, Receipts }, signal) =>
         call(Target.NodeID, signal, (host) =>
@@ -150,8 +152,12 @@ export class ClusterData {
         return { startedAt, snapshots: [], errors };
       },
     };
-    return { ready: Promise.resolve(), checks: transport, operations, backups };
+    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots: noPool };
   }
+}
+
+async function noPool(): Promise<never> {
+  throw new Error('a simulated node has no volume pool');
 }
 
 function isInUse({ engine }: Host, name: string): boolean {

@@ -6,6 +6,8 @@ export const noOperationIo: VolumeOperationIo = {
   copy: noIo,
   finish: noIo,
   unpack: noIo,
+  clone: noIo,
+  preserve: noIo,
   stageEmpty: noIo,
   swap: noIo,
   load: noIo,

@@ -1,6 +1,7 @@
 import { baseError, formatList } from '../../../base/index.ts';
 import type { TransferPlan } from '../../../contract/index.ts';
 import {
+  canSnapshot,
   findVolumeRecord,
   hostnameOfData,
   isLeftBehind,
@@ -75,11 +76,14 @@ async function planExport(ports: ApiPorts, exchange: Exchange<'name' | 'node'>) 
   requireNoOperation(view, NodeID, Name);
   const active = replicas.filter(({ runningTask }) => runningTask !== undefined).map(nameOfReplica);
   const isOutdated = volumes.some((found) => found.NodeID === NodeID && found.IsSuperseded);
-  const Steps = [
-    `Export volume ${Name} on ${Hostname}. Containers that can write to it are paused until the download ends.`,
-  ];
-  if (active.length > 0) Steps.push(`It is in use by ${formatList(active)}.`);
+  const readsSnapshot = record !== undefined && canSnapshot(record);
+  const effect = readsSnapshot
+    ? 'It is read from a snapshot, so its tasks keep running'
+    : 'Containers that can write to it are paused until the download ends';
+  const Steps = [`Export volume ${Name} on ${Hostname}. ${effect}.`];
+  const pausesTasks = active.length > 0 && !readsSnapshot;
+  if (pausesTasks) Steps.push(`It is in use by ${formatList(active)}.`);
   if (isOutdated) Steps.push('Warning: this is an outdated copy from before a move or a restore.');
-  const plan: TransferPlan = { NodeID, Hostname, Steps, NeedsConfirmation: active.length > 0 || isOutdated };
+  const plan: TransferPlan = { NodeID, Hostname, Steps, NeedsConfirmation: pausesTasks || isOutdated };
   return { plan, nodeId: NodeID, volume };
 }

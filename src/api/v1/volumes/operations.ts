@@ -15,6 +15,7 @@ import {
 import {
   oldCopiesOf,
   subjectOfOperation,
+  undoCommandOf,
   type VolumeOperation,
   type VolumeSource,
   volumesOfOperation,
@@ -88,6 +89,7 @@ export async function volumesOnTarget(ports: ApiPorts, Spec: VolumeOperation['Sp
 export function describeOperation(operation: VolumeOperation): VolumeOperationInfo {
   const { ID, CreatedAt, Spec, Status } = operation;
   const { Phase, ProgressBytes = 0, TotalBytes = 0, StoppedAt, FinishedAt, ResumedAt = FinishedAt } = Status;
+  const UndoCommand = Phase === 'complete' ? undoCommandOf(operation) : undefined;
   const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && ResumedAt !== undefined;
   return {
     ID,
@@ -103,6 +105,7 @@ export function describeOperation(operation: VolumeOperation): VolumeOperationIn
     ProgressBytes,
     TotalBytes,
     OldCopies: oldCopiesOf(operation),
+    ...(UndoCommand !== undefined && { UndoCommand }),
     ...(hasDowntime && { StoppedMs: Math.round(ResumedAt - StoppedAt) }),
   };
 }
@@ -110,6 +113,7 @@ export function describeOperation(operation: VolumeOperation): VolumeOperationIn
 function nameOfSource(source: VolumeSource): string {
   if (source.Kind === 'node') return source.Hostname;
   if (source.Kind === 'upload' || source.Kind === 'conversion') return source.Kind;
+  if (source.Kind === 'local-snapshot') return source.SnapshotIDs.map((id) => id.slice(0, 8)).join(', ');
   const snapshots = source.Kind === 'dump' ? [source.Snapshot] : source.Snapshots;
   return snapshots.map(({ ID }) => ID.slice(0, 8)).join(', ');
 }

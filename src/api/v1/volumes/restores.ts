@@ -1,8 +1,15 @@
 import type { RestorePlanInfo, RestoreRequest } from '../../../contract/index.ts';
-import { controlError, operationCreation, planRestore, repositoryAccess } from '../../../control/index.ts';
-import { type BackupSnapshot, nameOf, newId } from '../../../model/index.ts';
+import {
+  controlError,
+  operationCreation,
+  planRestore,
+  repositoryAccess,
+  restoredNames,
+} from '../../../control/index.ts';
+import { type BackupSnapshot, isLocalSnapshotId, nameOf, newId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
+  authorizeImport,
   authorizeOperation,
   authorizeSnapshot,
   authorizeVolumeName,
@@ -18,6 +25,7 @@ import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
+import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { volumesOnTarget } from './operations.ts';
 
 export function restoreHandlers(ports: ApiPorts) {
@@ -35,6 +43,21 @@ async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange)
   return snapshots.filter((snapshot) => isSnapshotVisible(view, identity?.permissions, snapshot));
 }
 
+/** Lists only the places that can have these IDs, so a local snapshot needs no repository. */
+async function candidatesFor(
+  ports: ApiPorts,
+  exchange: Exchange,
+  prefixes: readonly string[],
+): Promise<BackupSnapshot[]> {
+  const local = prefixes.some(isLocalSnapshotId) ? (await listLocalSnapshots(ports, exchange)).Snapshots : [];
+  return prefixes.every(isLocalSnapshotId) ? local : [...local, ...(await visibleSnapshots(ports, exchange))];
+}
+
+function authorizeReading(view: View, { identity }: Exchange, snapshot: BackupSnapshot): void {
+  const authorize = snapshot.Local === undefined ? authorizeSnapshot : authorizeLocalSnapshot;
+  authorize(view, identity?.permissions, snapshot);
+}
+
 function findSnapshot(snapshots: readonly BackupSnapshot[], prefix: string): BackupSnapshot {
   const [found, other] = prefix === '' ? [] : snapshots.filter(({ ID }) => ID.startsWith(prefix));
   if (found === undefined) throw controlError('object-not-found', { object: 'snapshot', id: prefix });
@@ -43,26 +66,34 @@ function findSnapshot(snapshots: readonly BackupSnapshot[], prefix: string): Bac
 }
 
 async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<Exchange>) {
-  const { signal, identity } = exchange;
-  const snapshot = findSnapshot(await visibleSnapshots(ports, exchange), exchange.param('id'));
+  const { signal } = exchange;
+  const id = exchange.param('id');
+  const snapshot = findSnapshot(await candidatesFor(ports, exchange, [id]), id);
   exchange.subject = { id: snapshot.ID, name: snapshot.Path.slice(1) };
   const view = await consistentView(ports.swarm, signal);
-  authorizeSnapshot(view, identity?.permissions, snapshot);
+  authorizeReading(view, exchange, snapshot);
   admitExport(exports, exchange, 'snapshots');
-  const chunks = await prefetchFirst(requireVolumes(ports).readSnapshot(repositoryAccess(view), snapshot, signal));
+  const content =
+    snapshot.Local === undefined
+      ? requireVolumes(ports).readSnapshot(repositoryAccess(view), snapshot, signal)
+      : requireVolumes(ports).readLocalSnapshot(findObject(view, 'node', snapshot.NodeID).ID, snapshot.ID, signal);
+  const chunks = await prefetchFirst(content);
   return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks } as const;
 }
 
 async function startRestore(ports: ApiPorts, exchange: Exchange, request: RestoreRequest) {
   const { swarm } = ports;
   const { signal, identity } = exchange;
-  const available = await visibleSnapshots(ports, exchange);
+  const available = await candidatesFor(ports, exchange, request.Snapshots);
   const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix));
   const decide = (view: View, nodeReference: string | undefined) => {
-    for (const snapshot of snapshots) authorizeSnapshot(view, identity?.permissions, snapshot);
+    for (const snapshot of snapshots) authorizeReading(view, exchange, snapshot);
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
     const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
-    const plan = planRestore(view, { snapshots, node, name: request.Name, volumes: request.Volumes });
+    const restore = { snapshots, node, name: request.Name, stack: request.Stack, volumes: request.Volumes };
+    if (request.Stack !== undefined)
+      for (const name of restoredNames(restore)) authorizeImport(view, identity?.permissions, name, request.Stack);
+    const plan = planRestore(view, restore);
     return authorizeOperation(view, identity?.permissions, plan);
   };
 

@@ -7,6 +7,7 @@ import { backupHandlers } from './backups.ts';
 import { exportHandlers } from './exports.ts';
 import { importHandlers } from './imports.ts';
 import { volumeListHandlers } from './list.ts';
+import { localSnapshotHandlers } from './local-snapshots.ts';
 import { moveHandlers } from './moves.ts';
 import { operationHandlers } from './operations.ts';
 import { recordHandlers } from './records.ts';
@@ -20,6 +21,7 @@ export function volumeHandlers(ports: ApiPorts) {
     ...recordHandlers(ports),
     ...repositoryHandlers(ports),
     ...backupHandlers(ports),
+    ...localSnapshotHandlers(ports),
     ...restoreHandlers(ports),
     ...recoveryHandlers(ports),
     ...importHandlers(ports),

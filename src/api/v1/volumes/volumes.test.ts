@@ -3,7 +3,14 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { activeOperations, findOperation, listOperations } from '../../../control/index.ts';
-import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
+import {
+  type BackupSnapshot,
+  type NodeId,
+  Permissions,
+  type ReportedSnapshot,
+  VOLUME_CLAIM_LABEL,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import { backupWarnings } from '../../../status/backups.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { invalid } from '../../http/errors.ts';
@@ -15,6 +22,7 @@ let api: AccessApi;
 let operator: RequestOptions;
 let viewer: RequestOptions;
 let snapshots: BackupSnapshot[] = [];
+let localSnapshots: ReportedSnapshot[] = [];
 
 const volumes: VolumesPort = {
   compareFiles: () => expect.unreachable(),
@@ -30,6 +38,11 @@ const volumes: VolumesPort = {
   },
   async *exportVolume(_node, { Labels }) {
     yield Buffer.from(JSON.stringify(Labels));
+  },
+  takeSnapshots: async () => localSnapshots.slice(0, 1),
+  listLocalSnapshots: async (nodeId) => (nodeId === 'pool-host' ? localSnapshots : []),
+  async *readLocalSnapshot(_node, id) {
+    yield Buffer.from(`content of ${id}`);
   },
   prune: async () => undefined,
   isRequired: async (name) => name === 'shop_data',
@@ -327,4 +340,54 @@ describe('a dead node with required data', () => {
     snapshots.push({ ...own, ID, Time: '2030-01-01T00:00:00Z', NodeID: 'dead', Volume: 'shop_files' });
     expect(await recover({ DryRun: true })).toMatchObject({ Items: [{ Snapshot: { ID } }], Warnings });
   });
+});
+
+test('gives operators only the local snapshots of their own recorded volumes', async () => {
+  await addWorker('pool-host');
+  const { ID: NodeID, Version, CreatedAt, UpdatedAt } = view().get('node', 'pool-host') ?? expect.unreachable();
+  const changes = ['shop', 'blog'].map((Stack) => {
+    const object: VolumeRecord = {
+      ID: `${Stack}-record`,
+      Version,
+      CreatedAt,
+      UpdatedAt,
+      Name: `${Stack}_pooled`,
+      Stack,
+      NodeID,
+      Hostname: 'pool-host',
+      Generation: 1,
+      State: 'marked',
+      Claims: [],
+      IsRequired: true,
+      IsPooled: true,
+      Internal: { Revision: 0 },
+    };
+    return { kind: 'put', table: 'volumeRecord', object } as const;
+  });
+  await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  const times = { takenAt: 1, unchangedUntil: 1, expiresAt: 2 };
+  const own = {
+    id: 's1',
+    volume: 'shop_pooled',
+    recordId: 'shop-record',
+    stack: 'shop',
+    reason: 'manual',
+    ...times,
+  } as const;
+  localSnapshots = [
+    own,
+    { ...own, id: 's2', volume: 'blog_pooled', recordId: 'blog-record' },
+    { ...own, id: 's3', recordId: 'earlier-volume-with-this-name' },
+    { ...own, id: 's4', stack: 'blog' },
+  ];
+  const path = '/ruche/v1/local-snapshots';
+  expect((await api.send(operator, 'GET', path)).body.Snapshots).toMatchObject([{ ID: 's1' }]);
+  expect((await api.send(viewer, 'GET', path)).status).toBe(403);
+  expect(await Array.fromAsync(localSnapshots, ({ id }) => exportStatus(id))).toEqual([200, 404, 404, 404]);
+  const create = async (user: RequestOptions, Name: string) => (await api.send(user, 'POST', path, { Name })).status;
+  expect(await create(operator, 'shop_pooled')).toBe(200);
+  expect(await create(operator, 'blog_pooled')).toBe(404);
+  expect(await create(viewer, 'shop_pooled')).toBe(403);
+  expect((await restore({ Snapshots: ['s1'], DryRun: true })).status).toBe(200);
+  expect((await restore({ Snapshots: ['s1'], DryRun: true, Stack: 'blog' })).status).toBe(403);
 });

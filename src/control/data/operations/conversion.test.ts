@@ -2,8 +2,9 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { LEVEL_0_4, LEVEL_0_5, labelRegistry, type OperationPhase } from '../../../model/index.ts';
+import { LEVEL_0_4, LEVEL_0_5, type OperationPhase, type ServiceId } from '../../../model/index.ts';
 import { withConversion } from '../../stacks/deployment/conversions.ts';
+import { runCreation } from '../../stacks/run/index.ts';
 import { findVolumeRecord, listOperations, volumeCheckJob } from '../../volumes/records/index.ts';
 import { operationCreation, planMove } from './index.ts';
 
@@ -34,7 +35,7 @@ function start(labels: Record<string, string> = PLAIN) {
   };
   const readiness = () => {
     const settled = { state: 'settled', ready: 1, desired: 1, scanned: 0 } as const;
-    return withConversion(world.view, world.service(db), settled);
+    return withConversion(world.view, world.service(db), settled, 0);
   };
   const record = (outcome: Parameters<typeof operationJob.record>[2]) => {
     const write = operationJob.record(world.view, stored().ID, outcome, {
@@ -55,10 +56,6 @@ function start(labels: Record<string, string> = PLAIN) {
   const data = () => findVolumeRecord(world.view, node.ID, 'data');
   return { world, db, relabel, operations, check, readiness, begin, stored, reach, fail, data };
 }
-
-test('the label is not accepted while nothing takes snapshots', () => {
-  expect(Object.keys(labelRegistry)).not.toContain('ruche.volume.snapshots');
-});
 
 test('stops every user only after the copy, and records where the data is', () => {
   const { world, db, relabel, operations, check, readiness, stored, begin, reach, data } = start();
@@ -135,4 +132,19 @@ test('a service with snapshots gets new and moved volumes in the pool', () => {
   const plan = planMove(world.view, { service: world.service(db), slot: 1, target });
   world.apply([operationCreation(world.view, 'move', plan, world.clock.now())]);
   expect(stored().Spec.Volumes).toMatchObject([{ Volume: { IsPooled: true } }]);
+});
+
+test('a one-off task waits until the swap is over', () => {
+  const { world, db, begin, reach } = start();
+  begin();
+  reach('swapping');
+  const context = { now: world.clock.now(), random: world.random };
+  const request = { command: ['migrate'], env: [], hasTerminal: false, hasInput: false };
+  const { id, transaction } = runCreation(world.view, world.service(db), request, context);
+  world.apply([transaction]);
+  world.run(3);
+  expect(world.tasks(id as ServiceId).map(({ NodeID }) => NodeID)).toEqual([undefined]);
+  reach('starting');
+  world.run(3);
+  expect(world.tasks(id as ServiceId).map(({ NodeID }) => NodeID)).toEqual([expect.any(String)]);
 });

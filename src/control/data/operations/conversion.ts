@@ -45,8 +45,10 @@ export function withStorage(view: View, spec: Spec, node: Node): Spec {
     const service = view.get('service', ServiceID);
     return service === undefined ? [] : { service, slot };
   });
+  // Without writers, the data can stay in the pool, which needs no copy.
+  const staysInPool = spec.Source.Kind === 'local-snapshot' && spec.Source.NodeID === node.ID && writers.length === 0;
   const Volumes = spec.Volumes.map((entry) =>
-    belongsInPool(entry.Volume.Name, writers, node)
+    staysInPool || belongsInPool(entry.Volume.Name, writers, node)
       ? { ...entry, Volume: { ...entry.Volume, IsPooled: true as const } }
       : entry,
   );

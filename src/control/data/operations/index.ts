@@ -16,7 +16,7 @@ export {
   UPLOAD_LEASE_MS,
   uploadRenewal,
 } from './requests.ts';
-export { planRestore, type RestorePlan } from './restore-plan.ts';
+export { planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
 export { startObstacle } from './start.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -3,6 +3,7 @@ import {
   type BackupSnapshot,
   describeVolumes,
   isJob,
+  LEVEL_0_5,
   type Mount,
   matchesConstraints,
   type Node,
@@ -16,7 +17,7 @@ import {
   type VolumeSource,
   volumeAffinityOf,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { requireFeature, type View } from '../../../store/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
@@ -47,6 +48,8 @@ export interface RestoreRequest {
   readonly node: Node | undefined;
   /** Another name for the volume of a single snapshot. */
   readonly name: string | undefined;
+  /** Another stack for the volumes. Its name replaces that of the snapshots' stack at the start of their names. */
+  readonly stack?: string | undefined;
   /** The volumes that a dump replaces. It is needed only if the replica has other data on the node too. */
   readonly volumes?: readonly string[] | undefined;
 }
@@ -77,16 +80,11 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const { snapshots } = request;
   const [first] = snapshots;
   if (first === undefined) throw impossible('name at least one snapshot');
-  if (
-    snapshots.some(
-      ({ Stack, Service, Slot }) => Stack !== first.Stack || Service !== first.Service || Slot !== first.Slot,
-    )
-  )
-    throw impossible('the snapshots must come from the same replica of one service');
+  for (const other of snapshots) requireOneOrigin(first, other);
 
   const replicas = replicasWithVolumes(view);
   if (first.Kind === 'dump') return planDump(view, replicas, first, request);
-  const names = targetNames(request);
+  const names = restoredNames(request);
   const [name = ''] = names;
   const isRenamed = name !== first.Volume;
   const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
@@ -103,9 +101,11 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
     name: names[at] ?? '',
     ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
   }));
-  const Snapshots = snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes }));
-  const source = { Kind: 'snapshot', Snapshots } as const;
-  const plan = planReplacement(view, replicas, { source, node, origin, stack: record?.Stack ?? first.Stack, volumes });
+  const source = sourceOf(view, first, snapshots);
+  const stack = record?.Stack ?? request.stack ?? first.Stack;
+  if (request.stack !== undefined && request.stack !== stack)
+    throw impossible(`volume ${name} already exists, and it does not belong to the stack ${request.stack}`);
+  const plan = planReplacement(view, replicas, { source, node, origin, stack, volumes });
 
   const nodesOfUsers = new Set(users.flatMap(({ nodeId }) => view.get('node', nodeId ?? '') ?? []));
   if (plan.services.length > 0 || nodesOfUsers.size === 0) return plan;
@@ -113,6 +113,27 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
+}
+
+function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
+  if ((first.Local === undefined) !== (other.Local === undefined))
+    throw impossible('local snapshots cannot be restored together with those in the backup repository');
+  if (first.Local !== undefined) {
+    // Services can share volumes, so local snapshots belong together by their pause and not by a replica.
+    if (other.NodeID !== first.NodeID || other.Time !== first.Time)
+      throw impossible('the snapshots were not taken together, so restore them one at a time');
+  } else if (other.Stack !== first.Stack || other.Service !== first.Service || other.Slot !== first.Slot) {
+    throw impossible('the snapshots must come from the same replica of one service');
+  }
+}
+
+function sourceOf(view: View, first: BackupSnapshot, snapshots: readonly BackupSnapshot[]): VolumeSource {
+  if (first.Local === undefined)
+    return { Kind: 'snapshot', Snapshots: snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes })) };
+  requireFeature(view, { name: 'restoring a local snapshot', level: LEVEL_0_5 });
+  const node = view.get('node', first.NodeID);
+  if (node === undefined) throw impossible(`${first.Hostname}, which had the snapshot, was removed`);
+  return { Kind: 'local-snapshot', NodeID: node.ID, SnapshotIDs: snapshots.map(({ ID }) => ID) };
 }
 
 function planDump(
@@ -123,6 +144,8 @@ function planDump(
 ): RestorePlan {
   if (request.snapshots.length > 1) throw impossible('a dump must be restored on its own');
   if (request.name !== undefined) throw impossible('--as does not work with a dump; save it to a file with --output');
+  if (request.stack !== undefined)
+    throw impossible('--to-stack does not work with a dump; save it to a file with --output');
   const { replica, source } = findLoader(view, replicas, snapshot, request.node);
   const node = request.node ?? defaultNode(view, replica, snapshot);
   const names = chooseEmptiedVolumes(replica, node, request.volumes);
@@ -245,7 +268,19 @@ export function chooseRecord(view: View, name: string, node: Node | undefined): 
   throw impossible(`${name} is on ${formatList(hostnames)}; choose one of them with --node`);
 }
 
-function targetNames({ snapshots, name, volumes }: RestoreRequest): string[] {
+function nameInStack({ Volume = '', Stack }: BackupSnapshot, stack: string | undefined): string {
+  if (stack === undefined) return Volume;
+  if (Stack === undefined || !Volume.startsWith(`${Stack}_`))
+    throw impossible(`volume ${Volume} is not named after a stack; choose its new name with --as`);
+  return stack + Volume.slice(Stack.length);
+}
+
+/**
+ * Returns the volume into which each snapshot of files is restored.
+ *
+ * @throws {RucheError} `volume-operation-impossible`
+ */
+export function restoredNames({ snapshots, name, stack, volumes }: RestoreRequest): string[] {
   if (volumes !== undefined) throw impossible('--volume applies only to a dump');
   const other = snapshots.find(({ Kind }) => Kind !== 'files');
   if (other !== undefined)
@@ -253,7 +288,7 @@ function targetNames({ snapshots, name, volumes }: RestoreRequest): string[] {
       `snapshot ${other.ID.slice(0, 8)} is not the archive of a volume; save it to a file with --output`,
     );
   if (name !== undefined && snapshots.length > 1) throw impossible('--as needs exactly one snapshot');
-  const names = snapshots.map(({ Volume = '' }) => name ?? Volume);
+  const names = snapshots.map((snapshot) => name ?? nameInStack(snapshot, stack));
   if (!names.every((target) => VOLUME_NAME.test(target)))
     throw impossible('a volume name must match [a-zA-Z0-9][a-zA-Z0-9_.-]+');
   if (new Set(names).size < names.length) throw impossible('two of the snapshots are of the same volume');
@@ -309,7 +344,7 @@ function warningsFor(replica: Replica, node: Node, names: readonly string[], { K
     warnings.push(warning('data-not-restored', subject, `${name} ${effect} ${describeVolumes(others)}`));
   }
   const afterward =
-    Kind === 'snapshot'
+    Kind !== 'upload'
       ? 'later releases are applied again, except to files that the application had changed, and to snapshots of Ruche 0.4'
       : 'a deployment sends such a file again only after you change it';
   for (const { Path, Volume, Image } of projectDirectories(replica.service.Spec.TaskTemplate))

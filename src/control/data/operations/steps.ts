@@ -20,7 +20,9 @@ export type StepInput = Pick<VolumeOperation, 'ID' | 'Spec'> &
   Required<Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'ContainerID'>>;
 
 /** What a step adds to the status. A node refuses a swap only if it has changed nothing. */
-export type StepResult = Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes'> & { readonly refusal?: string };
+export type StepResult = Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'UndoSnapshots'> & {
+  readonly refusal?: string;
+};
 
 type Step = (input: StepInput, signal: AbortSignal) => Promise<StepResult | undefined>;
 
@@ -32,6 +34,10 @@ export interface VolumeOperationIo {
   finish: Step;
   /** Unpacks and verifies the snapshots on the target. Returns `Receipts`. */
   unpack: Step;
+  /** Stages the data of local snapshots on the target. Returns `Receipts`. */
+  clone: Step;
+  /** Takes snapshots of the data that is about to be replaced. Returns `UndoSnapshots`, if the target can take them. */
+  preserve: Step;
   /** Checks that the dump can be read, and stages empty volumes. Returns `Receipts`. */
   stageEmpty: Step;
   /** Gives the staged volumes their real names. Returns `KeptVolumes` or `refusal`. If it rejects, the outcome is unknown. */

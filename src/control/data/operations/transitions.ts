@@ -65,6 +65,13 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     swapping,
     starting,
   },
+  'local-snapshot': {
+    staging: { io: 'clone', attempts: 3, next: 'stopping', onFailure: 'abort' },
+    stopping: { ...stopping, next: 'finishing' },
+    finishing: { io: 'preserve', attempts: 2, next: 'swapping', onFailure: 'abort' },
+    swapping,
+    starting,
+  },
   upload: {
     // The manager that receives the archive completes this phase. The leader only notices if that manager is gone.
     staging: { dueAt: restore.uploadDeadline, conclude: restore.expireUpload, next: 'stopping', onFailure: 'abort' },

@@ -6,6 +6,7 @@ import {
   isChangingData,
   isDumpPhase,
   oldCopiesOf,
+  undoCommandOf,
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -61,7 +62,7 @@ export function phaseCompletion(
 
 /** Does what the table of transitions says for a failure in the current phase. */
 export function phaseFailure(view: View, operation: VolumeOperation, cause: unknown, now: Instant): Transaction {
-  const { Source, Target } = operation.Spec;
+  const { Target } = operation.Spec;
   const { onFailure } = transitionOf(operation);
   const reason = storedError(cause);
   switch (onFailure) {
@@ -72,8 +73,8 @@ export function phaseFailure(view: View, operation: VolumeOperation, cause: unkn
     case 'retry':
       return statusUpdate(view, operation, { Error: reason }, now);
     case 'report': {
-      const undoAdvice =
-        Source.Kind === 'node' ? `; to return, run: ruche volume move ${Source.Replica} ${Source.Hostname}` : '';
+      const command = undoCommandOf(operation);
+      const undoAdvice = command === undefined ? '' : `; to return, run: ${command}`;
       const message = `the data is now on ${Target.Hostname}, but ${reason}${keptDataNote(operation)}${undoAdvice}`;
       return statusUpdate(view, operation, { Phase: 'failed', Error: message }, now);
     }

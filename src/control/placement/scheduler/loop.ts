@@ -1,10 +1,12 @@
 import {
   type ConditionType,
+  hasSnapshots,
   isClusterEncrypted,
   type NodeId,
   type ServiceId,
   type Task,
   type TaskId,
+  type TaskTemplate,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { Changed, Transaction, View } from '../../../store/index.ts';
@@ -123,10 +125,16 @@ class Scheduler implements Loop {
     if (changed.table === 'cluster') this.#markEncryption(isClusterEncrypted(changed.after?.Spec));
     if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);
     if (changed.table === 'volumeHold') this.#markHeld();
-    if (changed.table === 'template') {
-      const template = changed.after ?? changed.before;
-      if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
-    }
+    if (changed.table === 'template') this.#markTemplate(changed.before, changed.after);
+  }
+
+  #markTemplate(before: TaskTemplate | undefined, after: TaskTemplate | undefined): void {
+    const template = after ?? before;
+    if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
+    if (before === undefined || after === undefined) return;
+    // This label changes which nodes a task needs, although it does not replace the task.
+    if (hasSnapshots({ Labels: before.ServiceLabels }) !== hasSnapshots({ Labels: after.ServiceLabels }))
+      this.#hasStaleRequests = true;
   }
 
   reconcile(view: View, context: LoopContext): readonly Transaction[] {

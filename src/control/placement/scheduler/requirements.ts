@@ -131,7 +131,7 @@ function flatMapShared<T, R>(items: readonly T[] | undefined, transform: (item: 
 function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequirements): PlacementInputs | undefined {
   const { Spec, EndpointSpec } = template;
   const { Resources, Placement, LogDriver, ContainerSpec } = Spec;
-  const hostNeeds = hostNeedsOf(ContainerSpec);
+  const hostNeeds = hostNeedsOf(ContainerSpec, template.ServiceLabels);
   const specified = hostNeeds ?? Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;
   const imageArchitectures = pinnedArchitectures(template);
   if (specified === undefined && networkNeeds === noNetworks && imageArchitectures.length === 0) return undefined;

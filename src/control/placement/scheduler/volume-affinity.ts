@@ -79,10 +79,10 @@ export interface VolumeQuery {
 /** Decides how a pending task is placed. Returns `undefined` if it has no data to stay with. */
 export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan | undefined {
   const { service, task } = query;
-  // A one-off task has a constraint for the node of the replica that it stands in for.
-  if (service.Internal.Run !== undefined) return undefined;
   const restore = findAwaitedRestore(view, task);
   if (restore !== undefined) return planForRestore(restore);
+  // A one-off task has a constraint for the node of the replica that it stands in for.
+  if (service.Internal.Run !== undefined) return undefined;
   const location = findVolumeLocation(view, service.ID, task.Slot);
   const declared = location === undefined ? findDeclaredLocation(view, task) : undefined;
   if (declared !== undefined && !hasDataMoved(view, task)) {

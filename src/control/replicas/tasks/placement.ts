@@ -44,7 +44,7 @@ export function isEligibleForGlobal(service: GlobalService, node: Node): boolean
   if (service.Internal?.CompletedBeforeRestore) return false;
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
   const { TaskTemplate } = service.Spec;
-  if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec), node).length > 0) return false;
+  if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec, service.Spec.Labels), node).length > 0) return false;
   return matchesConstraints(constraintsOf(TaskTemplate), node);
 }
 

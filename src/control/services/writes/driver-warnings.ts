@@ -1,9 +1,13 @@
-import { equalCanonical, hostNeedsOf, type ServiceSpec, unmetNeeds } from '../../../model/index.ts';
+import { equalCanonical, hasSnapshots, hostNeedsOf, type ServiceSpec, unmetNeeds } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** Warns about devices, and log and volume driver settings, that the nodes will not be able to apply. */
 export function driverWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {
-  const warnings = [...volumeChangeWarnings(previous ?? {}, spec), ...deviceWarnings(view, spec)];
+  const warnings = [
+    ...volumeChangeWarnings(previous ?? {}, spec),
+    ...deviceWarnings(view, spec),
+    ...poolWarnings(view, spec),
+  ];
   const driver = spec.TaskTemplate?.LogDriver?.Name;
   if (driver !== undefined && driver !== previous?.TaskTemplate?.LogDriver?.Name && !hasLogDriver(view, driver))
     warnings.push(
@@ -14,7 +18,7 @@ export function driverWarnings(view: View, spec: ServiceSpec, previous?: Service
 
 /** Without this warning, a global service with a misspelled device would have no task that could show an error. */
 function deviceWarnings(view: View, spec: ServiceSpec): string[] {
-  const needs = hostNeedsOf(spec.TaskTemplate?.ContainerSpec);
+  const needs = hostNeedsOf(spec.TaskTemplate?.ContainerSpec, spec.Labels);
   if (needs === undefined) return [];
   const missing = new Set<string>();
   for (const node of view.list('node')) {
@@ -23,6 +27,18 @@ function deviceWarnings(view: View, spec: ServiceSpec): string[] {
     for (const each of unmet) missing.add(each);
   }
   return [`no node has the ${[...missing].join(' and the ')}, so no task will run until a node does`];
+}
+
+/** The tasks stay with their data, so it does not help that another node supports snapshots. */
+function poolWarnings(view: View, spec: ServiceSpec): string[] {
+  if (!hasSnapshots(spec)) return [];
+  return [...view.byName('service', spec.Name ?? '')]
+    .flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)])
+    .filter(({ NodeID }) => view.get('node', NodeID)?.Description?.Internal?.PoolUnsupported)
+    .map(
+      ({ Name, Hostname }) =>
+        `${Name} is on ${Hostname}, which has no btrfs or uses the Docker Engine, so no new task can start with ruche.volume.snapshots: move the data with "ruche volume move" first`,
+    );
 }
 
 /** As in the scheduler, a node that lists no log drivers is assumed to have all of them. */

@@ -5,8 +5,10 @@ import {
   describeVolumes,
   desiredReplicas,
   hasRequiredData,
+  hasSnapshots,
   haveSameTaskEffects,
   isEquivalentSpec,
+  isIgnoredMount,
   isJob,
   isPredefinedNetwork,
   limits,
@@ -17,6 +19,7 @@ import {
   rollbackPolicy,
   type ServiceSpec,
   serviceModeKind,
+  snapshotMounts,
   taskNetworks,
   taskSpecOf,
   updatePolicy,
@@ -44,6 +47,8 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     ...volumeWarnings(spec),
     ...volumeAffinityWarnings(spec),
     ...backupWarnings(spec),
+    ...pauseWarnings(spec),
+    ...snapshotWarnings(spec),
     ...restoreWarnings(spec),
     ...attachmentWarnings(spec),
     ...logWarnings(spec),
@@ -161,6 +166,31 @@ function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly st
   return [
     `backups do not include ${formatList(omitted)}, because they copy only named local volumes: use ruche.backup.command for other data`,
   ];
+}
+
+/** Announces that scheduled backups pause the tasks for as long as they read a volume without snapshots. */
+function pauseWarnings(spec: ServiceSpec): readonly string[] {
+  const { Labels = {}, TaskTemplate } = spec;
+  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return [];
+  const pooled = snapshotMounts(spec);
+  const plain = localVolumeMounts(TaskTemplate).filter((mount) => !pooled.includes(mount));
+  if (plain.length === 0) return [];
+  const pause = `each backup pauses the tasks while it copies ${formatList(plain.map(({ Target = '' }) => Target))}`;
+  if (hasSnapshots(spec)) return [`${pause}, because ruche.volume.ignore excludes that from the snapshots`];
+  const label = spec.Mode?.Global === undefined ? 'ruche.volume.snapshots=24h' : 'ruche.backup.command';
+  return [`${pause}: to avoid that, add the label ${label}`];
+}
+
+/** Names the data that the snapshots of a service leave out. */
+function snapshotWarnings(spec: ServiceSpec): readonly string[] {
+  if (!hasSnapshots(spec)) return [];
+  const [pooled, recorded] = [snapshotMounts(spec), recordedMounts(spec)];
+  const omitted = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => mount.Type === 'volume' || recorded.includes(mount))
+    .filter((mount) => mount.ReadOnly !== true && !pooled.includes(mount) && !isIgnoredMount(spec, mount))
+    .map(({ Target = '' }) => Target);
+  if (omitted.length === 0) return [];
+  return [`snapshots do not include ${formatList(omitted)}, because only named local volumes can have them`];
 }
 
 function volumeWarnings(spec: ServiceSpec): readonly string[] {

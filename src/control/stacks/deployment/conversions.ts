@@ -1,8 +1,8 @@
 /** A deployment announces and awaits the conversions that follow a change of the label `ruche.volume.snapshots`. */
-import { formatBytes, unreachable } from '../../../base/index.ts';
+import { formatBytes, type Instant, unreachable } from '../../../base/index.ts';
 import { describeVolumes, hasSnapshots, isHostPath, type Service, subjectOfOperation } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { conversionState } from '../../volumes/records/index.ts';
+import { conversionState, conversionsOf } from '../../volumes/records/index.ts';
 import { type SpecChange, writtenVolumes } from './handover.ts';
 import type { Readiness } from './readiness.ts';
 
@@ -20,12 +20,14 @@ export function conversionWarnings(changes: readonly SpecChange[]): string[] {
 }
 
 /** Keeps a service pending until its volumes are converted, so that its dependents do not start just before it stops. */
-export function withConversion(view: View, service: Service, readiness: Readiness): Readiness {
+export function withConversion(view: View, service: Service, readiness: Readiness, since: Instant): Readiness {
   if (readiness.state === 'failed') return readiness;
   const conversion = conversionState(view, service);
   switch (conversion.state) {
-    case 'done':
-      return readiness;
+    case 'done': {
+      const message = readiness.state === 'settled' ? describeOldCopies(view, service, since) : undefined;
+      return message === undefined ? readiness : { ...readiness, message };
+    }
     case 'due':
       return { message: 'waiting to convert its volumes', ...readiness, state: 'pending' };
     case 'running': {
@@ -42,4 +44,14 @@ export function withConversion(view: View, service: Service, readiness: Readines
     default:
       return unreachable(conversion);
   }
+}
+
+/** Says how to remove what the conversions of a service have left since a store time. */
+function describeOldCopies(view: View, service: Service, since: Instant): string | undefined {
+  const commands = conversionsOf(view, service).flatMap(({ Spec, Status: { FinishedAt = 0, KeptVolumes = [] } }) =>
+    FinishedAt < since || KeptVolumes.length === 0
+      ? []
+      : `ruche volume rm ${KeptVolumes.join(' ')} --node ${Spec.Target.Hostname}`,
+  );
+  return commands.length === 0 ? undefined : `to remove the old copy of its data, run: ${commands.join('; ')}`;
 }

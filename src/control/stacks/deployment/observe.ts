@@ -31,7 +31,7 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
 
   const version = Action === 'none' || Action === 'restart' ? 'current' : 'new';
   const ofTasks = observeService(view, live, { since: StartedAt, now, version });
-  const readiness = withConversion(view, live, ofTasks);
+  const readiness = withConversion(view, live, ofTasks, StartedAt);
   const message = state.disconnections.get(Name);
   if (message !== undefined)
     return { entry: withState(entry, entry.State, { message }), readiness: { ...readiness, state: 'pending' } };

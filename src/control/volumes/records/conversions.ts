@@ -42,13 +42,17 @@ function findAttempt(view: View, record: VolumeRecord): VolumeOperation | undefi
   );
 }
 
+/** Returns the conversions of a service's volumes that are in progress or have ended within a day. */
+export function conversionsOf(view: View, service: Service): VolumeOperation[] {
+  const records = [...view.find('volumeRecord', 'service', service.ID)];
+  return listOperations(view).filter((operation) => records.some((record) => converts(operation, record)));
+}
+
 /** Returns how far the volumes of a service are converted. That happens on one node at a time. */
 export function conversionState(view: View, service: Service): ConversionState {
   const records = [...view.find('volumeRecord', 'service', service.ID)];
   if (records.length === 0) return { state: 'done' };
-  const operation = listOperations(view).find(
-    (one) => !hasOperationEnded(one) && records.some((record) => converts(one, record)),
-  );
+  const operation = conversionsOf(view, service).find((one) => !hasOperationEnded(one));
   if (operation !== undefined) return { state: 'running', operation };
   const [first, ...others] = records.filter((record) => isMisplaced(view, record));
   if (first === undefined) return { state: 'done' };

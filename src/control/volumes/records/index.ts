@@ -9,7 +9,7 @@
 
 export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
 export { areClaimsOutdated } from './claims.ts';
-export { conversionState } from './conversions.ts';
+export { conversionState, conversionsOf } from './conversions.ts';
 export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export {
   anonymousPaths,
@@ -91,3 +91,4 @@ export {
   replicasWithVolumes,
   volumeMountsOn,
 } from './replicas.ts';
+export { canSnapshot, snapshotGroupOf, snapshotJob, type TakeSnapshots } from './snapshot-job.ts';

@@ -102,10 +102,10 @@ export function findAwaitedRestore(view: View, task: Task): VolumeOperation | un
   const writable = mountsOfTask(view, task, undefined).filter(({ isWritable }) => isWritable);
   const newUses = writable.filter(({ name }) => !claimed.includes(name));
   return restores.find((restore) => {
-    const { Source, HeldSlots, Volumes } = restore.Spec;
+    const { HeldSlots, Volumes } = restore.Spec;
     if (HeldSlots.includes(key)) return false;
-    // A conversion must not lose the writes of a job that has used the volume before.
-    const uses = Source.Kind === 'conversion' && restore.Status.Phase !== 'staging' ? writable : newUses;
+    // No hold stops a job that has used the volume before, and its writes would stay in the replaced data.
+    const uses = restore.Status.Phase !== 'staging' ? writable : newUses;
     return Volumes.some(({ Volume: { Name, Labels } }) => {
       const owner = namedAfter({ name: Name, stack: Labels[STACK_LABEL] });
       return uses.some((mount) => mount.name === Name && !isForeign(owner, mount));

@@ -1,3 +1,4 @@
+import { sleep } from '../../../base/index.ts';
 import { parseSignal, sendSignal } from '../../../os/index.ts';
 import type { WaitCondition } from '../../interface/local.ts';
 import type { TaskLog } from '../../interface/task-logs.ts';
@@ -198,6 +199,24 @@ export function pauseContainer(context: EngineContext, container: Container): Pr
     }
     context.events.emit(container.record, 'pause');
   });
+}
+
+/** The pause for a snapshot is normally much shorter than this. */
+const SHORT_PAUSE_MS = 2_000;
+
+/** Waits briefly for a container to resume, so that scheduled snapshots do not make commands fail at random. It may stay paused. */
+export async function awaitShortPause(
+  context: EngineContext,
+  container: Container,
+  signal: AbortSignal,
+): Promise<void> {
+  const resumed = new AbortController();
+  const stopWatching = container.watch(() => {
+    if (!container.isPaused) resumed.abort();
+  });
+  await sleep(context.clock, SHORT_PAUSE_MS, AbortSignal.any([signal, resumed.signal]));
+  stopWatching();
+  signal.throwIfAborted();
 }
 
 /** Resumes a paused container. */

@@ -181,6 +181,8 @@ export class ExecSession {
     const { directory, runcRoot, containerId } = this.#options;
     return [
       ...['--root', runcRoot, '--log', join(directory, 'log'), 'exec', ...(this.#options.tty ? ['--tty'] : [])],
+      // If a snapshot has paused the container since the exec was created, the process starts when it resumes.
+      '--ignore-paused',
       ...['--pid-file', join(directory, 'pid'), '--process', join(directory, 'process.json'), containerId],
     ];
   }

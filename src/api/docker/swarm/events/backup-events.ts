@@ -2,6 +2,7 @@ import { changedOperation, stackOf } from '../../../../control/index.ts';
 import {
   hasOperationEnded,
   nameOf,
+  OPERATION_NOUNS,
   STACK_LABEL,
   type VolumeOperation,
   volumesOfOperation,
@@ -9,7 +10,7 @@ import {
 import type { Changed, View } from '../../../../store/index.ts';
 import type { EventSubject } from './swarm-events.ts';
 
-/** Returns an event if a change records the end of a backup, or the start or the end of a restore or a move. */
+/** Returns an event if a change records the end of a backup, or the start or the end of a volume operation. */
 export function backupEvent(changed: Changed, view: View): EventSubject | undefined {
   if (changed.table === 'backupRecord' && changed.after !== undefined) {
     const { Subject, Attempt, Snapshots } = changed.after.Spec;
@@ -28,7 +29,7 @@ export function backupEvent(changed: Changed, view: View): EventSubject | undefi
 function operationEvent(before: VolumeOperation | undefined, after: VolumeOperation): EventSubject | undefined {
   const { ID, Status } = after;
   const { Source, Target, Stack } = after.Spec;
-  const type = Source.Kind === 'node' ? 'move' : 'restore';
+  const type = Source.Kind === 'upload' ? 'restore' : OPERATION_NOUNS[Source.Kind];
   const details: Record<string, string> =
     Source.Kind === 'node'
       ? { name: Source.Replica, source: Source.Hostname, target: Target.Hostname }

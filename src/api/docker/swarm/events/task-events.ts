@@ -12,7 +12,15 @@ import {
 import type { EventSubject } from './swarm-events.ts';
 
 /** The event types that Swarm does not have. A client receives them only if its `type` filter names them. */
-export const extendedEventTypes: readonly string[] = ['task', 'rollout', 'certificate', 'backup', 'restore', 'move'];
+export const extendedEventTypes: readonly string[] = [
+  'task',
+  'rollout',
+  'certificate',
+  'backup',
+  'restore',
+  'move',
+  'conversion',
+];
 
 /** A change of a task, with the names that its service and node had at the time. */
 export interface TaskTransition {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { BackupSnapshot } from '../../model/index.ts';
-import { selectSnapshots } from './restore.ts';
+import { selectLocalAt, selectSnapshots } from './snapshots.ts';
 
 const snapshot = (ID: string, Time: string, Volume: string, NodeID = 'node1'): BackupSnapshot => ({
   ...{ ID, Time, Volume, NodeID, Path: `/${Volume}.tar` },
@@ -57,4 +57,29 @@ test('"latest" follows a replicated database through rebuilt members, but not to
   expect(() => selectSnapshots([before, after], 'latest', 'db', false)).toThrow('choose one by its ID');
   for (const change of [{ SizeBytes: 10 }, { ServiceID: 'new' }])
     expect(() => selectSnapshots([before, { ...after, ...change }], 'latest', 'db', true)).toThrow('choose one');
+});
+
+test('--at takes the newest instant that has all volumes, and never a later one', () => {
+  const local = (Time: string, volume: string): BackupSnapshot => ({
+    ID: volume + Time,
+    Time,
+    Kind: 'files',
+    VolumeIDs: [volume],
+    ClusterID: '',
+    NodeID: 'node',
+    Hostname: '',
+    Path: '',
+    SizeBytes: 0,
+  });
+  const history = [
+    local('1', 'a'),
+    local('2', 'a'),
+    local('2', 'b'),
+    local('3', 'b'),
+    local('4', 'a'),
+    local('4', 'b'),
+  ];
+  const idsAt = (at: string) => selectLocalAt(history, [{ ID: 'a' }, { ID: 'b' }], at, 'db').map(({ ID }) => ID);
+  expect(['0', '3', '4'].map(idsAt)).toEqual([[], ['a2', 'b2'], ['a4', 'b4']]);
+  expect(() => idsAt('1')).toThrow('a volume without a snapshot from that time');
 });

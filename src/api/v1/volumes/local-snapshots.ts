@@ -1,0 +1,178 @@
+import { compareText, messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
+import {
+  canSnapshot,
+  controlError,
+  describeRecordProblem,
+  hasVolumeHost,
+  isLeftBehind,
+  requireNoOperation,
+  servicesOfRecord,
+  stackOf,
+} from '../../../control/index.ts';
+import {
+  type BackupSnapshot,
+  hasFeatureLevel,
+  isHostPath,
+  LEVEL_0_5,
+  type Node,
+  type NodeId,
+  nameOf,
+  type Permissions,
+  type ReportedSnapshot,
+  type VolumeRecord,
+  type VolumeReference,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { consistentView } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Handlers } from '../handlers.ts';
+import { replicasMounting } from './copies.ts';
+
+/** A node responds from its memory. */
+const LIST_TIMEOUT_MS = 10_000;
+const MAX_CONCURRENT_NODES = 32;
+
+export function localSnapshotHandlers(ports: ApiPorts) {
+  return {
+    'GET /local-snapshots': async (exchange) => json(await listLocalSnapshots(ports, exchange)),
+    'POST /local-snapshots': async (exchange, { Name }) => json(await createSnapshots(ports, exchange, Name)),
+  } satisfies Handlers;
+}
+
+/** Returns the local snapshots that the caller may see, oldest first. It asks all nodes, because a move leaves the history behind. */
+export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: Exchange) {
+  const view = await consistentView(ports.swarm, signal);
+  const nodes = hasFeatureLevel(view, LEVEL_0_5)
+    ? [...view.list('node')].filter((node) => mayHaveSnapshots(view, node))
+    : [];
+  const permits = new Semaphore(MAX_CONCURRENT_NODES);
+  const Missing: Array<{ NodeID: string; Hostname: string; Reason: string }> = [];
+  const listOn = async (node: Node) => {
+    const deadline = { timeoutMs: LIST_TIMEOUT_MS, what: 'listing the snapshots', signal };
+    try {
+      const reported = await withTimeout(ports.clock, deadline, (inner) =>
+        requireVolumes(ports).listLocalSnapshots(node.ID, inner),
+      );
+      return reported.flatMap((snapshot) => describeSnapshot(view, identity?.permissions, node.ID, snapshot) ?? []);
+    } catch (error) {
+      signal.throwIfAborted();
+      Missing.push({ NodeID: node.ID, Hostname: nameOf('node', node), Reason: messageOf(error) });
+      return [];
+    }
+  };
+  const lists = await Promise.all(nodes.map((node) => permits.run(() => listOn(node), signal)));
+  return {
+    Snapshots: lists.flat().sort((a, b) => compareText(a.Time, b.Time) || compareText(a.Path, b.Path)),
+    Missing,
+  };
+}
+
+function mayHaveSnapshots(view: View, node: Node): boolean {
+  if ([...view.find('volumeRecord', 'node', node.ID)].some(({ IsPooled }) => IsPooled)) return true;
+  return node.Status.State === 'ready' && hasVolumeHost(node) && !node.Description?.Internal?.PoolUnsupported;
+}
+
+/**
+ * Returns `undefined` if the volume is gone or hidden from the caller. All names come from the store. A node learns the ID of a record only
+ * when it gets that volume, so no other node can offer a snapshot of it.
+ */
+function describeSnapshot(
+  view: View,
+  permissions: Permissions | undefined,
+  nodeId: NodeId,
+  snapshot: ReportedSnapshot,
+): BackupSnapshot | undefined {
+  const record = view.get('volumeRecord', snapshot.recordId);
+  const node = view.get('node', nodeId);
+  if (node === undefined || record?.Name !== snapshot.volume) return undefined;
+  const { ID, Name, Stack, Claims } = record;
+  if ([Stack, snapshot.stack].some((owner) => permissions?.operates(owner) === false)) return undefined;
+  const [writer] = Claims.flatMap(({ ServiceID, Slot = 0 }) => {
+    const service = view.get('service', ServiceID);
+    if (service === undefined || permissions?.views(stackOf(service)) === false) return [];
+    return { Service: nameOf('service', service), ServiceID, Slot };
+  });
+  const timeOf = (wallMs: number) => new Date(wallMs).toISOString();
+  return {
+    ID: snapshot.id,
+    Time: timeOf(snapshot.takenAt),
+    Kind: 'files',
+    ClusterID: view.cluster()?.ID ?? '',
+    NodeID: nodeId,
+    Hostname: nameOf('node', node),
+    ...(Stack !== undefined && { Stack }),
+    ...writer,
+    Volume: Name,
+    VolumeIDs: [ID],
+    Path: `/${Name}.tar`,
+    SizeBytes: 0,
+    Local: {
+      Reason: snapshot.reason,
+      UnchangedUntil: timeOf(snapshot.unchangedUntil),
+      ExpiresAt: timeOf(snapshot.expiresAt),
+    },
+  };
+}
+
+/** Reading a local snapshot requires what exporting its volume would. */
+export function authorizeLocalSnapshot(
+  view: View,
+  permissions: Permissions | undefined,
+  { ID, VolumeIDs: [recordId = ''] = [] }: BackupSnapshot,
+): void {
+  const record = view.get('volumeRecord', recordId);
+  if (record === undefined) throw controlError('object-not-found', { object: 'snapshot', id: ID });
+  authorizeRecord(view, permissions, record);
+}
+
+function authorizeRecord(view: View, permissions: Permissions | undefined, record: VolumeRecord): VolumeReference {
+  const users = [...replicasMounting(view, record).map(({ service }) => service), ...servicesOfRecord(view, record)];
+  return authorizeVolumeAccess(view, permissions, record, users);
+}
+
+async function createSnapshots(ports: ApiPorts, exchange: Exchange, name: string): Promise<BackupSnapshot[]> {
+  const permissions = exchange.identity?.permissions;
+  exchange.subject = { id: undefined, name };
+  const view = await consistentView(ports.swarm, exchange.signal);
+  const records = findRecords(view, permissions, name);
+  const targets = records.map((record) => ({ record, volume: authorizeRecord(view, permissions, record) }));
+  for (const record of records) {
+    requireNoOperation(view, record.NodeID, record.Name);
+    if (!canSnapshot(record)) throw controlError('volume-refused', { reason: describeObstacle(view, record) });
+  }
+  const snapshots: BackupSnapshot[] = [];
+  for (const [nodeId, onNode] of Map.groupBy(targets, ({ record }) => record.NodeID)) {
+    const volumes = onNode.map(({ volume }) => volume);
+    const taken = await requireVolumes(ports).takeSnapshots(nodeId, volumes, exchange.signal);
+    if (taken.length < volumes.length)
+      throw controlError('volume-refused', {
+        reason: `the volumes of ${name} have changed in the meantime; try again`,
+      });
+    snapshots.push(...taken.flatMap((snapshot) => describeSnapshot(view, permissions, nodeId, snapshot) ?? []));
+  }
+  return snapshots;
+}
+
+/** Returns the records of the volumes with a name, and those of the service with that name. */
+function findRecords(view: View, permissions: Permissions | undefined, name: string): VolumeRecord[] {
+  const isOperated = (stack: string | undefined) => permissions?.operates(stack) ?? true;
+  const ofService = [...view.byName('service', name)]
+    .filter((service) => isOperated(stackOf(service)))
+    .flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)]);
+  const named = [...view.find('volumeRecord', 'volume', name)].filter(({ Stack }) => isOperated(Stack));
+  const records = [...new Set([...named, ...ofService])].filter(
+    (record) => !isHostPath(record.Name) && !isLeftBehind(record),
+  );
+  if (records.length === 0) throw controlError('object-not-found', { object: 'volume', id: name });
+  return records;
+}
+
+function describeObstacle(view: View, record: VolumeRecord): string {
+  if (!record.IsPooled)
+    return `volume ${record.Name} has no local snapshots; deploy its service with the label ruche.volume.snapshots=24h, or run: ruche backup now`;
+  return describeRecordProblem(view, record) ?? `no task has run with volume ${record.Name} yet`;
+}

@@ -1,0 +1,233 @@
+import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { type BackupSnapshot, isHostPath, isLocalSnapshotId } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import type { ListFlags } from '../options.ts';
+import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
+import { usersOf } from './backup.ts';
+import { usageError } from './errors.ts';
+import { START_OPTIONS } from './operation.ts';
+import { shortId } from './output.ts';
+
+/** A local snapshot that is this close to the requested time is used without a search of the repository, which can be slow or down. */
+const CLOSE_ENOUGH_MS = 10 * 60_000;
+
+export interface SnapshotChoice {
+  readonly snapshot?: readonly string[] | undefined;
+  /** An RFC 3339 time. */
+  readonly at?: string | undefined;
+}
+
+export async function createSnapshots(Name: string, flags: ConnectionOptions & ListFlags): Promise<void> {
+  const snapshots = await fetchApi(
+    await resolveDaemon(flags),
+    v1('POST /local-snapshots', { body: { Name } }),
+    START_OPTIONS,
+  );
+  if (flags.json) return printJson(snapshots);
+  if (flags.quiet) return printPlain(...snapshots.map(({ ID }) => shortId(ID)));
+  for (const { ID, Volume, Hostname, Local } of snapshots)
+    printPlain(
+      `Created snapshot ${shortId(ID)} of volume ${Volume} on ${Hostname}. It expires at ${formatUtcTime(Local?.ExpiresAt)}.`,
+    );
+}
+
+export async function listSnapshots(name: string | undefined, flags: ConnectionOptions & ListFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const local = await localSnapshotsOf(daemon, name);
+  const saved = await (local.matching.length === 0 ? savedSnapshotsOf : trySavedSnapshotsOf)(daemon, name);
+  const snapshots = [...saved.matching, ...local.matching].sort((a, b) => compareText(a.Time, b.Time));
+  if (flags.json) return printJson(snapshots);
+  if (flags.quiet) return printPlain(...snapshots.map(({ ID }) => shortId(ID)));
+  printSnapshots(snapshots);
+  if (name !== undefined && snapshots.length === 0)
+    printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);
+}
+
+/** Returns all local snapshots, or those of a volume or a service together with its records. It warns about nodes that have not responded. */
+async function localSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
+  const { Snapshots, Missing } = await fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS).catch(
+    (error: unknown) => {
+      if (error instanceof RucheError && error.code === 'daemon-too-old') return { Snapshots: [], Missing: [] };
+      throw error;
+    },
+  );
+  for (const { Hostname, Reason } of Missing)
+    printNote(`Warning: the snapshots on ${Hostname} are not listed: ${Reason}`);
+  if (name === undefined) return { matching: Snapshots, records: [], Missing };
+  const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(
+    (record) => !isHostPath(record.Name) && (record.Name === name || usersOf(record).includes(name)),
+  );
+  const matching = Snapshots.filter(({ VolumeIDs = [] }) => records.some(({ ID }) => VolumeIDs.includes(ID)));
+  return { matching, records, Missing };
+}
+
+/** Like `savedSnapshotsOf`, but it only warns about an error, because local snapshots must be usable without the repository. */
+async function trySavedSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
+  try {
+    return await savedSnapshotsOf(daemon, name);
+  } catch (error) {
+    printNote(`Warning: only local snapshots are available: ${messageOf(error)}`);
+    return { matching: [], isReplicated: false };
+  }
+}
+
+/** Returns the snapshots that `--snapshot` or `--at` stands for. */
+export async function chooseSnapshots(
+  daemon: DaemonAddress,
+  name: string | undefined,
+  { snapshot: ids = [], at }: SnapshotChoice,
+): Promise<BackupSnapshot[]> {
+  if (at !== undefined) {
+    if (name === undefined) throw usageError('--at needs the name of a volume or a service');
+    return await chooseByTime(daemon, name, at);
+  }
+  const local = ids.some(isLocalSnapshotId) ? (await localSnapshotsOf(daemon, name)).matching : [];
+  const saved = ids.every(isLocalSnapshotId) ? undefined : await savedSnapshotsOf(daemon, name);
+  return ids.flatMap((id) =>
+    selectSnapshots(isLocalSnapshotId(id) ? local : (saved?.matching ?? []), id, name, saved?.isReplicated),
+  );
+}
+
+async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Promise<BackupSnapshot[]> {
+  const { matching, records, Missing } = await localSnapshotsOf(daemon, name);
+  const advice = `ruche volume snapshot ls ${name}`;
+  const silent = records.find((record) => Missing.some(({ NodeID }) => NodeID === record.NodeID));
+  if (silent !== undefined)
+    throw usageError(
+      `${silent.Hostname} may have the best snapshot, so wait for it, or choose another by its ID: ${advice}`,
+    );
+  const local = selectLocalAt(matching, records, at, name);
+  const unchangedUntil = local[0]?.Local?.UnchangedUntil;
+  if (unchangedUntil !== undefined && Date.parse(at) - Date.parse(unchangedUntil) <= CLOSE_ENOUGH_MS) return local;
+
+  const saved = await trySavedSnapshotsOf(daemon, name);
+  const earlier = saved.matching.filter(({ Time }) => Time <= at);
+  if (earlier.some(({ Time }) => unchangedUntil === undefined || Time > unchangedUntil))
+    return selectSnapshots(earlier, 'latest', name, saved.isReplicated);
+  if (local.length > 0) return local;
+  throw usageError(
+    `there is no snapshot of ${name} from ${formatUtcTime(at)} or earlier; to list them, run: ${advice}`,
+  );
+}
+
+/**
+ * Returns the newest local snapshots at or before a time that show all of some volumes at one instant. It returns none if the history
+ * starts later.
+ *
+ * @param snapshots The snapshots of the volumes, oldest first.
+ */
+export function selectLocalAt(
+  snapshots: readonly BackupSnapshot[],
+  volumes: ReadonlyArray<Pick<VolumeRecordInfo, 'ID'>>,
+  at: string,
+  name: string,
+): BackupSnapshot[] {
+  const earlier = snapshots.filter(({ Time }) => Time <= at);
+  if (earlier.length === 0) return [];
+  const instants = [...Map.groupBy(earlier, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
+  const complete = instants.findLast((taken) =>
+    volumes.every(({ ID }) => taken.some(({ VolumeIDs }) => VolumeIDs?.includes(ID))),
+  );
+  if (complete !== undefined) return complete;
+  throw usageError(
+    `${name} has several replicas, or a volume without a snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+  );
+}
+
+/** Returns all snapshots in the repository, or those of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
+async function savedSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
+  const all = await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
+  if (name === undefined) return { matching: all, isReplicated: false };
+  const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
+  const replicating = records
+    .filter((record) => record.IsReplicated && (record.Name === name || usersOf(record).includes(name)))
+    .flatMap(usersOf);
+  const matching = all.filter(({ Kind, Volume, Service = '', VolumeIDs = [] }) => {
+    if (Kind === 'dump' && replicating.includes(Service)) return true;
+    // A service that still shares the volume has snapshots of its own.
+    const isInherited = (record: VolumeRecordInfo) =>
+      usersOf(record).includes(name) && !usersOf(record).includes(Service);
+    const saved = records.filter(({ ID }) => VolumeIDs.includes(ID));
+    return Volume === name || Service === name || saved.some((record) => record.Name === name || isInherited(record));
+  });
+  return { matching, isReplicated: replicating.length > 0 };
+}
+
+/**
+ * Returns the snapshot with an ID prefix, or those of the newest backup for `latest`.
+ *
+ * @param snapshots The snapshots of `name`, oldest first.
+ * @param isReplicated Whether all replicas of the service have the same data.
+ */
+export function selectSnapshots(
+  snapshots: readonly BackupSnapshot[],
+  id: string,
+  name: string | undefined,
+  isReplicated = false,
+): BackupSnapshot[] {
+  const scope = name === undefined ? '' : ` of ${name}`;
+  if (id !== 'latest') {
+    const found = snapshots.filter(({ ID }) => ID.startsWith(id));
+    if (found.length === 1 && id !== '') return found;
+    throw usageError(found.length === 0 ? `there is no snapshot ${id}${scope}` : `several snapshots start with ${id}`);
+  }
+  if (name === undefined) throw usageError('"latest" needs the name of a volume or a service');
+  const newest = snapshots.at(-1);
+  if (newest === undefined) throw usageError(`there is no snapshot${scope}`);
+  // After the loss of a node or the removal of a service, the newest snapshot is often that of an empty replacement.
+  const seriesOf = ({ NodeID, ServiceID, Slot }: BackupSnapshot) => `${NodeID}/${ServiceID}/${Slot}`;
+  const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);
+  const ofReplica = ofBackup.filter((snapshot) => seriesOf(snapshot) === seriesOf(newest));
+  const ids = new Set(ofReplica.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
+  // A snapshot without IDs is continued by the volumes that the same replica has had since then.
+  const hasSameData = (older: BackupSnapshot) =>
+    older.VolumeIDs?.every((volumeId) => ids.has(volumeId)) ??
+    (seriesOf(older) === seriesOf(newest) && !ofReplica.some(({ IsAfterReset }) => IsAfterReset));
+  // A member that is rebuilt after a failover has a new volume. Only the size tells that from members that all started empty.
+  const others = snapshots.filter((older) => !hasSameData(older));
+  const formerBytes = others.findLast(({ Kind }) => Kind === 'dump')?.SizeBytes ?? 0;
+  const isOfSameService = others.every(({ ServiceID }) => ServiceID === newest.ServiceID);
+  if (isReplicated && newest.Kind === 'dump' && isOfSameService && newest.SizeBytes >= formerBytes / 2) return [newest];
+  if (others.length > 0)
+    throw usageError(
+      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume snapshot ls ${name}`,
+    );
+  // A backup that has failed, or is still running, may have saved only some of the volumes.
+  const missing = snapshots.find(
+    ({ Kind, Path }) => Kind === newest.Kind && !ofBackup.some((one) => one.Path === Path),
+  );
+  if (missing?.Volume !== undefined)
+    throw usageError(
+      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+    );
+  return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
+}
+
+function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
+  const hasSeveralClusters = new Set(snapshots.map(({ ClusterID }) => ClusterID)).size > 1;
+  const rows = snapshots.map(({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID, Local }) => [
+    shortId(ID),
+    formatUtcTime(Time),
+    Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
+    Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
+    Hostname || '-',
+    Local === undefined ? formatBytes(SizeBytes) : '-',
+    Local === undefined ? 'repository' : `local (${Local.Reason})`,
+    ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
+  ]);
+  printTable(
+    ['SNAPSHOT', 'TIME', 'REPLICA', 'VOLUME', 'NODE', 'SIZE', 'LOCATION', ...(hasSeveralClusters ? ['CLUSTER'] : [])],
+    rows,
+  );
+}
+
+export function describeSnapshot({ ID, Time, Hostname, SizeBytes, Local }: BackupSnapshot): string {
+  if (Local !== undefined) {
+    const period = Local.UnchangedUntil === Time ? '' : `, unchanged until ${formatUtcTime(Local.UnchangedUntil)}`;
+    return `snapshot ${shortId(ID)} (${formatUtcTime(Time)}${period}, on ${Hostname})`;
+  }
+  const details = [formatUtcTime(Time), ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
+  return `snapshot ${shortId(ID)} (${details.join(', ')})`;
+}

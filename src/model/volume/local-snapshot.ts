@@ -1,0 +1,38 @@
+/** The snapshots that a node keeps in its volume pool. Raft stores none of them. See docs/design/snapshots.md. */
+import type { VolumeReference } from './volume-reference.ts';
+
+/** The first letter is not a hexadecimal digit, so no prefix can also match a snapshot in the backup repository. */
+export const LOCAL_SNAPSHOT_PREFIX = 's';
+
+export const isLocalSnapshotId = (idOrPrefix: string): boolean => idOrPrefix.startsWith(LOCAL_SNAPSHOT_PREFIX);
+
+/** Only `automatic` snapshots are skipped for unchanged data, and thinned with age. */
+export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore'] as const;
+export type SnapshotReason = (typeof SNAPSHOT_REASONS)[number];
+
+/** The volumes on one node whose snapshots must show the same instant. */
+export interface SnapshotGroup {
+  readonly volumes: ReadonlyArray<{
+    readonly volume: VolumeReference;
+    readonly recordId: string;
+    /** It is a project directory that got files which Git does not track. */
+    readonly hasUntracked: boolean;
+  }>;
+  readonly retentionMs: number;
+}
+
+/** A snapshot as its node reports it. The times are that node's wall times in milliseconds. */
+export interface ReportedSnapshot {
+  readonly id: string;
+  readonly volume: string;
+  /** The history belongs to this volume record, because another volume can reuse the name. */
+  readonly recordId: string;
+  /** The owner according to the volume's label on the node. */
+  readonly stack?: string;
+  readonly reason: SnapshotReason;
+  /** It is the same for the snapshots of one pause. */
+  readonly takenAt: number;
+  /** The volume still had the same data at this time. */
+  readonly unchangedUntil: number;
+  readonly expiresAt: number;
+}

@@ -1,0 +1,222 @@
+import { addAbortListener } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { type Clock, messageOf, type Random, RucheError, unreachable, wallTime, withTimeout } from '../base/index.ts';
+import {
+  describeVolumes,
+  LOCAL_SNAPSHOT_PREFIX,
+  type ReportedSnapshot,
+  type SnapshotGroup,
+  type SnapshotReason,
+  STACK_LABEL,
+} from '../model/index.ts';
+import { replaceFile, undefinedIfNotFound } from '../os/index.ts';
+import { failed, refused } from './errors.ts';
+import { pack } from './host/archive.ts';
+import { type HostEngines, requireDirectory } from './host/directories.ts';
+import { measure } from './host/rsync.ts';
+import { syncFileSystem } from './host/staging.ts';
+import type { VolumeHost } from './host/volume-host.ts';
+import { hasChangedSince } from './pool/btrfs.ts';
+import { dataOf, subvolumeOf } from './pool/pooled-data.ts';
+import type { LocalSnapshot } from './pool/retention.ts';
+import type { SnapshotStore, WhilePaused } from './pool/snapshot-store.ts';
+import type { VolumePool } from './pool/volume-pool.ts';
+import type { ProjectVolumes } from './project/project-volumes.ts';
+import { serveLease } from './streams.ts';
+import type { OperationStream, SnapshotRequest, Staging } from './transport/operations.ts';
+
+/** After this long, the writers resume and the snapshot fails. */
+const MAX_PAUSE_MS = 10_000;
+const ATTEMPTS = 3;
+/** A container has started or stopped at the wrong moment, so the next attempt is likely to succeed. */
+const RACE_ERRORS: readonly string[] = ['volume-writers-changed', 'container-not-running', 'container-not-found'];
+/** It outlasts the interval of the schedule. A volume that gets no more attempts is then no longer a problem. */
+const FAILURE_REPORT_MS = 15 * 60_000;
+const ID_BYTES = 12;
+/** This file is beside the data in a subvolume, so each snapshot and clone has it, and no container can reach it. */
+const PROJECT_STATE = 'project-files';
+
+export interface SnapshotHostOptions {
+  readonly engines: HostEngines & { readonly pool: VolumePool };
+  readonly host: VolumeHost;
+  readonly projects: ProjectVolumes;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** A volume of a group, as it was found on this node. */
+type Member = SnapshotGroup['volumes'][number] & Pick<LocalSnapshot, 'subvolume' | 'stack'>;
+
+/** Takes and serves the snapshots in this node's pool. See docs/design/snapshots.md. */
+export class SnapshotHost {
+  readonly #options: SnapshotHostOptions;
+  readonly #store: SnapshotStore;
+
+  constructor(options: SnapshotHostOptions) {
+    this.#options = options;
+    this.#store = options.engines.pool.snapshots;
+  }
+
+  /** Runs a manager's request. They are documented in `transport/transport.ts`. */
+  async *run(request: SnapshotRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): OperationStream {
+    switch (request.operation) {
+      case 'snapshot-take':
+        return (await this.take(request.group, request.reason, signal)).map(toReport);
+      case 'snapshot-list':
+        return this.#options.engines.pool.listSnapshots().map(toReport);
+      case 'snapshot-hold': {
+        using held = new DisposableStack();
+        for (const id of request.ids) held.use(await this.#store.open(id));
+        return yield* serveLease(this.#options.clock, input, signal);
+      }
+      case 'snapshot-measure': {
+        using snapshot = await this.#store.open(request.id);
+        return await measure(dataOf(snapshot.path), signal);
+      }
+      case 'snapshot-read':
+        return yield* this.#read(request.id, request.listsProjectFiles, signal);
+      case 'snapshot-clone':
+        return await this.#clone(request.id, request, signal);
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /**
+   * Takes snapshots that show all volumes of a group at one instant, and returns them in the group's order. It needs no manager. If the
+   * reason is `automatic` and no volume has changed, it pauses nothing, and returns the previous snapshots.
+   *
+   * @throws {RucheError} `volume-operation-refused` for a volume outside the pool, or `volume-operation-failed`, which also becomes a
+   *   problem of the pool.
+   */
+  take(group: SnapshotGroup, reason: SnapshotReason, signal: AbortSignal): Promise<LocalSnapshot[]> {
+    const { projects, clock } = this.#options;
+    const names = group.volumes.map(({ volume }) => volume.Name);
+    // A pause does not stop the daemon's own writes to a project directory.
+    return projects.withoutUpdates(names, signal, async () => {
+      const members = await Array.fromAsync(group.volumes, (entry) => this.#locate(entry, signal));
+      try {
+        for (const member of members) await this.#saveProjectState(member, signal);
+        const renewed = reason === 'automatic' ? await this.#renew(members, group.retentionMs, signal) : undefined;
+        const snapshots = renewed ?? (await retryRaces(() => this.#create(members, reason, group.retentionMs, signal)));
+        for (const { subvolume } of members) this.#store.failures.delete(subvolume);
+        return snapshots;
+      } catch (error) {
+        signal.throwIfAborted();
+        const message = `the snapshot of ${describeVolumes(names)} has failed: ${messageOf(error)}`;
+        const until = clock.now() + FAILURE_REPORT_MS;
+        for (const { subvolume } of members) this.#store.failures.set(subvolume, { message, until });
+        throw failed(message);
+      }
+    });
+  }
+
+  async #locate(entry: SnapshotGroup['volumes'][number], signal: AbortSignal): Promise<Member> {
+    const { engines } = this.#options;
+    const { Name } = entry.volume;
+    const subvolume = await subvolumeOf(await requireDirectory(engines, entry.volume, signal));
+    if (subvolume === undefined) throw refused(`volume ${Name} is not in the volume pool yet`);
+    const stack = (await engines.engine.findVolume(Name, signal))?.labels?.[STACK_LABEL];
+    return { ...entry, subvolume, ...(stack !== undefined && { stack }) };
+  }
+
+  async #saveProjectState({ volume, hasUntracked, subvolume }: Member, signal: AbortSignal): Promise<void> {
+    const state = await buffer(this.#options.projects.archivePrefix(volume, hasUntracked, signal));
+    // An unnecessary write would count as a change of the volume.
+    if (!state.equals(await readProjectState(subvolume))) await replaceFile(join(subvolume, PROJECT_STATE), state);
+  }
+
+  /** Extends the life of the newest snapshots and returns them, if they were taken together and still have the current data. */
+  async #renew(
+    members: readonly Member[],
+    retentionMs: number,
+    signal: AbortSignal,
+  ): Promise<LocalSnapshot[] | undefined> {
+    const history = this.#store.list().sort((a, b) => b.takenAt - a.takenAt);
+    const newest = members.flatMap(
+      ({ subvolume, recordId }) =>
+        history.find((one) => one.subvolume === subvolume && one.recordId === recordId) ?? [],
+    );
+    if (newest.length < members.length || new Set(newest.map(({ takenAt }) => takenAt)).size > 1) return undefined;
+    const now = wallTime(this.#options.clock);
+    // The pool may be about to delete an expired one.
+    if (newest.some(({ expiresAt }) => expiresAt <= now)) return undefined;
+    await flush(members, signal);
+    for (const snapshot of newest)
+      if (await hasChangedSince(snapshot.subvolume, this.#store.pathOf(snapshot), signal)) return undefined;
+    return await Array.fromAsync(newest, ({ id }) => this.#store.renew(id, now, now + retentionMs));
+  }
+
+  async #create(
+    members: readonly Member[],
+    reason: SnapshotReason,
+    retentionMs: number,
+    signal: AbortSignal,
+  ): Promise<LocalSnapshot[]> {
+    const { host, clock, random } = this.#options;
+    const names = members.map(({ volume }) => volume.Name);
+    const snapshots = members.map(({ volume, hasUntracked: _saved, ...origin }) => {
+      const id = LOCAL_SNAPSHOT_PREFIX + Buffer.from(random.bytes(ID_BYTES)).toString('hex');
+      return { ...origin, id, volume: volume.Name, reason, holds: [] };
+    });
+    const whilePaused: WhilePaused = async (work) => {
+      // A snapshot waits until all dirty data is written, and the tasks need not be paused for most of that.
+      await flush(members, signal);
+      const deadline = { timeoutMs: MAX_PAUSE_MS, what: 'writing to the volume pool', signal };
+      const takenAt = await host.whilePaused(
+        names,
+        async () => {
+          await withTimeout(clock, deadline, work);
+          return wallTime(clock);
+        },
+        signal,
+      );
+      return { takenAt, unchangedUntil: takenAt, expiresAt: takenAt + retentionMs };
+    };
+    return await this.#store.take(snapshots, whilePaused, signal);
+  }
+
+  async *#read(id: string, listsProjectFiles: boolean, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    using snapshot = await this.#store.open(id);
+    // A stream whose reader is gone never continues.
+    using _listener = addAbortListener(signal, () => snapshot[Symbol.dispose]());
+    const state = await readProjectState(snapshot.path);
+    if (listsProjectFiles && state.length > 0) yield state;
+    yield* pack(dataOf(snapshot.path), signal);
+  }
+
+  async #clone(id: string, staging: Staging, signal: AbortSignal): Promise<string> {
+    const { host, projects } = this.#options;
+    using snapshot = await this.#store.open(id);
+    const receipt = await host.stageClone(staging, snapshot.path, signal);
+    await projects.noteRestored(staging.volume.Name, receipt, await readProjectState(snapshot.path));
+    return receipt;
+  }
+}
+
+/** All members are in one file system. */
+async function flush([first]: readonly Member[], signal: AbortSignal): Promise<void> {
+  if (first !== undefined) await syncFileSystem(first.subvolume, signal);
+}
+
+async function retryRaces<T>(work: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work();
+    } catch (error) {
+      const isRace = error instanceof RucheError && RACE_ERRORS.includes(error.code);
+      if (!isRace || attempt === ATTEMPTS) throw error;
+    }
+  }
+}
+
+/** The result is empty for a volume that is not a project directory. */
+async function readProjectState(subvolume: string): Promise<Buffer> {
+  return (await readFile(join(subvolume, PROJECT_STATE)).catch(undefinedIfNotFound)) ?? Buffer.alloc(0);
+}
+
+function toReport({ subvolume: _path, holds: _holds, ...reported }: LocalSnapshot): ReportedSnapshot {
+  return reported;
+}

@@ -1,0 +1,45 @@
+import { type Clock, withTimeout } from '../base/index.ts';
+import { canSnapshot, findVolumeRecord, snapshotGroupOf } from '../control/index.ts';
+import type { NodeId, ReportedSnapshot, SnapshotReason, VolumeReference } from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { requireRecordedData } from './recorded-data.ts';
+import type { VolumeTransport } from './transport/transport.ts';
+
+/** The node first writes all dirty data of its pool. */
+const TAKE_TIMEOUT_MS = 5 * 60_000;
+
+/** Reports whether `takeSnapshots` covers a volume. */
+export function isInPool(view: View, nodeId: NodeId, { Name }: VolumeReference): boolean {
+  const record = findVolumeRecord(view, nodeId, Name);
+  return record !== undefined && canSnapshot(record);
+}
+
+/**
+ * Has a node take snapshots of those of some volumes that are in its pool, and returns them. The same pause covers the other volumes of
+ * their replicas, so that every instant in the history is complete.
+ *
+ * @throws {RucheError} `volume-operation-refused` if the node lacks the recorded data, or an error of `VolumeTransport`.
+ */
+export async function takeSnapshots(
+  options: { readonly clock: Clock; readonly transport: Pick<VolumeTransport, 'check' | 'takeSnapshots'> },
+  view: View,
+  {
+    nodeId,
+    volumes,
+    reason,
+  }: { readonly nodeId: NodeId; readonly volumes: readonly VolumeReference[]; readonly reason: SnapshotReason },
+  signal: AbortSignal,
+): Promise<ReportedSnapshot[]> {
+  const pooled = new Map(
+    volumes.filter((volume) => isInPool(view, nodeId, volume)).map((volume) => [volume.Name, volume]),
+  );
+  if (pooled.size === 0) return [];
+  const group = snapshotGroupOf(view, await requireRecordedData(options, view, nodeId, [...pooled.keys()], signal));
+  // The caller's references have the labels with which the node checks an operator's right to a volume.
+  const claimed = group.volumes.map((entry) => ({ ...entry, volume: pooled.get(entry.volume.Name) ?? entry.volume }));
+  const deadline = { timeoutMs: TAKE_TIMEOUT_MS, what: 'taking the snapshots', signal };
+  const taken = await withTimeout(options.clock, deadline, (inner) =>
+    options.transport.takeSnapshots(nodeId, { ...group, volumes: claimed }, reason, inner),
+  );
+  return taken.filter(({ volume }) => pooled.has(volume));
+}
