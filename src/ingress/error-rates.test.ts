@@ -4,11 +4,10 @@ import { ErrorRates } from './error-rates.ts';
 import { planProxy } from './plan.ts';
 
 /** Returns a function that takes a sample, given the total successes and errors of each task. */
-function sampler() {
+function sampler(rates = new ErrorRates()) {
   const records = new IngressRecords();
   records.putService('web', { host: 'a.test', port: 80 });
   const backends = planProxy(records.map, NODE_ID)?.routing.backends ?? [];
-  const rates = new ErrorRates();
   return (tasks: readonly string[], pid = '1') => {
     const rows = tasks.map((counts, index) => `web._,t${index},${counts}`);
     rates.record(pid, ['# pxname,svname,hrsp_2xx,hrsp_5xx', ...rows].join('\n'), backends);
@@ -42,4 +41,22 @@ test('time clears a route, but only successes clear a task, even across a reload
   for (let count = 0; count < 20; count++) sample(['0,0', '0,0'], '2');
   expect(sample(['0,0', '0,0'], '2')).toEqual({ FailingTasks: ['t1'] });
   expect(sample(['600,0', '600,0'], '2')).toEqual({});
+});
+
+test('a route recovers without further requests when the tasks with the errors are gone', () => {
+  const sample = sampler();
+  sample([]);
+  expect(sample(['0,0', '0,900'])).toEqual({ FailingRoutes });
+  expect(sample(['0,0'])).toEqual({});
+});
+
+test.each([
+  [500, { FailingRoutes }],
+  [501, {}],
+])('evaluates a quiet route whose only responses have status %d', (status, expected) => {
+  const rates = new ErrorRates();
+  const sample = sampler(rates);
+  sample([]);
+  for (let count = 0; count < 20; count++) rates.noteRequest({ backend: 'web._', server: 't0', status });
+  expect(sample(['0,20'])).toEqual(expected);
 });

@@ -1,4 +1,5 @@
 import { MAX_FAILING, type ProxyReport, type TaskId } from '../model/index.ts';
+import type { LoggedRequest } from './access-log.ts';
 import type { Backend } from './plan.ts';
 
 export const SAMPLE_INTERVAL_MS = 5_000;
@@ -7,6 +8,8 @@ const ROUTE_DECAY = 0.9;
 /** A task is evaluated over about this many requests, however old they are. A quiet night must not clear a bad canary. */
 const TASK_WINDOW = 200;
 const MIN_ERRORS = 5;
+/** Many servers respond to an unknown method or HTTP version with these, so any scanner can cause them. */
+const CLIENT_FAULTS = new Set([501, 505]);
 /** A failing task has at least twice the share of errors of the other tasks, plus this share. */
 const TASK_MARGIN = 0.05;
 /** What is failing stays so until it is below this fraction of the thresholds, because each change is a Raft write. */
@@ -19,19 +22,33 @@ interface Counts {
 
 const NONE: Counts = { successes: 0, errors: 0 };
 
+/** The requests of a task, weighted for the evaluation of the task and for that of its route. */
+interface RecentCounts {
+  readonly counts: Counts;
+  readonly forRoute: Counts;
+}
+
 type Failures = Pick<ProxyReport, 'FailingRoutes' | 'FailingTasks'>;
 
 /** Finds the routes and tasks whose requests fail, from HAProxy's counters. An error is a status of 5xx, or no response. */
 export class ErrorRates {
   #workerPid: string | undefined;
-  /** The keys of these three are `BACKEND` for a route and `BACKEND/SERVER` for a task. */
+  /** The keys of these four are `BACKEND` for a route and `BACKEND/SERVER` for a task. */
   #totals = new Map<string, Counts>();
-  #recent = new Map<string, Counts>();
+  #recent = new Map<string, RecentCounts>();
+  readonly #clientFaults = new Map<string, number>();
   #failing = new Set<string>();
   #report: Failures = {};
 
   get report(): Failures {
     return this.#report;
+  }
+
+  /** Call this for each line of the access log, because the counters do not distinguish the statuses of 5xx. */
+  noteRequest({ backend, server, status }: Pick<LoggedRequest, 'backend' | 'server' | 'status'>): void {
+    if (!CLIENT_FAULTS.has(status)) return;
+    const key = `${backend}/${server}`;
+    this.#clientFaults.set(key, (this.#clientFaults.get(key) ?? 0) + 1);
   }
 
   /**
@@ -41,21 +58,23 @@ export class ErrorRates {
    */
   record(workerPid: string, response: string, backends: readonly Backend[]): void {
     const servers = Map.groupBy(this.#newRequests(workerPid, response), ({ backend }) => backend);
-    const recent = new Map<string, Counts>();
+    this.#clientFaults.clear();
+    const recent = new Map<string, RecentCounts>();
     const failing = new Set<string>();
     const failingTasks = new Set<TaskId>();
     for (const { name } of backends) {
       const tasks = (servers.get(name) ?? []).map((task) => ({
         ...task,
-        counts: withinWindow(sum([this.#recent.get(task.key) ?? NONE, task.added])),
+        counts: withinWindow(sum([this.#recent.get(task.key)?.counts ?? NONE, task.added])),
+        forRoute: sum([scale(this.#recent.get(task.key)?.forRoute ?? NONE, ROUTE_DECAY), task.added]),
       }));
       if (tasks.length === 0) continue;
-      const ofRoute = sum([scale(this.#recent.get(name) ?? NONE, ROUTE_DECAY), ...tasks.map(({ added }) => added)]);
-      recent.set(name, ofRoute);
+      // Only the current tasks count, so a rollback ends the outage at once.
+      const ofRoute = sum(tasks.map(({ forRoute }) => forRoute));
       if (this.#exceeds(name, ofRoute, 0.5)) failing.add(name);
       const limit = 2 * lowestShare(tasks.map(({ counts }) => counts)) + TASK_MARGIN;
-      for (const { key, server, counts } of tasks) {
-        recent.set(key, counts);
+      for (const { key, server, counts, forRoute } of tasks) {
+        recent.set(key, { counts, forRoute });
         if (!this.#exceeds(key, counts, limit)) continue;
         failing.add(key);
         failingTasks.add(server as TaskId);
@@ -90,11 +109,13 @@ export class ErrorRates {
       const before = last === undefined || total.successes < last.successes ? NONE : last;
       const errors = Math.max(total.errors, before.errors);
       this.#totals.set(key, { ...total, errors });
+      const newErrors = errors - before.errors;
+      const clientFaults = Math.min(newErrors, this.#clientFaults.get(key) ?? 0);
       return {
         backend,
         server,
         key,
-        added: { successes: total.successes - before.successes, errors: errors - before.errors },
+        added: { successes: total.successes - before.successes + clientFaults, errors: newErrors - clientFaults },
       };
     });
   }

@@ -416,11 +416,13 @@ export class IngressProxy {
     }
   }
 
-  #recordRequest({ time, backend, responseMs, text }: LoggedRequest): void {
+  #recordRequest(request: LoggedRequest): void {
+    const { time, backend, responseMs, text } = request;
     // The name of a route's backend starts with the ID of its service. Requests without a route are not recorded.
     const [serviceId = ''] = backend.split('.', 1);
     const stack = this.#stacks.get(serviceId);
     if (stack === undefined) return;
+    this.#errorRates.noteRequest(request);
     if (responseMs !== undefined) this.#traffic.recordResponseTime(serviceId, responseMs);
     if (this.#plan?.routing.settings.AccessLog !== 'off')
       this.#options.accessLogs?.append(serviceId, stack, time, text);
