@@ -13,6 +13,9 @@ const HEALTH = {
   outage: { exitCode: 4, color: 'red' },
 } as const;
 
+/** A newer manager can report a value that this client does not know. */
+const traitsOf = (health: ClusterStatus['Health']) => HEALTH[health] ?? HEALTH.degraded;
+
 /** The number of rows per section, so that the status fits on one screen. */
 const MAX_ROWS = 7;
 
@@ -27,7 +30,7 @@ export function registerStatus(program: Command): void {
     .action(async (options: ConnectionOptions & { json?: true; all?: true }) => {
       const status = await fetchApi(await resolveDaemon(options), v1('GET /status'));
       printResult(options, status, formatStatus(status, options.all));
-      process.exitCode = HEALTH[status.Health].exitCode;
+      process.exitCode = traitsOf(status.Health).exitCode;
     });
 }
 
@@ -45,7 +48,7 @@ function formatStatus(status: ClusterStatus, showsAll = false): string {
     : `${Quorum.Required} required`;
   const sections = [
     [
-      section('Cluster', paint(HEALTH[Health].color, Health), diagnosisRows(status)),
+      section('Cluster', paint(traitsOf(Health).color, Health), diagnosisRows(status)),
       ...alignColumns(Quorum.Available ? [] : noLeaderRows(Quorum)).map((row) => `  ${row}`),
     ].join('\n'),
     section(

@@ -138,9 +138,9 @@ export {
   describeOverruled,
   desiredCertificate,
   failureReports,
+  findAuthService,
   findRouteSecret,
   hasSubstitute,
-  missingAuthService,
   workingTasks,
 } from './network/ingress/index.ts';
 export { affinityViolations, RuleGraph } from './placement/affinity/index.ts';

@@ -131,7 +131,10 @@ export function* assessCluster(
     ],
   };
   const problems = statusProblems(report);
-  const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, problems) : undefined;
+  // The diagnosis quotes a problem, so it must not use the warnings that the API withholds from this user.
+  const readable = report.Warnings.filter(({ Stack }) => permissions?.views(Stack) ?? true);
+  const readableProblems = statusProblems({ ...report, Warnings: readable });
+  const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, readableProblems) : undefined;
   return {
     ClusterID: view.cluster()?.ID ?? '',
     Health: Quorum.Available ? healthOf(problems) : 'unavailable',

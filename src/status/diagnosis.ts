@@ -4,6 +4,7 @@ import {
   type ClusterProblem,
   conditionsOf,
   conditionTraits,
+  httpRoutes,
   isOutage,
   isTerminal,
   type Node,
@@ -11,7 +12,7 @@ import {
   type ServiceId,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { hasLostOnlyDaemon } from './outages.ts';
+import { describeAuthOutage, hasLostOnlyDaemon } from './outages.ts';
 import { serviceProblem } from './status-problems.ts';
 
 type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
@@ -38,7 +39,8 @@ export function diagnose(
   const [lostNode] = stopped.flatMap(({ Service }) => lostNodesOf(view, Service.ID as ServiceId));
   if (lostNode !== undefined) return diagnoseLostNode(view, lostNode);
   const [culprit] = stopped;
-  const problem = culprit === undefined ? (outage ?? problems[0]) : serviceProblem(culprit);
+  const canary = problems.find(({ Key }) => Key === outage?.Key.replace('outage/', 'canary/'));
+  const problem = culprit === undefined ? (canary ?? outage ?? problems[0]) : serviceProblem(culprit);
   return problem && diagnoseProblem(view, problem);
 }
 
@@ -87,5 +89,8 @@ function diagnoseProblem(view: View, { Key, Message: Cause }: ClusterProblem): D
   const command = SERVICE_COMMANDS[kind];
   const service = view.get('service', id);
   if (command === undefined || service === undefined) return { Cause };
+  // The service itself works, and the cause includes the advice.
+  const lacksAuth = httpRoutes(service.Spec.Labels).some((route) => describeAuthOutage(view, service, route));
+  if (kind === 'outage' && lacksAuth) return { Cause };
   return { Cause, Remedy: `run: ${command} ${formatShellArgument(nameOf('service', service))}` };
 }

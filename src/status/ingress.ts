@@ -5,7 +5,6 @@ import {
   canPassChallenges,
   desiredCertificate,
   ingressNetwork,
-  missingAuthService,
   missingIngressAddress,
   stackOf,
   workingTasks,
@@ -37,7 +36,7 @@ import {
 import type { View } from '../store/index.ts';
 import { floatingAddressStatus } from './floating-address.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
-import { errorProblems, hasNoProxy, isUnwantedOutage } from './outages.ts';
+import { describeAuthOutage, errorProblems, hasNoProxy, isUnwantedOutage } from './outages.ts';
 
 type NodeStatus = IngressStatus['Nodes'][number];
 type RouteStatus = IngressStatus['Routes'][number];
@@ -230,7 +229,7 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
   const omissions = omissionsOf(view, service);
   return claimedRoutes(service).flatMap((route) => {
     const { Hosts, Path, Port, Tls, Redirect, BasicAuth, Maintenance } = route;
-    const authProblem = missingAuthService(view, service, route);
+    const authProblem = describeAuthOutage(view, service, route);
     const Tasks = authProblem === undefined ? workingTasks(view, service, route).length : 0;
     const omission = omissions.get(route.Name);
     const served =

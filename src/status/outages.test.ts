@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
 import { service } from '../../test/support/control/stack-world.ts';
-import type { Node, NodeId } from '../model/index.ts';
+import { LEVEL_0_5, type Node, type NodeId, Permissions } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
 
 const staysOnNode = { Labels: { 'ruche.unreachable.timeout': '1h' } };
@@ -9,6 +9,7 @@ const staysOnNode = { Labels: { 'ruche.unreachable.timeout': '1h' } };
 class Site extends RouteWorld {
   constructor(services = [routed('app', 'app:1', ['a.test/'], staysOnNode), service('db', 'db:1', staysOnNode)]) {
     super();
+    this.setFeatureLevel(LEVEL_0_5);
     this.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
     this.deploy(services);
   }
@@ -24,13 +25,13 @@ class Site extends RouteWorld {
     }));
   }
 
-  assess() {
+  assess(permissions?: Permissions) {
     const manager = { view: () => this.view, storeNow: () => this.clock.now(), leader: () => undefined };
     const environment = { now: 0, sha256: (text: string) => text };
     const steps = assessCluster(manager, {
       probes: undefined,
       own: undefined,
-      permissions: undefined,
+      permissions,
       accessWarnings: [],
       environment,
     });
@@ -84,6 +85,32 @@ test('a canary with errors is promoted automatically only after they have ended'
     Health: 'degraded',
     Diagnosis: { Remedy: 'run: ruche rollout cancel shop_app' },
   });
+  const FailingRoutes = [{ ServiceID: site.named('app').ID, Name: 'r0' }];
+  site.report(proxy, { Proxy: { Ports: [80], FailingTasks, FailingRoutes } });
+  expect(site.assess()).toMatchObject({
+    Health: 'outage',
+    Diagnosis: { Remedy: 'run: ruche rollout cancel shop_app' },
+  });
   site.report(proxy, { Proxy: { Ports: [80] } });
   expect(site.finish().State).toBe('succeeded');
+});
+
+test('the diagnosis does not reveal a warning that the user may not read', () => {
+  const site = new Site();
+  site.report(site.nodeOf('app'), { Proxy: { Ports: [80], Problem: 'cannot load hidden.test' } });
+  expect(site.assess().Diagnosis?.Cause).toContain('hidden.test');
+  expect(site.assess(new Permissions([{ Role: 'viewer', Stack: 'shop' }])).Diagnosis).toBeUndefined();
+});
+
+test('a site is down while its authentication service has no task, but not while that has only lost its daemon', () => {
+  const app = routed('app', 'app:1', ['a.test/'], { Labels: { 'ruche.http.r0.forward-auth': 'http://auth/' } });
+  const site = new Site([app, routed('auth', 'auth:1', ['b.test/'], staysOnNode)]);
+  const authNode = site.nodeOf('auth');
+  site.setState(authNode, 'down', { By: site.nodeOf('app'), LostCount: 1, HasLostDaemon: true });
+  expect(site.assess().Health).toBe('degraded');
+  site.setState(authNode, 'ready');
+  site.deploy([app, routed('auth', 'auth:1', ['b.test/'], { Mode: { Replicated: { Replicas: 0 } } })]);
+  const { Health, Diagnosis } = site.assess();
+  expect(Health).toBe('outage');
+  expect(Diagnosis).toEqual({ Cause: expect.stringMatching(/a\.test.*ruche explain shop_auth/) });
 });

@@ -1,9 +1,11 @@
 /** Distinguishes a site that is down from one that has only lost redundancy. */
 import { formatList } from '../base/index.ts';
-import { failureReports, hasFailingCanary, stackOf } from '../control/index.ts';
+import { failureReports, findAuthService, hasFailingCanary, stackOf, workingTasks } from '../control/index.ts';
 import {
   type ClusterProblem,
+  describeMissingAuth,
   desiredReplicas,
+  type HttpRoute,
   httpRoutes,
   isIngressNode,
   isReady,
@@ -23,12 +25,26 @@ export function hasLostOnlyDaemon(view: View, node: Node | undefined): boolean {
 }
 
 /** Reports whether the routes of a service without ready tasks are down against the user's will. */
-export function isUnwantedOutage(view: View, { ID, Spec }: Service): boolean {
-  if (serviceModeKind(Spec) === 'replicated' && desiredReplicas(Spec) === 0) return false;
+export function isUnwantedOutage(view: View, service: Service): boolean {
+  if (serviceModeKind(service.Spec) === 'replicated' && desiredReplicas(service.Spec) === 0) return false;
+  return !servesWithoutDaemon(view, service);
+}
+
+/** Returns why a route admits nobody, if its authentication service is missing or down. */
+export function describeAuthOutage(view: View, service: Service, { ForwardAuth }: HttpRoute): string | undefined {
+  if (ForwardAuth === undefined) return undefined;
+  const auth = findAuthService(view, service, ForwardAuth);
+  if (auth === undefined) return describeMissingAuth(ForwardAuth);
+  if (workingTasks(view, auth.service, auth.route).length > 0 || servesWithoutDaemon(view, auth.service))
+    return undefined;
+  return `its authentication service has no ready task: run "ruche explain ${nameOf('service', auth.service)}"`;
+}
+
+function servesWithoutDaemon(view: View, { ID }: Service): boolean {
   const serving = [...view.tasksOfService(ID)].filter(
     ({ DesiredState, Status }) => DesiredState === 'running' && isReady(Status),
   );
-  return !serving.some(({ NodeID = '' }) => hasLostOnlyDaemon(view, view.get('node', NodeID)));
+  return serving.some(({ NodeID = '' }) => hasLostOnlyDaemon(view, view.get('node', NodeID)));
 }
 
 /** Reports whether all ingress nodes are dead or have reported that their proxy does not run. */

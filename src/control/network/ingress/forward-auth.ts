@@ -24,14 +24,16 @@ export function checkAuthServices(stack: string, specs: readonly ServiceSpec[]):
         throw controlError('forward-auth-unknown', { service: Name, problem: describeMissingAuth(ForwardAuth) });
 }
 
-/** Returns why a route of a service admits nobody, if the proxies cannot find its authentication service. */
-export function missingAuthService(view: View, service: Service, { ForwardAuth }: HttpRoute): string | undefined {
-  if (ForwardAuth === undefined) return undefined;
+/** Returns the service that the proxies ask about the requests for `service`, if they can find it. */
+export function findAuthService(
+  view: View,
+  service: Service,
+  forwardAuth: NonNullable<HttpRoute['ForwardAuth']>,
+): { readonly service: Service; readonly route: HttpRoute } | undefined {
   const stackOf = ({ Spec }: Service) => Spec.Labels?.[STACK_LABEL] ?? '';
   const stack = stackOf(service);
-  const found = findAuthRoute(ForwardAuth, stack, (name) => {
+  return findAuthRoute(forwardAuth, stack, (name) => {
     const auth = view.byName('service', name).find((other) => other.Spec.Name === name && stackOf(other) === stack);
-    return auth && servedRoutes(auth).map((route) => ({ route }));
+    return auth && servedRoutes(auth).map((route) => ({ service: auth, route }));
   });
-  return found === undefined ? describeMissingAuth(ForwardAuth) : undefined;
 }

@@ -11,7 +11,7 @@ export {
   routeSecretPreconditions,
 } from './certificate-sources.ts';
 export { certificateRenewal } from './certificate-writes.ts';
-export { checkAuthServices, missingAuthService } from './forward-auth.ts';
+export { checkAuthServices, findAuthService } from './forward-auth.ts';
 export { findHostConflict, hostPreconditions } from './hosts.ts';
 export { checkProxyPortsFree, findProxyPortConflict, proxyPortPreconditions, routeWarnings } from './proxy-checks.ts';
 export { hasSubstitute } from './substitute.ts';
