@@ -25,7 +25,9 @@ export function registerRollout(program: Command): void {
       print(formatRollout(status, await fetchApi(daemon, usage)));
     });
   withConnection(rollout.command('force'))
-    .description('Let a blocked update or drain exceed ruche.max-unavailable. This can interrupt the service')
+    .description(
+      'Continue an update or a drain that waits for ruche.max-unavailable or a stopped daemon. This can interrupt the service',
+    )
     .argument('<service>')
     .action(async (service: string, options: ConnectionOptions) => {
       const daemon = await resolveDaemon(options);
@@ -35,7 +37,7 @@ export function registerRollout(program: Command): void {
       );
       const request = v1('POST /services/{id}/rollout/force', { id: ServiceID, query: { version: Version } });
       await fetchApi(daemon, request);
-      print(`The blocked operations of ${printable(ServiceName)} no longer wait for ruche.max-unavailable.`);
+      print(`The blocked operations of ${printable(ServiceName)} no longer wait.`);
     });
   const descriptions: Record<Decision, string> = {
     promote: 'Update the remaining replicas. Exits with 1 unless all of them are then ready with the new version',

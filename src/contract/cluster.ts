@@ -73,7 +73,7 @@ const rollout = named('Rollout', {
   StartedAt: time(),
   CompletedAt: optional(time()),
   Canary: optional(oneOf('starting', 'waiting')),
-  Obstacle: optional(text('Why the availability budget holds the update back.')),
+  Obstacle: optional(text('Why the availability budget or a disconnected node holds the update back.')),
   UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
 });
 
@@ -731,7 +731,7 @@ export const clusterOperations = {
   },
   'POST /services/{id}/rollout/force': {
     id: 'forceRollout',
-    summary: 'Let a blocked update or drain exceed the availability budget',
+    summary: 'Continue an update or a drain that waits for the availability budget or a disconnected node',
     permission: ['service', 'update'],
     requiredQuery: { version: integer("The service's version.") },
     response: rolloutStatusSchema,

@@ -90,7 +90,7 @@ function diagnoseProblem(view: View, { Key, Message: Cause }: ClusterProblem): D
   const service = view.get('service', id);
   if (command === undefined || service === undefined) return { Cause };
   // The service itself works, and the cause includes the advice.
-  const lacksAuth = httpRoutes(service.Spec.Labels).some((route) => describeAuthOutage(view, service, route));
-  if (kind === 'outage' && lacksAuth) return { Cause };
+  const isAuthDown = httpRoutes(service.Spec.Labels).some((route) => describeAuthOutage(view, service, route));
+  if (kind === 'outage' && isAuthDown) return { Cause };
   return { Cause, Remedy: `run: ${command} ${formatShellArgument(nameOf('service', service))}` };
 }

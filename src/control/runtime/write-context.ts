@@ -55,6 +55,7 @@ export interface Warning {
     | 'service-omitted'
     | 'setting'
     | 'spec'
+    | 'update-waits'
     | 'volume'
     | 'volume-kept'
     | 'volume-nodes-kept';

@@ -6,6 +6,6 @@ export interface UpdateReason {
   readonly FailedTask?: TaskId;
   /** An old task was stopped first, against the update's order, because it blocked its replacement. */
   readonly FellBack?: true;
-  /** Why the availability budget holds the update back, and the message to restore afterward. */
+  /** Why the availability budget or a disconnected node holds the update back, and the message to restore afterward. */
   readonly Blocked?: { readonly Cause: string; readonly FormerMessage: string };
 }

@@ -67,6 +67,10 @@ test("a release fails and keeps the old task while the database's node has no da
 
 test('a proxy without a daemon gives up the floating address when it loses the tasks of a route', async () => {
   await cluster.docker('service update -qd --force shop_shop');
+  await expect
+    .poll(() => cluster.docker('service inspect -f {{.UpdateStatus}} shop_shop'))
+    .toContain('new tasks cannot reach shop_db');
+  expect(await cluster.ruche('rollout force shop_shop')).toMatchObject({ status: 0 });
   await expect.poll(() => cluster.health('node2')).toBe(503);
   await cluster.waitForService(['node1']);
   await swarm.start('node2');

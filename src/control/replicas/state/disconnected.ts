@@ -9,6 +9,7 @@ import {
   type Node,
   nameOf,
   type Service,
+  STACK_LABEL,
   type StoredStack,
   type Task,
   unreachablePeersOf,
@@ -26,16 +27,29 @@ export function findDisconnections(view: View, { Deployment }: StoredStack): Rea
   );
   const clients = changed.flatMap(({ Name }) => view.byName('service', Name));
   for (const service of unchanged.flatMap(({ Name }) => view.byName('service', Name))) {
-    const node = findOutdatedNode(view, service, clients);
-    if (node === undefined) continue;
-    const name = nameOf('service', service);
-    const advice = node.Status.State === 'down' ? ': start the daemon there' : '';
-    disconnections.set(
-      name,
-      `new tasks cannot reach ${name} while its node ${nameOf('node', node)} is disconnected${advice}`,
-    );
+    const message = describeDisconnection(view, service, clients);
+    if (message !== undefined) disconnections.set(nameOf('service', service), message);
   }
   return disconnections;
+}
+
+/** Explains why the new tasks of a single service could not reach another service of its stack, if so. */
+export function findDisconnection(view: View, client: Service): string | undefined {
+  const stack = client.Spec.Labels?.[STACK_LABEL];
+  if (stack === undefined || isJob(client.Spec)) return undefined;
+  for (const service of view.find('service', 'stack', stack)) {
+    if (service.ID === client.ID || service.Internal.Run !== undefined) continue;
+    const message = describeDisconnection(view, service, [client]);
+    if (message !== undefined) return message;
+  }
+  return undefined;
+}
+
+function describeDisconnection(view: View, service: Service, clients: readonly Service[]): string | undefined {
+  const node = findOutdatedNode(view, service, clients);
+  if (node === undefined) return undefined;
+  const advice = node.Status.State === 'down' ? ': start the daemon there' : '';
+  return `new tasks cannot reach ${nameOf('service', service)} while its node ${nameOf('node', node)} is disconnected${advice}`;
 }
 
 /** Returns one of a service's nodes, if all tasks that get its traffic are on nodes that learn no new addresses. */

@@ -4,7 +4,7 @@
  */
 export { hasCheck, RETRY_PERIOD_MS, ranWithoutDependency } from './dependencies.ts';
 export { describeReplica, describeTask, describeWait, type Explanation } from './describe.ts';
-export { findDisconnections } from './disconnected.ts';
+export { findDisconnection, findDisconnections } from './disconnected.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';
 export {
   completionsOf,

@@ -41,12 +41,12 @@ export function chooseNextSlot(view: View, service: Service, rollout: Rollout, b
   return isBusy || obstacle === undefined ? {} : { obstacle };
 }
 
-/** Reports whether a user has exempted the service's current update from the budget. */
+/** Reports whether a user has exempted the service's current update from its obstacles. */
 export function isForced(service: Service): boolean {
   return isSpecProcessed(service) && service.Internal.Rollout?.IsForced === true;
 }
 
-/** Returns why the budget holds the service's update back, as the update loop has last recorded it. */
+/** Returns why the budget or a disconnected node holds the service's update back, as the update loop has last recorded it. */
 export function updateObstacle(service: Service): string | undefined {
   return isRolling(service) ? service.UpdateStatus?.Reason?.Blocked?.Cause : undefined;
 }
@@ -74,7 +74,8 @@ export function recordObstacle(service: Service, Cause: string | undefined): Tra
  * @throws {RucheError} `rollout-not-blocked`
  */
 export function budgetOverride(view: View, service: Service, context: LoopContext): Transaction {
-  const drained = [...view.tasksOfService(service.ID)].filter((task) => isLive(task) && isOnDrained(view, task));
+  const members = maxUnavailable(service.Spec) === undefined ? [] : [...view.tasksOfService(service.ID)];
+  const drained = members.filter((task) => isLive(task) && isOnDrained(view, task));
   const parts = drained.flatMap(
     (task) => decideReplacement(view, service, withDrainError(task, undefined), context).transactions,
   );
@@ -86,7 +87,6 @@ export function budgetOverride(view: View, service: Service, context: LoopContex
         Internal: { ...service.Internal, Rollout: { ...Rollout, IsForced: true } },
       }),
     );
-  if (parts.length === 0 || maxUnavailable(service.Spec) === undefined)
-    throw controlError('rollout-not-blocked', { service: nameOf('service', service) });
+  if (parts.length === 0) throw controlError('rollout-not-blocked', { service: nameOf('service', service) });
   return allOf(parts);
 }

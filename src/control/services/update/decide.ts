@@ -7,7 +7,7 @@ import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
 import { chooseNextSlot, isForced, recordObstacle } from './budget.ts';
 import { awaitsStableReplica, decideCanary } from './canary.ts';
-import { awaitsDisconnectedService } from './deployment.ts';
+import { disconnectionWait } from './disconnection.ts';
 import {
   collectFailures,
   handleFailures,
@@ -51,15 +51,13 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const budget = AvailabilityBudget.of(view, service, context.now);
   // A canary must reach its wait again after a write that replaces no task.
   if (!hasStarted && (dirty > 0 || Canary !== undefined)) {
-    const slots = [
-      ...finishSlots(view, service, rollout),
-      ...replaceSlots(view, service, rollout, { slots: dirty, budget }, context),
-    ];
+    const slots = finishSlots(view, service, rollout);
+    if (disconnectionWait(view, service, dirty) === undefined)
+      slots.push(...replaceSlots(view, service, rollout, { slots: dirty, budget }, context));
     return { transactions: [startRollout(service, dirty, rollout.unassigned.size, context), ...slots] };
   }
   if (!isRolling(service))
     return rollout.outdated.size > 0 && !isSpecProcessed(service) ? { transactions: [skipRollout(service)] } : settled;
-  if (awaitsDisconnectedService(view, service)) return { transactions: [], recheckAt: context.now + RECONNECT_POLL_MS };
   return continueUpdate(view, service, rollout, { dirty, budget }, context);
 }
 
@@ -71,6 +69,11 @@ function continueUpdate(
   { dirty, budget }: { readonly dirty: number; readonly budget: AvailabilityBudget | undefined },
   context: LoopContext,
 ): Decision {
+  const wait = disconnectionWait(view, service, dirty);
+  if (wait !== undefined) {
+    const write = recordObstacle(service, wait.obstacle);
+    return { transactions: write === undefined ? [] : [write], recheckAt: context.now + RECONNECT_POLL_MS };
+  }
   const { Canary } = service.Internal;
   const { progress } = rollout;
   const deadlineResponse = handleOverdueTasks(

@@ -40,6 +40,7 @@ import {
   startTransfer,
 } from '../../network/ingress/index.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
+import { findDisconnection } from '../../replicas/state/index.ts';
 import {
   initialMeta,
   timeOfDay,
@@ -165,6 +166,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
     autoscaled: scaling?.warnings ?? [],
     'volume-kept': keptVolumeWarnings(accepted, spec),
     'data-at-risk': request.isAccepted ? [] : manualUpdateWarnings(service.Spec, spec),
+    'update-waits': request.isAccepted ? [] : disconnectionWarnings(view, service, spec),
     'volume-nodes-kept': spec === resolved ? [] : [SITES_KEPT_WARNING],
   });
   const transaction = specTransaction(view, service, spec, change, request.routeOwners);
@@ -266,6 +268,13 @@ function changeWarnings(
     ...clusterWarnings(view, service.ID, after, before),
     'job-unscheduled': isScheduled(before) && !isScheduled(after) ? [UNSCHEDULED_WARNING] : [],
   };
+}
+
+/** The docker CLI does not show why an update waits. */
+function disconnectionWarnings(view: View, service: Service, { Name, TaskTemplate }: ServiceSpec): readonly string[] {
+  const cause = findDisconnection(view, service);
+  if (cause === undefined || equalCanonical(TaskTemplate, service.Spec.TaskTemplate)) return [];
+  return [`the update waits, because ${cause}. To replace the tasks anyway, run: ruche rollout force ${Name}`];
 }
 
 /** Returns the warnings that depend on the rest of the cluster. */

@@ -2,7 +2,10 @@ import { describe, expect, test } from 'vitest';
 import { database, MemberWorld } from '../../../../test/support/control/member-world.ts';
 import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { budgetOverride, updateObstacle } from '../../services/update/index.ts';
+import { serviceRestart, serviceUpdate } from '../../services/writes/index.ts';
 
+const contextOf = ({ clock, random }: StackWorld) => ({ now: clock.now(), random });
 const release = (version: number) => [database(1), service('web', `web:${version}`)];
 
 test("a release keeps the old tasks while the primary's node is disconnected", () => {
@@ -80,6 +83,38 @@ describe.each(['start-first', 'stop-first'] as const)('with a database on a node
     expect(oldTasks()).toHaveLength(Order === 'start-first' ? 2 : 1);
     world.setState(dbNode, 'ready');
     expect(world.finish().State).toBe('succeeded');
+  });
+
+  test('a restart keeps the old tasks until the daemon returns, and reports the cause', () => {
+    const { world, dbNode, oldTasks } = setUp();
+    world.setState(dbNode, 'down');
+    world.apply([serviceRestart(world.view, world.named('web'), contextOf(world)).transaction]);
+    world.run(60);
+    expect(oldTasks()).toHaveLength(2);
+    expect(updateObstacle(world.named('web'))).toContain('new tasks cannot reach shop_db');
+    world.setState(dbNode, 'ready');
+    world.run(60);
+    expect(world.named('web').UpdateStatus).toMatchObject({ State: 'completed', Message: 'update completed' });
+  });
+
+  test('an update of one service warns that it waits, and can be forced', () => {
+    const { world, dbNode, oldTasks } = setUp();
+    world.setState(dbNode, 'down');
+    const web = world.named('web');
+    const spec = { ...web.Spec, TaskTemplate: { ...web.Spec.TaskTemplate, ForceUpdate: 1 } };
+    const { transaction, warnings } = serviceUpdate(
+      world.view,
+      web,
+      { spec, credentials: undefined, permissions: undefined },
+      contextOf(world),
+    );
+    expect(warnings.map(({ code }) => code)).toContain('update-waits');
+    world.apply([transaction]);
+    world.run(30);
+    expect(oldTasks()).toHaveLength(2);
+    world.apply([budgetOverride(world.view, world.named('web'), contextOf(world))]);
+    world.run(60);
+    expect(oldTasks()).toHaveLength(0);
   });
 
   test('a release proceeds if the host is dead', () => {
