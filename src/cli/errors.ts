@@ -349,6 +349,11 @@ export const cliError = defineErrors({
       `nothing was changed, because the input is empty; for an empty value, write ${name}=`,
   },
   'env-file-empty': { kind: 'invalid', message: () => 'nothing was changed, because the input has no variables' },
+  'stack-plan-impossible': {
+    kind: 'invalid',
+    message: ({ service, reason }: { service: string; reason: string }) =>
+      `nothing was changed, because no node can start ${service}: ${reason}`,
+  },
   'stack-plan-unconfirmed': {
     kind: 'invalid',
     message: ({ risks }: { risks: string }) =>

@@ -87,6 +87,7 @@ const serviceProgress = named('ServiceProgress', {
   Message: optional(text('What the service waits for, or why it failed.')),
   TaskID: optional(text('The task that the message is about.')),
   Routine: optional(flag('The message is about a task that is starting without an error.')),
+  AwaitsCheck: optional(flag('That task runs, but it has yet to pass its health check or its probes.')),
   AwaitsPromotion: optional(flag('The canary of the service runs, and it waits to be promoted.')),
   Ready: integer('The number of tasks that have run or completed so far.'),
   Desired: integer(),
@@ -181,8 +182,16 @@ const planSchema = named('Plan', {
       'Fit',
       {
         State: oneOf('fits', 'does-not-fit', 'unknown'),
-        Reason: optional(text('Why the state is unknown.')),
-        Unplaced: list(named('UnplacedService', { Service: text(), Reason: text() })),
+        Reason: optional(text('Why it is unknown whether some tasks fit.')),
+        Unplaced: list(
+          named('UnplacedService', {
+            Service: text(),
+            Reason: text(),
+            Rejected: optional(
+              flag('Every eligible node would reject its tasks, so a client should not apply the plan.'),
+            ),
+          }),
+        ),
         Volumes: Type.Optional(
           list(named('PredictedVolume', { Name: text(), NodeID: text() }), "Where the stack's volumes would be."),
         ),

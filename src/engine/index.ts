@@ -9,6 +9,7 @@
 export { BUILD_CPU_SHARES, type BuildLimits, stepMemoryBytes } from './build-limits.ts';
 export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
+export { readFiniteCeilings } from './embedded/host/limit-ceilings.ts';
 export { resolveUser } from './embedded/spec/user.ts';
 export { engineError } from './errors.ts';
 export { accessLogId } from './interface/access-log-id.ts';

@@ -3,7 +3,7 @@ import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
-import { SUBPATHS_SUFFIX } from '../engine/index.ts';
+import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
 import { VOLUME_NAME } from '../model/index.ts';
 import {
   BackupRunner,
@@ -95,6 +95,8 @@ export async function openNodeVolumes(
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
+    // A Docker Engine does not report its limits.
+    if (request.operation === 'ulimits') return node.engine.kind === 'embedded' ? await readFiniteCeilings() : [];
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
     if (request.operation === 'read' && request.snapshot !== undefined)
       yield* projects.archivePrefix(request.volume, request.snapshot.hasUntracked, signal);
@@ -145,6 +147,7 @@ export async function openNodeVolumes(
       },
       readManifest: (files, signal) => openFileSet(files, openImage, signal),
       checkVolumes: (...request) => transport.check(...request),
+      ulimitCeilings: (...request) => transport.ulimitCeilings(...request),
       findPaths: (...request) => transport.findPaths(...request),
       adoptAnonymous: (...request) => transport.adoptAnonymous(...request),
       forgetVolume: (...request) => transport.forget(...request),

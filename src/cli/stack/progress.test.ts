@@ -89,3 +89,14 @@ test.each([{}, { isTTY: true }])('a deployment without progress says once how to
   expect(steps.map(noticesAfter)).toEqual([0, 0, 1, 1, 1]);
   display.close();
 });
+
+test.each([
+  [['one', 'two'], true],
+  [['one'], false],
+])('names the label for members only if several wait for their checks: %j', (names, isNamed) => {
+  const { writes, display } = open();
+  display.update(status(names.map((name) => entry(name, { Desired: 1, AwaitsCheck: true }))));
+  vi.advanceTimersByTime(30_000);
+  display.close();
+  expect(writes.join('').includes('ruche.dns.publish-unhealthy')).toBe(isNamed);
+});

@@ -1,4 +1,5 @@
 /** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
+import { formatList } from '../../base/index.ts';
 import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { paint, printable, type Style, terminalText } from '../output.ts';
@@ -13,6 +14,8 @@ const HEARTBEAT_MS = 30_000;
 const ROUTINE_MS = 4_000;
 /** After this long without progress, the user learns how to end the wait. */
 const STALL_MS = 40_000;
+/** A check that fails for less time than this is part of a normal start. */
+const NORMAL_START_MS = 30_000;
 /** The length of the longest state. */
 const STATE_WIDTH = 'interrupted'.length;
 
@@ -46,10 +49,14 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
   const open = () => (isLive ? new LiveTable(screen, startedAt) : new AppendedLines(screen, startedAt));
   let renderer: Renderer = open();
   let isRollback = false;
-  const stall = new StallNotice(stack, (line) => renderer.announce(line));
+  const announce = (line: string) => renderer.announce(line);
+  const stall = new DelayedNotice(STALL_MS, announce);
+  const deadlock = new DelayedNotice(NORMAL_START_MS, announce);
   return {
     update(status) {
-      stall.update(status);
+      const unready = unreadyServices(status);
+      stall.update(stallNotice(stack, unready), unready.map(({ Name, Ready }) => `${Name} ${Ready}`).join());
+      deadlock.update(deadlockNotice(unready));
       const { Revision, Services, Rollback } = status;
       const hasRollback = Rollback.length > 0;
       const hasEnded = !isInProgress(Revision.State);
@@ -73,50 +80,72 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
           [],
         );
     },
-    announce: (line) => renderer.announce(line),
+    announce,
     close() {
       stall.close();
+      deadlock.close();
       renderer.close();
     },
   };
 }
 
-/** Explains a long wait once. A task that never becomes healthy cannot be distinguished from one that initializes a database. */
-class StallNotice {
-  readonly #stack: string;
+/** Prints a notice at most once, when it has applied for some time without any progress. */
+class DelayedNotice {
+  readonly #delayMs: number;
   readonly #announce: (line: string) => void;
   #progress = '';
   #timer: NodeJS.Timeout | undefined;
   #wasPrinted = false;
 
-  constructor(stack: string, announce: (line: string) => void) {
-    this.#stack = stack;
+  constructor(delayMs: number, announce: (line: string) => void) {
+    this.#delayMs = delayMs;
     this.#announce = announce;
   }
 
-  update({ Revision, Services, Suspended }: DeploymentStatus): void {
-    const isDeploying = Revision.State === 'deploying' && Revision.Failure === undefined && !Suspended;
-    const unready = Services.filter(
-      ({ State, Ready, Desired }) => isDeploying && State === 'rolling' && Ready < Desired,
-    );
-    const progress = unready.map(({ Name, Ready }) => `${Name} ${Ready}`).join();
+  /** @param progress A change of this text starts the delay again. */
+  update(lines: readonly string[], progress = lines.join()): void {
     if (this.#wasPrinted || progress === this.#progress) return;
     this.#progress = progress;
     clearTimeout(this.#timer);
-    const [first] = unready;
-    if (first !== undefined) this.#timer = setTimeout(() => this.#show(printable(first.Name)), STALL_MS).unref();
+    if (lines.length > 0) this.#timer = setTimeout(() => this.#show(lines), this.#delayMs).unref();
   }
 
   close(): void {
     clearTimeout(this.#timer);
   }
 
-  #show(service: string): void {
+  #show(lines: readonly string[]): void {
     this.#wasPrinted = true;
-    this.#announce(`${service} may only be slow, so the deployment waits until its --timeout (10 minutes by default).`);
-    this.#announce(`  To see its output:  ruche logs ${service}`);
-    this.#announce(`  To stop waiting:    ruche stack cancel ${this.#stack}`);
+    for (const line of lines) this.#announce(line);
   }
+}
+
+function unreadyServices({ Revision, Services, Suspended }: DeploymentStatus): Entry[] {
+  const isDeploying = Revision.State === 'deploying' && Revision.Failure === undefined && !Suspended;
+  return Services.filter(({ State, Ready, Desired }) => isDeploying && State === 'rolling' && Ready < Desired);
+}
+
+/** A task that never becomes healthy cannot be distinguished from one that initializes a database. */
+function stallNotice(stack: string, [first]: readonly Entry[]): string[] {
+  if (first === undefined) return [];
+  const service = printable(first.Name);
+  return [
+    `${service} may only be slow, so the deployment waits until its --timeout (10 minutes by default).`,
+    `  To see its output:  ruche logs ${service}`,
+    `  To stop waiting:    ruche stack cancel ${stack}`,
+  ];
+}
+
+/** The members of a cluster such as etcd become healthy only after they have reached each other. */
+function deadlockNotice(unready: readonly Entry[]): string[] {
+  const members = unready.filter(({ AwaitsCheck, Ready }) => AwaitsCheck && Ready === 0);
+  const hasNewReplicas = members.some(({ Action, Desired }) => Action === 'create' && Desired > 1);
+  if (members.length < 2 && !hasNewReplicas) return [];
+  const names = printable(formatList(members.map(({ Name }) => Name)));
+  return [
+    `By default, the tasks of ${names} can be reached by name only once they are healthy. If they need each other for that, set:`,
+    '  deploy: {endpoint_mode: dnsrr, labels: {ruche.dns.publish-unhealthy: "true"}}',
+  ];
 }
 
 function rowOf(...args: Parameters<typeof progressRow>): Row {

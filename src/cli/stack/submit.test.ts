@@ -63,6 +63,13 @@ test.each<[string, Partial<Plan>]>([
   expect(await submit({ ...routine, ...fields }, { yes: true })).toHaveLength(2);
 });
 
+test('--yes does not apply a plan with a service that every node would reject', async () => {
+  const Unplaced = [{ Service: 'shop_web', Reason: 'a path is missing', Rejected: true }];
+  await expect(submit({ ...routine, Fit: { State: 'does-not-fit', Unplaced } }, { yes: true })).rejects.toThrow(
+    'no node can start shop_web: a path is missing',
+  );
+});
+
 test('a plan shows where two long values differ, and no control characters', () => {
   const long = 'x'.repeat(500);
   const Fields: typeof web.Fields = [

@@ -11,7 +11,7 @@ import { confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { reportResult, screenOf, watchDeployment } from './wait.ts';
 
-/** A manager waits up to 45 seconds for registries, and up to 10 for its forecast. */
+/** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */
 const REQUEST_TIMEOUT_MS = 90_000;
 /** After this time, the command says what a request is waiting for. */
 const SLOW_REQUEST_MS = 3_000;
@@ -76,6 +76,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (flags.dryRun || !hasWork) return finish(plan);
 
+  const rejected = plan.Fit?.Unplaced.find(({ Rejected }) => Rejected);
+  if (rejected !== undefined)
+    throw cliError('stack-plan-impossible', { service: rejected.Service, reason: printable(rejected.Reason) });
   if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions]);
   await request.beforeApply?.(plan);
   await apply(daemon, request, plan);

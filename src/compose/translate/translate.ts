@@ -6,6 +6,7 @@ import { dependencyOrder } from '../load/consistency.ts';
 import type { Project } from '../load/project.ts';
 import { own } from '../records.ts';
 import { type PathOptions, type Place, Translation } from './context.ts';
+import { checkHostNames } from './host-names.ts';
 import { isLocalVolume } from './mounts.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';
 import { Payloads } from './payloads.ts';
@@ -59,6 +60,7 @@ export function translateProject(
   // A deployment removes the services that left the file, so a forgotten profile must not mean an empty stack.
   if (services.length === 0) list.reject('invalid', 'no service is enabled; add --profile');
   checkConflicts(services, list);
+  checkHostNames(services, list);
   const networks = translateNetworks(translation);
   if (translation.problems.length > 0) throw problemError(translation.problems.toSorted(byLocation));
   return {

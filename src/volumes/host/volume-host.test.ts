@@ -285,7 +285,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       selfId: () => end.NodeID,
       runLocally(request, input, signal) {
         if (request.operation === 'prepare' || request.operation === 'compare-files') return expect.unreachable();
-        if (isSnapshotRequest(request)) return expect.unreachable();
+        if (isSnapshotRequest(request) || request.operation === 'ulimits') return expect.unreachable();
         if (request.operation === 'send') passes.push(request.pass);
         const { host } = ['measure', 'send', 'digest'].includes(request.operation) ? source : target;
         return host.run(request, input, signal);

@@ -120,6 +120,7 @@ export interface TaskPreview {
 export type NodeRequest =
   | VolumeRequest
   | SnapshotRequest
+  | { readonly operation: 'ulimits' }
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
   | ({ readonly operation: 'compare-files' } & FileComparisonRequest);
 
@@ -135,6 +136,7 @@ export type RunOperation = (
 const MAX_LISTED_VOLUMES = 20_000;
 export const MAX_LISTED_CONFLICTS = 20;
 const MAX_LISTED_SNAPSHOTS = 20_000;
+const MAX_ULIMITS = 32;
 const MAX_SWAPPED_VOLUMES = 32;
 
 /** Plugins have their own rules for names, so this is free text. */
@@ -203,6 +205,7 @@ export const resultSchemas = {
     conflictCount: Type.Integer({ minimum: 0 }),
     conflicts: Type.Array(Type.String({ maxLength: 4_096 }), { maxItems: MAX_LISTED_CONFLICTS }),
   }),
+  ulimits: Type.Array(Type.Object({ name: text, ceiling: Type.Number({ minimum: 0 }) }), { maxItems: MAX_ULIMITS }),
   adopt: Type.Boolean(),
   import: receiptSchema,
   'stage-empty': receiptSchema,

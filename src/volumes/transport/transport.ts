@@ -123,6 +123,12 @@ export class VolumeTransport {
     return paths.flatMap((Name, at) => (states[at] === 'missing' ? [] : { Name, IsEmpty: states[at] === 'empty' }));
   }
 
+  /** Returns the highest hard limit that a node allows, for each ulimit that has a known one. */
+  async ulimitCeilings(nodeId: NodeId, signal: AbortSignal): Promise<Record<string, number>> {
+    const limits = await this.#result(nodeId, { operation: 'ulimits' }, signal);
+    return Object.fromEntries(limits.map(({ name, ceiling }) => [name, ceiling]));
+  }
+
   /** See `ProjectVolumes.compare`. The listings can be larger than a request. */
   compareFiles(
     nodeId: NodeId,

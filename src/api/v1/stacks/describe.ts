@@ -16,6 +16,8 @@ import {
 } from '../../../control/index.ts';
 import {
   type Deployment,
+  failsReadiness,
+  isHealthReason,
   isJob,
   isTerminal,
   pinDigest,
@@ -133,6 +135,7 @@ function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus[
   const status = view.get('task', TaskID ?? '')?.Status;
   const isRoutine =
     State === 'rolling' && status !== undefined && status.Err === undefined && !isTerminal(status.State);
+  const awaitsCheck = isRoutine && (isHealthReason(status.Reason) || failsReadiness(status));
   return {
     Name,
     Action,
@@ -142,6 +145,7 @@ function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus[
     ...(Message && { Message }),
     ...(TaskID && { TaskID }),
     ...(isRoutine && { Routine: true }),
+    ...(awaitsCheck && { AwaitsCheck: true }),
     ...(State === 'rolling' && live?.Internal.Canary?.IsWaiting && { AwaitsPromotion: true }),
     Ready,
     Desired,

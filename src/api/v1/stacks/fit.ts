@@ -5,6 +5,7 @@ import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { runInSlices } from '../slices.ts';
 import { type Decision, withWarnings } from './plan.ts';
+import { checkStarts, readHostState } from './start-checks.ts';
 
 /** Each forecast holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_FORECASTS = 2;
@@ -13,10 +14,11 @@ const FORECAST_TIMEOUT_MS = 10_000;
 /** Each new task is an object in the manager's memory during the forecast. */
 const MAX_NEW_TASKS = 10_000;
 
-/** Adds to a plan whether its tasks find nodes. If that cannot be predicted, the plan says why. */
+/** Adds to a plan whether its tasks find nodes that can start them. If that cannot be predicted, the plan says why. */
 export type FitChecker = (plan: Plan, decision: Decision, signal: AbortSignal) => Promise<Plan>;
 
-export function fitChecker({ swarm, clock, random }: ApiPorts): FitChecker {
+export function fitChecker(ports: ApiPorts): FitChecker {
+  const { swarm, clock, random } = ports;
   const forecasts = new Semaphore(MAX_CONCURRENT_FORECASTS);
   const predict = async ({ proposed, submission }: Decision, signal: AbortSignal) => {
     const manager = requireManager(swarm);
@@ -30,12 +32,15 @@ export function fitChecker({ swarm, clock, random }: ApiPorts): FitChecker {
     if (newTasks > MAX_NEW_TASKS) return unknown(`the deployment starts more than ${MAX_NEW_TASKS} tasks`);
     try {
       const deadline = { what: 'the forecast', timeoutMs: FORECAST_TIMEOUT_MS, signal };
-      const { unplaced, stopsFirst, lostData, locations } = await withTimeout(clock, deadline, (inner) =>
+      const { unplaced, stopsFirst, lostData, locations, startChecks } = await withTimeout(clock, deadline, (inner) =>
         forecasts.run(() => predict(decision, inner), inner),
       );
-      const Unplaced = Array.from(unplaced, ([Service, Reason]) => ({ Service, Reason }));
+      const starts = checkStarts(startChecks, await readHostState(ports, decision.view, startChecks, signal));
+      const Unplaced = [...Array.from(unplaced, ([Service, Reason]) => ({ Service, Reason })), ...starts.unplaced];
+      const stateIfPlaced = starts.doubts.length === 0 ? 'fits' : 'unknown';
       const Fit = {
-        State: Unplaced.length === 0 ? 'fits' : 'does-not-fit',
+        State: Unplaced.length === 0 ? stateIfPlaced : 'does-not-fit',
+        ...(starts.doubts.length > 0 && { Reason: starts.doubts.join('; ') }),
         Unplaced,
         ...(locations.length > 0 && { Volumes: [...locations] }),
       } as const;

@@ -29,6 +29,7 @@ const volumes: VolumesPort = {
   serveTransfer: () => expect.unreachable(),
   checkVolumes: async () => [{ problem: 'missing' }],
   forgetVolume: async () => undefined,
+  ulimitCeilings: async () => ({}),
   findPaths: async () => [],
   readManifest: async () => ({ entries: [], layers: [] }),
   adoptAnonymous: async () => false,

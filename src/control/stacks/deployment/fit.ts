@@ -19,6 +19,7 @@ import { removedFirst } from './handover.ts';
 import { portReleases } from './port-handover.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 import { plannedRouteOwners } from './route-order.ts';
+import { type StartCheck, startCheckOf } from './start-requirements.ts';
 import { writeService } from './write-service.ts';
 
 type Write = NonNullable<Scenario['writes']>[number];
@@ -32,6 +33,8 @@ export interface Fit {
   readonly lostData: readonly string[];
   /** Where the stack's volumes would be. */
   readonly locations: ReadonlyArray<Pick<VolumeRecord, 'Name' | 'NodeID'>>;
+  /** What the nodes must confirm for the services that find one. */
+  readonly startChecks: readonly StartCheck[];
 }
 
 const NO_WRITE: Transaction = { preconditions: [], changes: [] };
@@ -52,7 +55,14 @@ export function* predictFit(
   const unplaced = new Map<string, string>();
   const stopsFirst: string[] = [];
   const records = new Map<string, VolumeRecord[]>();
-  const updated = new Set(changes.filter(({ startsTasks }) => startsTasks).map(({ name }) => name));
+  const startChecks: StartCheck[] = [];
+  const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
+  const updated = new Map(changes.filter(({ startsTasks }) => startsTasks).map(({ name, live }) => [name, live]));
+  const inspectUpdated = (view: View, name: string, service: Service) => {
+    if (service.UpdateStatus && hasFallenBack(service)) stopsFirst.push(name);
+    const check = startCheckOf(view, service, specs, updated.get(name)?.Spec);
+    if (check !== undefined) startChecks.push(check);
+  };
   const predict = (writes: readonly Write[], names: readonly string[]) =>
     forecast.predict({
       writes: [...prepared, ...writes],
@@ -63,7 +73,7 @@ export function* predictFit(
           if (!names.includes(name)) continue;
           const reason = unplacedReason(view, service);
           if (reason !== undefined) unplaced.set(name, reason);
-          else if (updated.has(name) && service.UpdateStatus && hasFallenBack(service)) stopsFirst.push(name);
+          else if (updated.has(name)) inspectUpdated(view, name, service);
         }
       },
     });
@@ -86,7 +96,7 @@ export function* predictFit(
   }
   const prediction = yield* predict(serviceWrites, services);
   const locations = [...records.values()].flat().map(({ Name, NodeID }) => ({ Name, NodeID }));
-  return { unplaced, stopsFirst, locations, lostData: describeLostData(prediction, services) };
+  return { unplaced, stopsFirst, locations, startChecks, lostData: describeLostData(prediction, services) };
 }
 
 /**

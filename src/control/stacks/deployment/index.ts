@@ -49,6 +49,7 @@ export {
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';
+export { type HostState, type StartCheck, startObstacles } from './start-requirements.ts';
 export { withComposeStartup } from './startup.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';

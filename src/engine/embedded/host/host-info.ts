@@ -3,9 +3,9 @@ import { arch, cpus, hostname, release, totalmem } from 'node:os';
 import { findRunc, parseRuncVersion, readBoot, readIfExists, runCommand } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
-import { limitCeilings, parseLimits } from '../security/rlimits.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';
 import { defaultAppArmorProfile } from './apparmor.ts';
+import { readLimitCeilings } from './limit-ceilings.ts';
 
 /** The host's properties and capabilities. They are read once when the engine starts. */
 export interface HostInfo {
@@ -91,18 +91,16 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
     findTool('catatonit'),
   ]);
   if (runc === undefined) throw embeddedError('engine-tool-missing', { tool: 'runc', package: 'runc' });
-  const [status, limits, mountInfo, boot, oomScoreAdj, openFiles, version, seccomp, appArmorProfile] =
-    await Promise.all([
-      readFile('/proc/self/status', 'utf8'),
-      readFile('/proc/self/limits', 'utf8'),
-      readFile('/proc/self/mountinfo', 'utf8'),
-      readBoot(bootIdFile),
-      readFile('/proc/self/oom_score_adj', 'utf8'),
-      readFile('/proc/sys/fs/nr_open', 'utf8'),
-      runCommand(runc.path, ['--version']),
-      readSeccomp(),
-      findTool('apparmor_parser').then((parser) => defaultAppArmorProfile(runDirectory, parser)),
-    ]);
+  const [status, limitCeilings, mountInfo, boot, oomScoreAdj, version, seccomp, appArmorProfile] = await Promise.all([
+    readFile('/proc/self/status', 'utf8'),
+    readLimitCeilings(),
+    readFile('/proc/self/mountinfo', 'utf8'),
+    readBoot(bootIdFile),
+    readFile('/proc/self/oom_score_adj', 'utf8'),
+    runCommand(runc.path, ['--version']),
+    readSeccomp(),
+    findTool('apparmor_parser').then((parser) => defaultAppArmorProfile(runDirectory, parser)),
+  ]);
   const mask = (name: string): Set<Capability> =>
     parseCapabilityMask(new RegExp(`^${name}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? '0');
   const effective = mask('CapEff');
@@ -125,7 +123,7 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
     cgroupMounts: cgroups.mounts,
     canLimitSwap,
     capabilities,
-    limitCeilings: limitCeilings(parseLimits(limits), effective.has('CAP_SYS_RESOURCE'), BigInt(openFiles.trim())),
+    limitCeilings,
     ownOomScoreAdj: Number(oomScoreAdj),
     ...(appArmorProfile === undefined ? {} : { appArmorProfile }),
     seccomp,
