@@ -13,7 +13,7 @@ import {
   selectServices,
   translateProject,
 } from '../compose/index.ts';
-import type { DeployedCheckout, Plan } from '../contract/index.ts';
+import type { DeployedCheckout } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import { Checkout, NOTHING_DEPLOYED } from './checkout/checkout.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
@@ -23,7 +23,6 @@ import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
 import { checkCacheDestinations, findOutsideFiles, type OutsideFile } from './outside-files.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
-import type { LocalNotes } from './stack/format-plan.ts';
 
 const MAX_LISTED_PORTS = 4;
 
@@ -121,24 +120,6 @@ function workingDirectoryLink() {
   return { path: projectPath(PWD), target: projectPath(realpathSync(PWD)) };
 }
 
-/**
- * Chooses the notes about the translation that a plan shows. They would be the same in every release, so only a dry run
- * and the first deployment have them all. Later plans have those about new services.
- */
-export function notesForPlan(stack: Stack, plan: Plan, { dryRun }: { readonly dryRun?: true }): LocalNotes {
-  const created = new Set(plan.Changes.filter(({ Action }) => Action === 'create').map(({ Name }) => Name));
-  const prefixes = stack.services
-    .filter(({ spec }) => created.has(spec.Name ?? ''))
-    .map(({ key }) => `services.${key}.`);
-  const showsAll = dryRun === true || plan.Current === undefined;
-  const isShown = ({ level, key }: Note) =>
-    level === 'info' && (showsAll || prefixes.some((prefix) => `${key}.`.startsWith(prefix)));
-  const notes = [...Map.groupBy(stack.notes.filter(isShown), ({ message }) => message)].map(
-    ([message, group]) => `${formatList(group.map(({ key }) => key.replace(/^services\./, '')))}: ${message}`,
-  );
-  return { notes, warnings: stack.notes.filter(({ level }) => level === 'warning').map(formatDiagnostic) };
-}
-
 function formatJson(stack: Stack): string {
   // The contents of secrets, configs and build secrets are the only byte arrays in a stack.
   function withoutContent(this: Record<string, unknown>, key: string, value: unknown): unknown {
@@ -167,8 +148,10 @@ function formatStack(stack: Stack): string[] {
       return ['config', config.name, describePayload(config) + size];
     }),
   ];
-  const notes = (level: 'info' | 'warning', heading: string) => {
-    const lines = stack.notes.filter((note) => note.level === level).map((note) => `  ${formatDiagnostic(note)}`);
+  const notes = (levels: ReadonlyArray<Note['level']>, heading: string) => {
+    const lines = stack.notes
+      .filter((note) => levels.includes(note.level))
+      .map((note) => `  ${formatDiagnostic(note)}`);
     return lines.length === 0 ? [] : ['', heading, ...lines];
   };
   return [
@@ -176,8 +159,8 @@ function formatStack(stack: Stack): string[] {
     '',
     ...alignColumns(services),
     ...(objects.length === 0 ? [] : ['', ...alignColumns([['KIND', 'NAME', 'DETAILS'], ...objects])]),
-    ...notes('info', paint('bold', 'Notes:')),
-    ...notes('warning', paint('yellow', 'Warnings:')),
+    ...notes(['info', 'notice'], paint('bold', 'Notes:')),
+    ...notes(['warning'], paint('yellow', 'Warnings:')),
     '',
     'The cluster was not contacted. To compare the stack with it, use --dry-run.',
   ];

@@ -9,7 +9,7 @@ import type { LocalDataFlags } from './directories/transfer.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
-import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
+import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
 interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly fileConflicts?: ConflictResolution;
@@ -74,7 +74,7 @@ export function registerDeploy(program: Command): void {
 
 async function deploy(services: readonly string[], flags: DeployFlags): Promise<void> {
   // The YAML library and the Compose schema would slow down the start of every other command.
-  const { notesForPlan, printTranslation, readStack } = await import('./deploy-project.ts');
+  const { printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
   const timeout = timeoutField(flags);
   if (flags.offline) {
@@ -90,7 +90,12 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     listVolumes: async () => listVolumeNames(await resolveDaemon(flags)),
     readDeployed: async (name) => readDeployed(await resolveDaemon(flags), name),
   });
-  const { stack, directories, existingVolumes, outsideFiles, checkout } = project;
+  const { directories, existingVolumes, outsideFiles, checkout } = project;
+  const { choosePullOrBuild } = await import('./build/pull-or-build.ts');
+  const { noteDigests, notesForPlan } = await import('./stack/file-notes.ts');
+  const { Builds, Notes: knownNotes = [] } = checkout.deployed.Record ?? {};
+  const { stack, questions } =
+    flags.build === undefined ? choosePullOrBuild(project.stack, Builds) : { stack: project.stack, questions: [] };
   await checkout.readSource();
   if (!flags.yes) await confirmOutsideFiles(outsideFiles);
   const daemon = await resolveDaemon(flags);
@@ -103,7 +108,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);
   const request = {
     ...stackRequestOf(built.stack, flags.pull),
-    ...checkout.requestFields(stack.isPartial === true),
+    ...checkout.requestFields(stack.isPartial === true, noteDigests(stack.notes)),
     ...timeout,
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
@@ -112,12 +117,15 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const notesFor = (plan: Plan) => {
-    const { notes = [], warnings = [] } = notesForPlan(stack, plan, flags);
+    // Until a revision has succeeded, a note may explain why.
+    const known = plan.Current === undefined ? [] : knownNotes;
+    const { notes, warnings, omittedWarnings } = notesForPlan(stack.notes, known, isVerbose(flags));
     const untracked = checkout.describe(plan);
     return {
       notes: [...notes, ...untracked.notes],
       risks: untracked.risks,
-      questions: untracked.questions,
+      questions: [...questions, ...untracked.questions],
+      omittedWarnings,
       warnings: [
         ...warnings,
         ...untracked.warnings,

@@ -38,9 +38,12 @@ export interface Problem extends Location {
   readonly message: string;
 }
 
-/** Tells the user how a key was translated. A `warning` means that the result may not be what the file intends. */
+/**
+ * Tells the user how a key was translated. A `warning` means that the result may not be what the file intends. A `notice`
+ * is a difference from Compose that is worth reading once. An `info` is harmless, so only a verbose plan shows it.
+ */
 export interface Note extends Location {
-  readonly level: 'info' | 'warning';
+  readonly level: 'info' | 'notice' | 'warning';
   readonly message: string;
 }
 

@@ -555,7 +555,7 @@ test('a plan hides a password in a label and warns of it, but shows a host name 
   write('ci', { 'compose.yaml': `services: {web: {image: "busybox:$TAG", ${labels}, deploy: {${labels}}}}` });
   const planned = await plan('ci', '--verbose');
   expect(JSON.stringify(planned)).not.toContain('swordfish');
-  expect(planned.output).toMatch(/busybox:latest.*example\.com.*viewers can read API_TOKEN in /s);
+  expect(planned.output).toMatch(/viewers can read API_TOKEN in .*busybox:latest.*example\.com/s);
 });
 
 test("an operator's variable gains no privileges through an administrator's deployment", async () => {

@@ -155,8 +155,11 @@ export class Checkout {
     this.#keptImages.push(service);
   }
 
-  /** @param isPartial Whether services stay that this deployment has not examined. Their records stay too. */
-  requestFields(isPartial: boolean): StackRequest {
+  /**
+   * @param isPartial Whether services stay that this deployment has not examined. Their records stay too.
+   * @param notes The result of `noteDigests`.
+   */
+  requestFields(isPartial: boolean, notes: readonly string[] = []): StackRequest {
     const earlier = isPartial ? this.deployed.Record : undefined;
     const parts: CheckoutRecord = {
       VariableFiles: Object.fromEntries(this.variableFiles),
@@ -165,6 +168,7 @@ export class Checkout {
       PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },
       Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
       Builds: { ...earlier?.Builds, ...Object.fromEntries(this.builds) },
+      Notes: notes,
     };
     const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
     return {

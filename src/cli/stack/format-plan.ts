@@ -1,4 +1,4 @@
-import { sanitizeLine } from '../../base/index.ts';
+import { plural, sanitizeLine } from '../../base/index.ts';
 import {
   changedServices,
   describeEffects,
@@ -34,42 +34,79 @@ const MAX_PAIR_CHARACTERS = 60;
 /** A longer name does not push the values of all other fields to the right. */
 const MAX_ALIGNED_NAME = 40;
 
-/** What the client knows beyond the cluster's plan. Both are lines about the Compose files. */
+/** The codes of the warnings about outages and data, which come before all others. */
+const URGENT_CODES = new Set(['outage', 'data-at-risk', 'data-left-behind', 'no-rollback', 'no-check', 'regrouped']);
+/** The beginning of a longer plan may have left the screen when the prompt appears. */
+const SCREEN_LINES = 20;
+
+/** What the client knows beyond the cluster's plan. */
 export interface LocalNotes {
   readonly notes?: readonly string[];
   readonly warnings?: readonly string[];
+  /** The number of warnings that are left out, because the running revision had them too. */
+  readonly omittedWarnings?: number;
 }
 
 interface PlanOptions extends LocalNotes {
   /** Names the cluster that the plan is for. */
   readonly cluster: string;
-  /** Lists the fields of new services, which are otherwise summarized. */
+  /** Lists the fields of new services, which are otherwise summarized, and repeats an unchanged placement. */
   readonly isVerbose?: boolean;
 }
 
-/** Returns the lines of a plan. What needs attention comes last, next to the prompt. */
-export function formatPlan(plan: Plan, { cluster, isVerbose, notes = [], warnings = [] }: PlanOptions): string[] {
+/** Returns the lines of a plan. Risks to data and outages come first. */
+export function formatPlan(plan: Plan, options: PlanOptions): string[] {
+  const { cluster, isVerbose, notes = [], warnings = [], omittedWarnings = 0 } = options;
   const changes = changedServices(plan);
   const summarized = isVerbose ? [] : changes.filter(isCreation);
   const detailed = changes.filter((change) => !summarized.includes(change));
   const isUnchanged = plan.Unchanged && plan.Objects.length === 0;
-  const blocks = [
-    [`Cluster: ${printable(cluster)}`, ...(isUnchanged ? [] : formatTitle(plan))],
-    summarized.flatMap(summarizeService),
-    ...detailed.map(formatService),
-    plan.Objects.map(formatObject),
-    section('bold', 'Placement:', (plan.Placement ?? []).map(printable)),
-    section('bold', 'Data:', (plan.Data ?? []).map(printable)),
-    section('bold', 'Notes:', notes.map(printable)),
-    section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
-    section('yellow', 'Warnings:', [...warnings, ...plan.Warnings].map(printable)),
-    section('red', 'Data that is left behind or at risk:', plan.DataWarnings.map(printable)),
-    section('red', 'Tasks that do not fit:', formatUnplaced(plan)),
-    isUnchanged
-      ? [`The stack ${plan.Stack} is unchanged. Revision ${plan.Revision} is running.`]
-      : formatSummary(plan, detailed),
+  const placement = isVerbose || changes.some(mayRegroup) ? (plan.Placement ?? []) : [];
+  const risks = [
+    ...section('red', 'Data that is left behind or at risk:', mergeSubjects(plan.DataWarnings)),
+    ...section('red', 'Tasks that do not fit:', formatUnplaced(plan)),
+    ...section('yellow', 'Warnings:', formatWarnings(plan, warnings)),
   ];
-  return blocks.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));
+  const blocks = [
+    [`Cluster: ${printable(cluster)}`, ...(isUnchanged ? [] : formatTitle(plan)), ...risks],
+    [...summarized.flatMap(summarizeService), ...detailed.flatMap(formatService), ...formatObjects(plan.Objects)],
+    [
+      ...section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
+      ...labeled('Placement:', placement),
+      ...labeled('Data:', plan.Data ?? []),
+      ...labeled('Note:', notes),
+      ...(isUnchanged
+        ? [`The stack ${plan.Stack} is unchanged. Revision ${plan.Revision} is running.`]
+        : formatSummary(plan, detailed, omittedWarnings)),
+    ],
+  ];
+  const lines = blocks.filter((block) => block.length > 0).flatMap((block, at) => (at === 0 ? block : ['', ...block]));
+  const needsReminder = risks.length > 0 && lines.length > SCREEN_LINES;
+  return needsReminder ? [...lines, paint('yellow', 'Read the warnings at the top of this plan.')] : lines;
+}
+
+function mayRegroup({ Action, Fields }: ServiceChange): boolean {
+  return Action === 'create' || Fields.some(({ Field }) => Field.includes('placement'));
+}
+
+function formatWarnings({ Warnings, WarningDetails = [] }: Plan, local: readonly string[]): string[] {
+  const urgent = new Set(WarningDetails.filter(({ Code }) => URGENT_CODES.has(Code)).map(({ Message }) => Message));
+  return [
+    ...mergeSubjects(Warnings.filter((message) => urgent.has(message))),
+    ...local.map(printable),
+    ...mergeSubjects(Warnings.filter((message) => !urgent.has(message))),
+  ];
+}
+
+/** Turns the lines `a: text` and `b: text` into `a, b: text`, and makes them printable. */
+function mergeSubjects(lines: readonly string[]): string[] {
+  const subjectOf = (line: string) => /^\S+(?=: )/.exec(line)?.[0] ?? '';
+  const byText = Map.groupBy(new Set(lines), (line) => line.slice(subjectOf(line).length));
+  return Array.from(byText, ([text, group]) => printable(group.map(subjectOf).join(', ') + text));
+}
+
+function labeled(label: string, lines: readonly string[]): string[] {
+  return mergeSubjects(lines).map((line) => `${paint('bold', label)} ${line}`);
 }
 
 const isCreation = ({ Action }: ServiceChange) => Action === 'create';
@@ -159,6 +196,16 @@ function shorten(text: string, start: number): string {
   return `${start > 0 ? '...' : ''}${text.slice(start, end)}${end < text.length ? '...' : ''}`;
 }
 
+/** The new objects of one kind share a line. */
+function formatObjects(objects: Plan['Objects']): string[] {
+  const created = objects.filter(({ Action }) => Action === 'create');
+  const creations = Array.from(
+    Map.groupBy(created, ({ Kind }) => Kind),
+    ([Kind, group]) => formatObject({ Kind, Action: 'create', Name: group.map(({ Name }) => Name).join(', ') }),
+  );
+  return [...creations, ...objects.filter(({ Action }) => Action !== 'create').map(formatObject)];
+}
+
 function formatObject(change: Plan['Objects'][number]): string {
   const { Kind, Name, Action } = change;
   return `${sign(Action)} ${Action} ${Kind} ${paint('bold', printable(Name))}${printable(describeObjectChange(change))}`;
@@ -173,10 +220,14 @@ function formatManualChanges({ ManualChanges }: Plan): string[] {
 }
 
 function formatUnplaced({ Fit }: Plan): string[] {
-  return (Fit?.Unplaced ?? []).map(({ Service, Reason }) => printable(`${Service}: ${Reason}`));
+  return mergeSubjects((Fit?.Unplaced ?? []).map(({ Service, Reason }) => `${Service}: ${Reason}`));
 }
 
-function formatSummary({ Changes, ManualChanges, Fit }: Plan, detailed: readonly ServiceChange[]): string[] {
+function formatSummary(
+  { Changes, ManualChanges, Fit }: Plan,
+  detailed: readonly ServiceChange[],
+  omittedWarnings: number,
+): string[] {
   const counts = (['create', 'update', 'replace', 'restart', 'run', 'remove', 'none'] as const).flatMap((action) => {
     const { length } = Changes.filter(({ Action }) => Action === action);
     return length === 0 ? [] : `${length} ${action === 'none' ? 'unchanged' : `to ${action}`}`;
@@ -185,8 +236,12 @@ function formatSummary({ Changes, ManualChanges, Fit }: Plan, detailed: readonly
   const hasHidden = [...detailed, ...ManualChanges].some(({ Fields }) => Fields.some(({ Redacted }) => Redacted));
   const hasSummarized = Changes.some(isCreation) && !detailed.some(isCreation);
   const fits = hasChanges && Fit?.State === 'fits' ? ' All tasks fit.' : '';
+  const omitted = [
+    hasSummarized && 'all fields and notes',
+    omittedWarnings > 0 && plural(omittedWarnings, 'earlier warning'),
+  ].filter((part) => part !== false);
   return [
-    hasSummarized && paint('dim', 'To see every field of the new services, add --verbose.'),
+    omitted.length > 0 && paint('dim', `To see ${omitted.join(', and ')}, add --verbose.`),
     hasHidden && paint('dim', 'Values that may contain a password are hidden. To see them, add --show-values.'),
     `Services: ${counts.join(', ')}.${fits}`,
     !hasChanges && 'The deployment restarts nothing. It records the revision once all services are ready.',

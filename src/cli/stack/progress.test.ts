@@ -100,3 +100,24 @@ test.each([
   display.close();
   expect(writes.join('').includes('ruche.dns.publish-unhealthy')).toBe(isNamed);
 });
+
+test.each([{}, { isTTY: true }])('a failing check is shown only once the start is slow (%j)', (terminal) => {
+  const { writes, display } = open(terminal);
+  const isShownAfter = (ms: number) => {
+    display.update(status([entry('web', { Routine: true, AwaitsCheck: true, Message: 'connection refused' })]));
+    vi.advanceTimersByTime(ms);
+    return writes.join('').includes('connection refused');
+  };
+  expect([20_000, 10_000, 5_000].map(isShownAfter)).toEqual([false, false, true]);
+  display.close();
+});
+
+test('a log gets changing numbers only every 30 seconds', () => {
+  const { writes, display } = open();
+  for (let Ready = 0; Ready < 100; Ready++) {
+    display.update(status([entry('web', { Ready, Desired: 100, Message: `downloading the image: ${Ready}.5 MiB` })]));
+    vi.advanceTimersByTime(1_000);
+  }
+  display.close();
+  expect(writes.map((line) => line.slice(1, 5))).toEqual(['0:00', '0:30', '1:00', '1:30']);
+});

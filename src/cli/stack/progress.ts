@@ -52,6 +52,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
   const announce = (line: string) => renderer.announce(line);
   const stall = new DelayedNotice(STALL_MS, announce);
   const deadlock = new DelayedNotice(NORMAL_START_MS, announce);
+  const quiet = normalStartFilter();
   return {
     update(status) {
       const unready = unreadyServices(status);
@@ -62,7 +63,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
       const hasEnded = !isInProgress(Revision.State);
       if (!isRollback) {
         const isOver = hasEnded || Revision.Failure !== undefined;
-        const rows = Services.map((entry) => rowOf(entry, { isRollback, isOver }));
+        const rows = Services.map((entry) => rowOf(quiet(entry), { isRollback, isOver }));
         renderer.show(rows, isOver ? [] : canaryNotice(Services));
       }
       if (hasRollback && !isRollback) {
@@ -76,7 +77,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
       }
       if (hasRollback)
         renderer.show(
-          Rollback.map((entry) => rowOf(entry, { isRollback, isOver: hasEnded })),
+          Rollback.map((entry) => rowOf(quiet(entry), { isRollback, isOver: hasEnded })),
           [],
         );
     },
@@ -86,6 +87,19 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
       deadlock.close();
       renderer.close();
     },
+  };
+}
+
+/** Returns a function that hides the output of a failing check, such as "connection refused", while a start is still normal. */
+function normalStartFilter(): (entry: Entry) => Entry {
+  const firstSeenAt = new Map<string, number>();
+  return (entry) => {
+    if (!entry.AwaitsCheck) return entry;
+    const task = entry.TaskID ?? entry.Name;
+    const since = firstSeenAt.get(task) ?? performance.now();
+    firstSeenAt.set(task, since);
+    const isNormal = performance.now() - since < NORMAL_START_MS;
+    return isNormal ? { ...entry, Message: 'waiting for the task to become ready' } : entry;
   };
 }
 
@@ -174,13 +188,19 @@ function formatElapsed(startedAt: number): string {
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
 }
 
+/** Identifies a line of a log. One that differs only in its numbers, such as those of ready tasks or of bytes, is a repeat. */
+function eventOf({ name, state, message }: Row): string {
+  return [name, state, message.replaceAll(/\b\d[\d.]*( ?[kKMG]?i?B)?/g, '')].join(' ');
+}
+
 class AppendedLines implements Renderer {
   readonly #screen: Screen;
   readonly #startedAt: number;
   readonly #heartbeat = setInterval(() => this.#repeatActive(), HEARTBEAT_MS).unref();
-  readonly #printed = new Map<string, string>();
+  /** The `eventOf` each line that was printed. */
+  readonly #printed = new Set<string>();
   /** The current routine message of each service, with the timer that prints it. */
-  readonly #deferred = new Map<string, { readonly line: string; readonly timer: NodeJS.Timeout }>();
+  readonly #deferred = new Map<string, { readonly event: string; readonly timer: NodeJS.Timeout }>();
   #rows: readonly Row[] = [];
   #notice = '';
 
@@ -191,15 +211,12 @@ class AppendedLines implements Renderer {
 
   show(rows: readonly Row[], notice: readonly string[]): void {
     this.#rows = rows;
-    const format = formatColumns(rows);
     for (const row of rows) {
-      this.#defer(row.name, row.isRoutine && row.message !== '' ? format(row) : undefined);
+      this.#defer(row);
       const message = row.isRoutine ? '' : row.message;
       // A waiting service has nothing to report until the cluster has looked at it.
       if (row.kind === 'idle' && message === '' && ['waiting', 'unchanged'].includes(row.state)) continue;
-      const content = [row.state, row.count, message].join(' ');
-      if (this.#printed.get(row.name) !== content) this.announce(format({ ...row, message }));
-      this.#printed.set(row.name, content);
+      this.#printOnce({ ...row, message });
     }
     const text = notice.join('\n');
     if (text !== '' && text !== this.#notice) this.#screen.write(terminalText(`\n${text}\n\n`));
@@ -216,12 +233,21 @@ class AppendedLines implements Renderer {
     for (const { timer } of this.#deferred.values()) clearTimeout(timer);
   }
 
-  #defer(name: string, line: string | undefined): void {
-    const previous = this.#deferred.get(name);
-    if (previous?.line === line) return;
+  #printOnce(row: Row): void {
+    const event = eventOf(row);
+    if (!this.#printed.has(event)) this.announce(formatColumns(this.#rows)(row));
+    this.#printed.add(event);
+  }
+
+  #defer(row: Row): void {
+    const event = eventOf(row);
+    const previous = this.#deferred.get(row.name);
+    if (previous?.event === event) return;
     clearTimeout(previous?.timer);
-    if (line === undefined) this.#deferred.delete(name);
-    else this.#deferred.set(name, { line, timer: setTimeout(() => this.announce(line), ROUTINE_MS).unref() });
+    this.#deferred.delete(row.name);
+    if (!row.isRoutine) return;
+    const printLatest = () => this.#printOnce(this.#rows.find(({ name }) => name === row.name) ?? row);
+    this.#deferred.set(row.name, { event, timer: setTimeout(printLatest, ROUTINE_MS).unref() });
   }
 
   #repeatActive(): void {

@@ -97,3 +97,26 @@ test('a new service takes two lines, which still show its access to the host', (
   expect(summary.join()).not.toContain('MODE');
   expect(formatPlan(plan, { cluster: 'production', isVerbose: true }).join()).toContain('environment.MODE');
 });
+
+test('a plan begins with data and outages, merges equal warnings, and repeats a placement only on request', () => {
+  const plan: Plan = {
+    ...routine,
+    Placement: ['a and b run on node1'],
+    DataWarnings: ['a volume is no longer used'],
+    Warnings: ['a: a label is ignored', 'b: a label is ignored', 'b: expect an outage'],
+    WarningDetails: [{ Code: 'outage', Subject: 'b', Message: 'b: expect an outage' }],
+  };
+  expect(formatPlan(plan, { cluster: 'test', omittedWarnings: 2 }).slice(2)).toEqual([
+    'Data that is left behind or at risk:',
+    '  a volume is no longer used',
+    'Warnings:',
+    '  b: expect an outage',
+    '  a, b: a label is ignored',
+    '',
+    '~ update shop_web: replaces 3 tasks (1 at a time, start-first)',
+    '',
+    'To see 2 earlier warnings, add --verbose.',
+    'Services: 1 to update.',
+  ]);
+  expect(formatPlan(plan, { cluster: 'test', isVerbose: true })).toContain('Placement: a and b run on node1');
+});

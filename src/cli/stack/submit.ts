@@ -43,12 +43,16 @@ type Request = StackChange & {
 export function withSubmitOptions(command: Command): Command {
   return command
     .option('--dry-run', 'Print the plan, and change nothing')
-    .option('--verbose', 'Show every field of new services, and all output of builds')
+    .option('--verbose', 'Show every note, every field of new services, and all output of builds')
     .option('--show-values', 'Show the values of environment variables and driver options in the plan')
     .option('-y, --yes', 'Apply the plan without a prompt')
     .option('-d, --detach', 'Return as soon as the deployment has started')
     .option('--timeout <duration>', 'Fail after this long without progress (default: 10m)')
     .option('--json', 'Print the plan and the result as JSON, and everything else to stderr');
+}
+
+export function isVerbose({ verbose, showValues }: SubmitFlags): boolean {
+  return verbose === true || showValues === true;
 }
 
 export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: number } {
@@ -68,10 +72,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
   const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
   const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
-  const warnings = [...(notes.warnings ?? []), ...questions.map((question) => `This plan ${question}.`)];
+  const warnings = [...questions.map((question) => `This plan ${question}.`), ...(notes.warnings ?? [])];
   const plan = withRisks(planned, risks);
-  const isVerbose = flags.verbose === true || flags.showValues === true;
-  print(...formatPlan(plan, { ...notes, warnings, cluster: describeCluster(daemon), isVerbose }));
+  print(...formatPlan(plan, { ...notes, warnings, cluster: describeCluster(daemon), isVerbose: isVerbose(flags) }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (flags.dryRun || !hasWork) return finish(plan);

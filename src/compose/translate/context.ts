@@ -79,6 +79,10 @@ export class Place {
     if (!isRepeated) notes.push(note);
   }
 
+  notice(message: string): void {
+    this.note(message, 'notice');
+  }
+
   warn(message: string): void {
     this.note(message, 'warning');
   }

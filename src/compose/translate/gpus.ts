@@ -51,7 +51,7 @@ export function translateGpus(service: ComposeService, options: ContainerOptions
     place.key('runtime').note("The task gets its GPUs through CDI, with the node's default runtime.");
     if (!options.has(LABEL)) add(visibleDevices(service), place.key('runtime'));
   }
-  last?.note(
+  last?.notice(
     'Each task reserves its devices, so no other task can use them. It waits for a node on which they are free.',
   );
 }

@@ -94,7 +94,7 @@ function reportIneffectiveOptions(volume: ComposeMount, place: Place): void {
   if (volume.bind?.selinux !== undefined && projectSourceOf(volume, place) !== undefined)
     place.note(`The option "${volume.bind.selinux}" has no effect.`);
   else if (volume.bind?.selinux !== undefined)
-    place.warn(
+    place.note(
       `The option "${volume.bind.selinux}" has no effect. With SELinux, label the files on the nodes yourself.`,
     );
   for (const type of ['bind', 'volume', 'tmpfs', 'image'] as const) {

@@ -90,8 +90,9 @@ export class RelativeMounts {
     }
     const fitsPayload = info.sizeBytes > 0 && info.sizeBytes <= maxPayloadBytes[kindOf(info)];
     const travels = `The file ${displayed} travels with the stack${fitsPayload ? ` as a ${kindOf(info)}` : ''}`;
-    if (read_only) place.note(`${travels}.`);
-    else place.warn(`${travels}, so it is read-only. Add ":ro", or mount its directory if the service writes to it.`);
+    place.note(`${travels}.`);
+    if (!read_only)
+      place.notice('A mounted file is read-only. If the service writes to it, mount its directory instead.');
     return [fitsPayload ? this.#mountPayload(bind, info, place) : this.#mountContent(bind, baseName(source), place)];
   }
 
@@ -121,12 +122,14 @@ export class RelativeMounts {
     if (kind === 'secret') {
       // SSH and PostgreSQL refuse a key that others can read. The node gives it to the task's user if that one needs it.
       if (owner !== undefined) {
-        place.note(
+        place.notice(
           `${target} stays private. If the program switches to another user, list the file under "secrets" with that uid.`,
         );
         return { kind, name, file: { Name: target, UID: `${owner.uid}`, GID: `${owner.gid}`, Mode: mode } };
       }
-      place.note(`Every user in the container can read ${target}. For another owner or mode, list it under "secrets".`);
+      place.notice(
+        `Every user in the container can read ${target}. For another owner or mode, list it under "secrets".`,
+      );
     }
     const isExecutable = (info.mode & 0o111) !== 0;
     return { kind, name, file: { Name: target, UID: '0', GID: '0', Mode: isExecutable ? 0o555 : 0o444 } };

@@ -136,8 +136,12 @@ export function translateService(
     }),
   };
   validateSpec(spec, place);
-  if (build !== undefined && !['build', 'never', undefined].includes(service.pull_policy))
-    place.key('pull_policy').warn('The image is built, not pulled, unless you deploy with --no-build.');
+  if (
+    build !== undefined &&
+    service.image === undefined &&
+    !['build', 'never', undefined].includes(service.pull_policy)
+  )
+    place.key('pull_policy').warn('The image is built, not pulled, because the service has no key "image".');
   if (/^(refresh|daily|weekly|every_)/.test(service.pull_policy ?? ''))
     place.key('pull_policy').note('Every deployment checks the tag. To check it in between, set ruche.image.watch.');
   return {
@@ -148,6 +152,7 @@ export function translateService(
       dependsOn: translateDependencies(service, place.key('depends_on')),
       build: build && translateBuild(build, withDefaultTag(image), place.key('build')),
       directories: unlessEmpty([...directories.values()]),
+      hasImageKey: build && service.image !== undefined,
       pullPolicy: service.pull_policy,
     }),
   };

@@ -40,7 +40,7 @@ export function keepSharersTogether(
     const names = [...members, ...globalSharers].map((other) => affinityTarget(list.translation.model.name, other));
     if (affinityRules(spec).length + names.length > MAX_AFFINITY_TARGETS)
       place.reject('invalid', `at most ${MAX_AFFINITY_TARGETS} services can share local volumes; use an NFS volume`);
-    if (members.length > 0) place.note(`${formatList(members)} share local volumes, so they run on one node.`);
+    if (members.length > 0) place.notice(`${formatList(members)} share local volumes, so they run on one node.`);
     if (globalSharers.length > 0)
       place.warn(
         `This service shares a volume with ${formatList(globalSharers)}, which is global, so it sees only the copy of its own node.`,

@@ -35,6 +35,8 @@ export interface StackService {
   readonly build?: StackBuild;
   /** The directories of the project that it mounts. The client adds their files to the spec. */
   readonly directories?: readonly StackDirectory[];
+  /** Whether a service with a build also names its image, which a registry may then have. */
+  readonly hasImageKey?: boolean;
   /** The key `pull_policy`, such as `always`, `missing` or `build`. */
   readonly pullPolicy?: string;
 }

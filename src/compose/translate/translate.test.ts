@@ -239,9 +239,9 @@ configs: {c: {content: "$KEY!"}}`,
   });
 
   test('warns that a mounted file becomes read-only', () => {
-    const warnings = (mount: string) =>
-      mounting(mount, { file: { content: 'a' } }).notes.filter(({ level }) => level === 'warning');
-    expect([warnings('./file:/a').length, warnings('./file:/a:ro').length]).toEqual([1, 0]);
+    const notices = (mount: string) =>
+      mounting(mount, { file: { content: 'a' } }).notes.filter(({ level }) => level === 'notice');
+    expect([notices('./file:/a').length, notices('./file:/a:ro').length]).toEqual([1, 0]);
   });
 });
 

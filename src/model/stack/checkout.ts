@@ -45,6 +45,8 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   ),
   /** The build of each service that has one, by the service's full name. */
   Builds: map(buildRecordSchema),
+  /** Digests of the notes about the Compose files, which the next plan does not repeat. */
+  Notes: list(string()),
 });
 export type CheckoutRecord = Static<typeof checkoutRecordSchema>;
 

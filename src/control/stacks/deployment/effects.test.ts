@@ -30,6 +30,12 @@ test.each([
   });
 });
 
+test('describes data only when its mount is new', () => {
+  const release = service('db', 'db:2', { container: { Mounts: [volume] }, Labels });
+  expect(plan([], release).data).toHaveLength(1);
+  expect(plan([db('db', volume)], release).data).toEqual([]);
+});
+
 test('asks nothing if all data stays in use', () => {
   expect(plan([db('old', volume, replicas(3))], db('db', volume, replicas(3))).questions).toEqual([]);
   expect(plan([db('db', hostPath)], db('db', { ...hostPath, Source: '/srv/db/' })).questions).toEqual([]);

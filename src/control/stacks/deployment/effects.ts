@@ -5,6 +5,7 @@ import {
   dataNameOf,
   describeVolumes,
   desiredReplicas,
+  equalCanonical,
   hasRequiredData,
   imageReferenceOf,
   isAutoscaled,
@@ -204,30 +205,44 @@ function onNodes(locations: ReadonlyArray<Pick<StackVolumeLocation, 'Hostname'>>
   return hostnames.length === 0 ? '' : ` on ${formatList(hostnames)}`;
 }
 
-/** Describes the data of each service that a deployment changes: where it is, and whether it is backed up. */
+/** Says where the data of each service is, and whether it is backed up, unless the deployment leaves both as they are. */
 export function describePlannedData(view: View, changes: readonly ServiceChange[]): string[] {
   const afterRemovals = new StagedView(view);
   for (const { action, live } of changes)
     if (live !== undefined && (action === 'remove' || action === 'replace'))
       afterRemovals.add({ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: live.ID }] });
   return changes.flatMap((change) => {
-    const { name, action, desired } = change;
+    const { action, live, desired } = change;
     if (desired === undefined || action === 'none' || !hasRequiredData(desired.Spec)) return [];
-    const { Spec } = desired;
     const records = plannedRecords(afterRemovals, change);
-    return dataMounts(Spec).map((mount) => {
-      const copies = records.filter(
-        ({ Name }) => isOverlappingData(Name, dataNameOf(mount)) || mount.Source?.includes('{{'),
-      );
-      const place = checkedSlots(Spec).length === 0 ? ' on each node' : onNodes(copies) || ' (new)';
-      const isCovered = mount.Type === 'volume' || Spec.Labels?.['ruche.backup.command'] !== undefined;
-      const isBackedUp =
-        isCovered && Spec.Labels?.['ruche.backup.schedule'] !== undefined && view.count('backupRepository') > 0;
-      const line = `${name}: ${mount.Target} is ${sourceOf(mount)}${place}, ${isBackedUp ? 'with' : 'without'} scheduled backups`;
-      const isDirectory = projectDirectories(Spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source);
-      if (mount.Type === 'volume' && !isDirectory && !implicitMounts(Spec).includes(mount)) return line;
-      return `${line}; it ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
-    });
+    const lines = describeData(view, desired.Spec, records);
+    const hasSameCopies =
+      live !== undefined && hasRequiredData(live.Spec) && equalCanonical(live.Spec.Mode, desired.Spec.Mode);
+    const known = hasSameCopies ? describeData(view, live.Spec, records) : [];
+    return lines.filter((line) => !known.includes(line));
+  });
+}
+
+/** Returns one line for the mounts of a service that are backed up, and one for the others. */
+function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof plannedRecords>): string[] {
+  const isScheduled = spec.Labels?.['ruche.backup.schedule'] !== undefined && view.count('backupRepository') > 0;
+  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
+  const describeMount = (mount: Mount) => {
+    const copies = records.filter(
+      ({ Name }) => isOverlappingData(Name, dataNameOf(mount)) || mount.Source?.includes('{{'),
+    );
+    const place = checkedSlots(spec).length === 0 ? ' on each node' : onNodes(copies) || ' (new)';
+    return `${mount.Target} is ${sourceOf(mount)}${place}`;
+  };
+  const isDeclaredVolume = (mount: Mount) =>
+    mount.Type === 'volume' &&
+    !projectDirectories(spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source) &&
+    !implicitMounts(spec).includes(mount);
+  const byBackup = Map.groupBy(dataMounts(spec), ({ Type }) => isScheduled && (Type === 'volume' || hasDump));
+  return Array.from(byBackup, ([isBackedUp, mounts]) => {
+    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${isBackedUp ? 'with' : 'without'} scheduled backups`;
+    if (mounts.every(isDeclaredVolume)) return line;
+    return `${line}; a mount ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
   });
 }
 

@@ -214,7 +214,9 @@ function touchedData(
 }
 
 function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
-  return { Checkout, generation: Inputs?.VariablesGeneration ?? 0 };
+  // Notes can differ between two checkouts of one release.
+  const { Notes: _notes, ...record } = Checkout;
+  return { record, generation: Inputs?.VariablesGeneration ?? 0 };
 }
 
 /** What a failed deployment returns to. It has no number if the live services match no stored revision. */
