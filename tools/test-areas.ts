@@ -36,6 +36,7 @@ export const AREAS: readonly Area[] = [
       'embedded/volume-pool',
       'services/volume',
       'services/deploy-data',
+      'services/data-rollback',
       'services/dump',
       'services/postgres',
       'services/restic',

@@ -114,6 +114,7 @@ export type DeploymentStatus = Type.Static<typeof deploymentStatusSchema>;
 const rollbackRequestSchema = Type.Object(
   {
     Revision: optional(Type.Integer({ minimum: 1, description: 'a revision number' })),
+    Data: optional(flag('Also restores the snapshots from the end of that revision, which discards all later writes.')),
     TimeoutSeconds: optional(Type.Integer({ minimum: 1, maximum: 2 ** 32, description: 'a number of seconds' })),
   },
   { title: 'RollbackRequest', additionalProperties: false },

@@ -8,7 +8,7 @@ import { type CertificateIssuer, certificateJobs } from './network/ingress/index
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
 import { type ImageResolver, imageJobs } from './services/images/index.ts';
-import { failureLogJob, type LogTailReader } from './stacks/deployment/index.ts';
+import { failureLogJob, type LogTailReader, releaseSnapshotJob } from './stacks/deployment/index.ts';
 import { snapshotJob, type TakeSnapshots, type VolumeCheckIo, volumeCheckJob } from './volumes/records/index.ts';
 
 /** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
@@ -58,6 +58,7 @@ function volumeJobs({ ready, backups, operations, checks, takeSnapshots }: Volum
     volumeOperationJob(operations),
     volumeCheckJob(checks),
     snapshotJob(takeSnapshots),
+    releaseSnapshotJob(takeSnapshots),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -1,7 +1,7 @@
 import { featureLevelLoop } from './cluster/feature-level/index.ts';
 import { recoveryLoop } from './cluster/recovery/index.ts';
 import { rootRotationLoop } from './cluster/root-rotation/index.ts';
-import { conversionLoop } from './data/operations/index.ts';
+import { conversionLoop, operationCreation, planDataRollback } from './data/operations/index.ts';
 import { allocateLoop } from './network/allocator/index.ts';
 import { affinityLoop } from './placement/affinity/index.ts';
 import { isolationLoop, stuckTaskLoop } from './placement/conditions/index.ts';
@@ -38,7 +38,9 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     primaryLoop(),
     rootRotationLoop(),
     featureLevelLoop(),
-    stackLoop(),
+    stackLoop((view, { id, stack, snapshot }, now) =>
+      operationCreation(view, id, planDataRollback(view, stack, snapshot), now),
+    ),
     routeTransferLoop(),
     runExpiryLoop(),
     recoveryLoop(),

@@ -702,6 +702,14 @@ export {
   MAX_CHECKOUT_BYTES,
   payloadKey,
 } from './stack/checkout.ts';
+export {
+  type Checkpoint,
+  type DataRollback,
+  isOfRelease,
+  type ReleaseSnapshot,
+  type TakenSnapshot,
+  volumesOfSnapshot,
+} from './stack/release-data.ts';
 export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
 export {
   dependencyConditions,

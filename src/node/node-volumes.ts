@@ -174,9 +174,9 @@ export async function openNodeVolumes(
       backups,
       operations: operationRunner(options),
       checks: transport,
-      takeSnapshots(nodeId, group, signal) {
-        const volumes = group.volumes.map(({ volume }) => volume);
-        return takeSnapshots(options, manager().view(), { nodeId, volumes, reason: 'automatic' }, signal);
+      takeSnapshots(nodeId, names, reason, signal) {
+        const volumes = names.map((Name) => ({ Name, Labels: {} }));
+        return takeSnapshots(options, manager().view(), { nodeId, volumes, reason }, signal);
       },
     },
     attach(opened) {

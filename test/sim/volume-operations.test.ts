@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import { LEVEL_0_5 } from '../../src/model/index.ts';
 import { generateScenario } from './plan/index.ts';
 import { dataPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { searchSeeds } from './seed-search.ts';
-import { operationUnderFault } from './workload/data.ts';
+import { failedRelease, operationUnderFault } from './workload/data.ts';
+import { initialVersion } from './world/versions.ts';
 
 const faults = [
   { kind: 'crash', node: 'leader', forMs: 2_000 },
@@ -27,5 +29,16 @@ describe.each([
       const started = counts.get(`branch operation from ${source} staging`) ?? 0;
       return started > 0 && counts.get(`branch operation from ${source} complete`) === started;
     });
+  });
+});
+
+test.each(faults)('a failed release returns with all acknowledged entries after a $kind of $node', async (fault) => {
+  await searchSeeds('both the automatic and the manual rollback restore the data', async (seed) => {
+    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
+    const workload = { everyMs: 1_000_000, services: 0 };
+    const plan = { ...dataPlan, faultPhaseMs: 120_000, workload, faults: [], events: failedRelease(fault, 700 * seed) };
+    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+    expect(failure).toBeUndefined();
+    return counts.get('branch operation from local-snapshot complete') === 2;
   });
 });

@@ -51,13 +51,24 @@ export function registerStack(program: Command): void {
     .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
     .argument(...optionalStack)
     .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
-    .action(async (argument: string | undefined, revision: string | undefined, flags: SubmitFlags) => {
-      const name = await requireStack(argument);
-      if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
-        throw cliError('stack-revision-invalid', { text: revision });
-      const body = { ...(revision && { Revision: Number(revision) }), ...timeoutField(flags) };
-      await planAndApply(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
-    });
+    .option('--data', 'Also restore the volumes with snapshots. Without a revision, this undoes the newest release')
+    .action(
+      async (
+        argument: string | undefined,
+        revision: string | undefined,
+        flags: SubmitFlags & { readonly data?: true },
+      ) => {
+        const name = await requireStack(argument);
+        if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
+          throw cliError('stack-revision-invalid', { text: revision });
+        const body = {
+          ...(revision && { Revision: Number(revision) }),
+          ...(flags.data && { Data: true }),
+          ...timeoutField(flags),
+        };
+        await planAndApply(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
+      },
+    );
 
   withConnection(stack.command('wait'))
     .description('Follow the newest deployment of a stack. Exits with 0 only if it succeeds')

@@ -3,6 +3,7 @@ import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { Checkpoint, DataRollback, ReleaseSnapshot } from './release-data.ts';
 import type { RevisionSource } from './source.ts';
 
 /** The number of revisions that a stack keeps. */
@@ -66,6 +67,8 @@ export interface RevisionRecord {
   readonly CopyOf?: number;
   /** The revision that the stack returns to if this one fails. A first deployment and a manual rollback have none. */
   readonly RollbackTo?: number;
+  /** The data of `RollbackTo`, from before this release changed anything. */
+  readonly Snapshots?: readonly ReleaseSnapshot[];
   readonly Failure?: DeploymentFailure;
   /** What else the user should know about the result, as full sentences. */
   readonly Notes?: readonly string[];
@@ -120,6 +123,8 @@ export interface Deployment {
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
   readonly FailureLog?: FailureLog;
+  readonly Checkpoints?: readonly Checkpoint[];
+  readonly Data?: DataRollback;
   /** Makes a removal forget where the volumes are, because the user has deleted them. */
   readonly ForgetsVolumes?: true;
 }

@@ -7,7 +7,7 @@ export const LOCAL_SNAPSHOT_PREFIX = 's';
 export const isLocalSnapshotId = (idOrPrefix: string): boolean => idOrPrefix.startsWith(LOCAL_SNAPSHOT_PREFIX);
 
 /** Only `automatic` snapshots are skipped for unchanged data, and thinned with age. */
-export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore'] as const;
+export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release'] as const;
 export type SnapshotReason = (typeof SNAPSHOT_REASONS)[number];
 
 /** The volumes on one node whose snapshots must show the same instant. */

@@ -14,6 +14,8 @@ export interface VolumeHold extends Meta {
     readonly ExemptSlot?: string;
     /** Lets one of `Slots` run while it loads a dump. */
     readonly AllowsLoading?: true;
+    /** Replaces all waiting tasks when their service changes, whatever the pace of its update. */
+    readonly UpdatesTasks?: true;
     /** Completes the status of a waiting task, "waiting for …". */
     readonly Reason: string;
   };

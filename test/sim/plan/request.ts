@@ -125,6 +125,7 @@ const memberSchema = Type.Object(
     after: Type.Optional(Type.String()),
     /** The name of its volume, if it is not named after the service. */
     volume: Type.Optional(Type.String()),
+    hasSnapshots: Type.Optional(Type.Boolean()),
   },
   { additionalProperties: false },
 );
@@ -132,7 +133,7 @@ const memberSchema = Type.Object(
 /** A request for a stack. It can take several writes, and the control loops do the rest, so the ledger does not track it. */
 export const stackActionSchema = Type.Union([
   request('deploy', { stack, services: Type.Array(memberSchema) }),
-  request('rollback', { stack }),
+  request('rollback', { stack, withData: Type.Optional(Type.Boolean()) }),
   request('cancel', { stack }),
   request('remove', { stack }),
 ]);

@@ -78,6 +78,30 @@ export function operationUnderFault(
   ];
 }
 
+/** A release of a database with snapshots crashes, and the user later undoes it with its data. A fault follows each by `faultAfterMs`. */
+export function failedRelease(fault: NonNullable<ScenarioEvent['fault']>, faultAfterMs: number): ScenarioEvent[] {
+  const release = (image: string): StackAction => ({
+    ...deployment,
+    services: [
+      {
+        key: 'db',
+        params: { ...params, image, health: 'cmd', monitorMs: 5_000 },
+        volume: `${LEDGER}1`,
+        hasSnapshots: true,
+      },
+    ],
+  });
+  return [
+    { atMs: 500, stack: release(params.image) },
+    // The databases write entries only in a scenario with a data action.
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 30_000, stack: release(imageReference('doomed', 0)) },
+    { atMs: 30_000 + faultAfterMs, fault },
+    { atMs: 90_000, stack: { kind: 'rollback', stack: DATA_STACK, withData: true } },
+    { atMs: 90_000 + faultAfterMs / 2, fault },
+  ];
+}
+
 /** Generates renames, releases, scaling, rollbacks and removals of a database, and operations on its volumes. */
 export function generateDataActions(
   { workload, faultPhaseMs }: SizedPlan,

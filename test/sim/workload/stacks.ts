@@ -3,6 +3,7 @@ import {
   acceptStackRequest,
   cancelDeployment,
   controlError,
+  dataRollbackTarget,
   decideSubmission,
   type ProposedRevision,
   proposeRemoval,
@@ -131,6 +132,10 @@ function propose(view: View, action: StackAction, context: RevisionContext): Pro
   }
   const stack = findStack(view, action.stack);
   if (action.kind === 'remove') return proposeRemoval(view, action.stack);
+  if (action.kind === 'rollback' && action.withData) {
+    const { number, snapshots } = dataRollbackTarget(stack, undefined);
+    return { ...proposeRollback(view, stack, number, context), restores: snapshots };
+  }
   return proposeRollback(view, stack, rollbackTarget(view, stack, undefined), context);
 }
 
@@ -138,7 +143,7 @@ function propose(view: View, action: StackAction, context: RevisionContext): Pro
 function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
   const Labels = { [STACK_LABEL]: stack };
   const SecretName = `${stack}_key`;
-  const Services = members.map(({ key, params, after, volume }) => {
+  const Services = members.map(({ key, params, after, volume, hasSnapshots }) => {
     const spec = buildSpec(`${stack}_${key}`, params, 0);
     const container = spec.TaskTemplate?.ContainerSpec;
     const Secrets = (container?.Secrets ?? []).map((reference) => ({ ...reference, SecretName }));
@@ -152,7 +157,13 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
     return {
       Spec: {
         ...spec,
-        Labels: { ...spec.Labels, ...Labels, ...restoreLabel, ...routeLabels(stack, key, members) },
+        Labels: {
+          ...spec.Labels,
+          ...Labels,
+          ...restoreLabel,
+          ...(hasSnapshots && { 'ruche.volume.snapshots': '1h' }),
+          ...routeLabels(stack, key, members),
+        },
         TaskTemplate,
       },
       DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],

@@ -15,6 +15,7 @@ import {
   nameOf,
   STACK_LABEL,
   sourceAs,
+  stackId,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
@@ -69,7 +70,7 @@ export class ClusterData {
     };
     const transport = {
       check: (nodeId, volumes, signal) =>
-        call(nodeId, signal, ({ data }) => Array.fromAsync(volumes, (volume) => data.marks.check(volume, signal))),
+        call(nodeId, signal, ({ data }) => Array.fromAsync(volumes, (volume) => data.check(volume, signal))),
       supersede: (nodeId, volumes, signal) =>
         call(nodeId, signal, async ({ data }) => {
           for (const volume of volumes) await data.marks.supersede(volume, signal);
@@ -99,6 +100,12 @@ export class ClusterData {
       return { Receipts };
     };
     const saved = (id: string | undefined) => this.snapshots[Number(id)]?.entries ?? [];
+    const takeSnapshots: VolumeIo['takeSnapshots'] = async (nodeId, names, _reason, signal) => {
+      const records = await requireRecordedData({ clock, transport: { check } }, view(), nodeId, names, signal);
+      return await call(nodeId, signal, ({ data }) =>
+        records.map(({ ID, Name }) => ({ id: data.takeSnapshot(Name), recordId: ID })),
+      );
+    };
 
     const operations: VolumeOperationIo = {
       copy: (move, signal) => call(sourceAs('node', move).NodeID, signal, () => ({ TotalBytes: 1 })),
@@ -110,14 +117,28 @@ export class ClusterData {
         }),
       unpack: (restore, signal) =>
         stage(restore, signal, async (_name, at) => saved(sourceAs('snapshot', restore).Snapshots[at]?.ID)),
-      clone: noPool,
-      preserve: noPool,
+      clone: (restore, signal) =>
+        stage(restore, signal, async (name, at) => {
+          const { NodeID, SnapshotIDs } = sourceAs('local-snapshot', restore);
+          const entries = await call(NodeID, signal, ({ data }) => data.snapshots.get(SnapshotIDs[at] ?? ''));
+          if (entries === undefined) throw new Error(`the snapshot of ${name} does not exist`);
+          return entries;
+        }),
+      preserve: async (restore, signal) => {
+        const taken = await takeSnapshots(
+          restore.Spec.Target.NodeID,
+          volumesOfOperation(restore),
+          'before-restore',
+          signal,
+        );
+        return { UndoSnapshots: taken.map(({ id }) => id) };
+      },
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
-      swap: ({ ID, Spec: { Source, Target }, Receipts }, signal) =>
+      swap: ({ ID, Spec: { Source, Target, Stack }, Receipts }, signal) =>
         call(Target.NodeID, signal, (host) =>
           swapStaged(host, Receipts, signal, (name, entries, previous) => {
             if (Source.Kind === 'dump') host.data.kept.set(`${ID}/${name}`, previous);
-            else if (Source.Kind !== 'node') this.acknowledged.set(name, entries);
+            else if (Source.Kind !== 'node' && !isAutomatic(view(), Stack, ID)) this.acknowledged.set(name, entries);
           }),
         ),
       load: (restore, signal) =>
@@ -152,12 +173,14 @@ export class ClusterData {
         return { startedAt, snapshots: [], errors };
       },
     };
-    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots: noPool };
+    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots };
   }
 }
 
-async function noPool(): Promise<never> {
-  throw new Error('a simulated node has no volume pool');
+/** No user has given up any entries for the restore of an automatic rollback. */
+function isAutomatic(view: View, stack: string | undefined, operationId: string): boolean {
+  const deployment = view.get('stack', stackId(stack ?? ''))?.Deployment;
+  return deployment?.Rollback !== undefined && deployment.Data?.OperationID === operationId;
 }
 
 function isInUse({ engine }: Host, name: string): boolean {

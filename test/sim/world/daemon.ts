@@ -278,7 +278,7 @@ export class Daemon {
         const Conditions = this.#conditions.conditions;
         return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }) } };
       },
-      checkVolume: (expected, signal) => process.receive(host.data.marks.check(expected, signal)),
+      checkVolume: (expected, signal) => process.receive(host.data.check(expected, signal)),
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });

@@ -4,13 +4,23 @@ import type { ContainerBehavior, SimulatedEngine } from '../../support/engine/si
 import { randomBetween, randomStream, withProbability } from '../virtual/index.ts';
 
 /** Determines how a container behaves. The image tag is only a version and does not affect behavior. */
-export type ImageKind = 'steady' | 'stubborn' | 'checked' | 'flaky' | 'short' | 'batch' | 'broken' | 'missing';
+export type ImageKind =
+  | 'steady'
+  | 'stubborn'
+  | 'checked'
+  | 'flaky'
+  | 'doomed'
+  | 'short'
+  | 'batch'
+  | 'broken'
+  | 'missing';
 
 const imageKinds: readonly ImageKind[] = [
   'steady',
   'stubborn',
   'checked',
   'flaky',
+  'doomed',
   'short',
   'batch',
   'broken',
@@ -90,6 +100,9 @@ function imageBehavior(image: string, container: string, seed: number): Containe
       };
     case 'flaky':
       return { stopMs, exitAfterMs: randomBetween(random, [200, 60_000]), exitCode: 1 + random.below(3) };
+    case 'doomed':
+      // With a health check, some containers are ready before they exit.
+      return { stopMs, exitAfterMs: 3_000, exitCode: 1, healthyAfterMs: randomBetween(random, [100, 9_000]) };
     case 'short':
       return { stopMs, exitAfterMs: randomBetween(random, [200, 20_000]), exitCode: 0 };
     case 'batch':

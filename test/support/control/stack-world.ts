@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import {
   acceptStackRequest,
   cancelDeployment,
+  dataRollbackTarget,
   decideSubmission,
   latestRecord,
   type ProposedRevision,
@@ -118,6 +119,11 @@ export class StackWorld extends World {
     const requested = this.stack.History.find((record) => record.Number === number);
     const target = rollbackTarget(this.view, this.stack, requested);
     return this.#submit((context) => proposeRollback(this.view, this.stack, target, context));
+  }
+
+  startDataRollback(): Submission {
+    const { number, snapshots: restores } = dataRollbackTarget(this.stack, undefined);
+    return this.#submit((context) => ({ ...proposeRollback(this.view, this.stack, number, context), restores }));
   }
 
   rollBack(number?: number): RevisionRecord {

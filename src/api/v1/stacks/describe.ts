@@ -125,7 +125,7 @@ function describeFailureLog(
   return log !== undefined && deployment?.Phase === 'ended' ? { FailureLogError: 'it was not read in time' } : {};
 }
 
-function describeRecord({ Notes = [], ...record }: RevisionRecord): RevisionInfo {
+function describeRecord({ Notes = [], Snapshots: _internal, ...record }: RevisionRecord): RevisionInfo {
   return { ...record, Notes: [...Notes] };
 }
 

@@ -56,6 +56,7 @@ export function fingerprintOf({ proposed, submission }: Decision): string {
     // An object that is yet to be created gets another ID in every decision.
     Networks.map(({ ID, Name, Spec }) => (Spec === undefined ? ID : Name)),
     Payloads.map(({ ID, Name, External }) => (External ? ID : Name)),
+    ...(proposed.restores ?? []).map(({ IDs }) => IDs),
   ];
   return hash('sha256', JSON.stringify(inputs)).slice(0, 32);
 }
@@ -89,7 +90,7 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Changes: changes.map((change) => describeChange(decision, change, manualFields.get(change.name), showsValues)),
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
-    Data: describePlannedData(proposed.view, changes),
+    Data: [...describePlannedData(proposed.view, changes), ...(submission.dataNotes ?? [])],
     ...(proposed.placement?.notes.length && { Placement: [...proposed.placement.notes] }),
     DataWarnings: [],
     Warnings: [],

@@ -4,6 +4,7 @@ import {
   cancelDeployment,
   contentOf,
   controlError,
+  dataRollbackTarget,
   ingressNetwork,
   latestRecord,
   proposeRemoval,
@@ -136,16 +137,18 @@ async function rollBack(
   exchange: Exchange<ParameterOf<'POST /stacks/{name}/rollback'>>,
   body: RequestOf<'POST /stacks/{name}/rollback'>,
 ) {
-  const { Revision, TimeoutSeconds } = body;
+  const { Revision, TimeoutSeconds, Data } = body;
   return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
     filePolicy: { resolution: 'keep', unversioned: [], isRollback: true },
     propose(view, context) {
       const stack = findStack(view, exchange);
-      const number = rollbackTarget(view, stack, Revision === undefined ? undefined : findRecord(stack, `${Revision}`));
+      const requested = Revision === undefined ? undefined : findRecord(stack, `${Revision}`);
+      const withData = Data ? dataRollbackTarget(stack, requested) : undefined;
+      const number = withData?.number ?? rollbackTarget(view, stack, requested);
       const networks = contentOf(view, stack, number).Networks.flatMap(({ Spec }) => Spec ?? []);
       authorizeNetworks(view, context.permissions, networks);
-      return proposeRollback(view, stack, number, context);
+      return { ...proposeRollback(view, stack, number, context), ...(withData && { restores: withData.snapshots }) };
     },
   });
 }

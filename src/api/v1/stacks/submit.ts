@@ -15,6 +15,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { emptiedVariables, untrackedRollbackDeletions } from './checkout.ts';
+import { checkDataRollback } from './data-rollback.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { type Decision, describePlan, fingerprintOf, withWarnings } from './plan.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
@@ -103,10 +104,11 @@ async function submit(
     'empty-variable': emptiedVariables(planned),
     'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
   });
+  const discarded = await checkDataRollback(ports, exchange, planned, requireManager(swarm).storeNow());
   const plan = withWarnings(
     { ...described, Data: [...(described.Data ?? []), ...(files?.notes ?? [])] },
     [...(request.warnings ?? []), ...aboutFiles(files?.warnings)],
-    [...(request.dataWarnings ?? []), ...aboutFiles(files?.questions), ...losses],
+    [...(request.dataWarnings ?? []), ...aboutFiles(files?.questions), ...losses, ...discarded],
   );
   if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 

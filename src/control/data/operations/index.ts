@@ -17,6 +17,7 @@ export {
   uploadRenewal,
 } from './requests.ts';
 export { planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
+export { planDataRollback } from './rollback-plan.ts';
 export { startObstacle } from './start.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -49,6 +49,7 @@ import {
   withPrecondition,
 } from '../tasks/index.ts';
 import { drainObstacle, hasDrainError, withDrainError } from './blocked-drain.ts';
+import { awaitsCheckpoint } from './checkpoint.ts';
 import { decideMigration, decideOptionalMigration, hasSuccessor } from './migration.ts';
 
 /** Minimum restart delay after two consecutive rejections. Users do not notice it, but it protects the Raft log. */
@@ -209,11 +210,14 @@ function isAlreadyCompleted(view: View, service: Service, task: Task): boolean {
 
 /** An exclusive task can wait for any task of its slot and for that task's node, so it checks at this interval. */
 const TAKEOVER_POLL_MS = 500;
+/** The service is down during this wait, which normally takes less than a second. */
+const CHECKPOINT_POLL_MS = 100;
 
 function startDelayedTask(view: View, service: Service, task: Task, { now }: LoopContext): Decision {
   if (task.DesiredState !== 'ready' || service.Internal.Run !== undefined) return settled;
   const delayState = checkStartDelay(view, task, now);
   if (!delayState.due) return { transactions: [], recheckAt: delayState.until };
+  if (awaitsCheckpoint(view, service, task)) return { transactions: [], recheckAt: now + CHECKPOINT_POLL_MS };
   if (isAlreadyCompleted(view, service, task)) return { transactions: stopTask(task, 'shutdown') };
   const obstacles = takeoverObstacles(view, service, task);
   if (obstacles.some(({ stoppedBy = Number.POSITIVE_INFINITY }) => now < stoppedBy))

@@ -32,6 +32,7 @@ export function endFailingDeployment(
   now: Instant,
 ): StoredStack | undefined {
   if (stack?.Deployment.Phase !== 'rollout') return undefined;
+  if (stack.Deployment.Data !== undefined && stack.Deployment.Data.Phase !== 'done') return undefined;
   const services = servicesOfStack(view, stack.Spec.Name);
   const entries = activeProgress(stack);
   if (entries.some((entry) => mustFinish(view, entry, services.get(entry.Name)))) return undefined;

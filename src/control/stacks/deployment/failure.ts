@@ -1,5 +1,6 @@
 import { formatList, type Instant } from '../../../base/index.ts';
 import {
+  type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
   isJob,
@@ -10,6 +11,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { staysCompleted } from '../../replicas/state/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
+import { describeUnusable, observeCheckpoints } from './checkpoints.ts';
 import { compareStack, matches } from './compare.ts';
 import { contentOf, latestRecord, withLatestRecord } from './find.ts';
 import { initialProgress, withDeployment } from './progress.ts';
@@ -41,10 +43,16 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
     ({ name, live, desired }) =>
       started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
   );
-  if (unsafe.length > 0) {
-    const names = formatList(unsafe.map(({ name }) => name));
+  const observed = observeCheckpoints(view, stack);
+  const Data = automaticDataRollback(observed);
+  const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
+  const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
+  if (unprotected.length > 0) {
+    const names = formatList(unprotected.map(({ name }) => name));
     const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or return anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
-    return stopDeployment(stack, failure, note);
+    const hasSnapshots = latestRecord(stack).Snapshots?.every((snapshot) => snapshot.State === 'taken');
+    const advice = hasSnapshots ? ' Add --data to discard the writes since the start of the release.' : '';
+    return stopDeployment(explained, failure, note + advice);
   }
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
@@ -53,7 +61,7 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
     const endsRun = change.action === 'none' && jobs.includes(change);
     return initialProgress(endsRun ? { ...change, action: 'update' } : change, started.get(change.name)?.FailingBefore);
   });
-  const rollingBack = withLatestRecord(stack, { State: 'rolling-back', Failure: failure });
+  const rollingBack = withLatestRecord(explained, { State: 'rolling-back', Failure: failure });
   // A deployment starts no run of a scheduled job.
   const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
   const oneShots = changes.filter(
@@ -61,7 +69,22 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
   );
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
-  return withDeployment(noted, { Rollback, ProgressAt: now });
+  if (Data === undefined) return withDeployment(noted, { Rollback, ProgressAt: now });
+  const limit = `The rollback does not undo what ${formatList(Data.Services)} changed in other services, such as a database.`;
+  return withDeployment(withNote(noted, limit), { Rollback, Data, ProgressAt: now });
+}
+
+/** Returns the restore of the data that only tasks which were never ready have changed, if there is any. */
+function automaticDataRollback({ Deployment: { Checkpoints = [] } }: StoredStack): DataRollback | undefined {
+  const usable = Checkpoints.flatMap(({ Service, Snapshot, IsModified }) =>
+    IsModified && Snapshot.State === 'taken' ? { Service, Snapshot } : [],
+  );
+  if (usable.length === 0) return undefined;
+  return {
+    Phase: 'requested',
+    Services: usable.map(({ Service }) => Service),
+    Remaining: usable.map(({ Snapshot }) => Snapshot),
+  };
 }
 
 /**
@@ -81,11 +104,17 @@ export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, n
  * @throws {RucheError} `stack-conflict` if the result of the deployment is already decided.
  */
 export function cancelDeployment(view: View, stack: StoredStack, user: string | undefined, now: Instant): Transaction {
-  const { Phase } = stack.Deployment;
+  const { Phase, Data } = stack.Deployment;
   if (Phase !== 'rollout') {
     const state = Phase === 'ended' ? 'has already ended' : 'is only cleaning up';
     const reason = `revision ${latestRecord(stack).Number} of stack ${stack.Spec.Name} ${state}, so it cannot be canceled`;
     throw controlError('stack-conflict', { reason });
+  }
+  if (Data?.Phase === 'restoring') {
+    const advice = Data.OperationID === undefined ? '' : `, or run: ruche volume restore --cancel ${Data.OperationID}`;
+    throw controlError('stack-conflict', {
+      reason: `stack ${stack.Spec.Name} is restoring its data; wait for that${advice}`,
+    });
   }
   const Message = user === undefined ? 'it was canceled' : `it was canceled by ${user}`;
   return putIfUnchanged('stack', failDeployment(view, stack, { Message }, now));

@@ -113,6 +113,8 @@ function readinessBeforeWrite(state: RolloutState, Name: string): Readiness | un
 
 /** Other services serve the routes that this one gives up, because its new version may no longer handle them. */
 function routesTakenOver(state: RolloutState, { Name }: ServiceProgress): Wait | undefined {
+  // A service that has stopped for a restore serves no routes, and its successor may depend on it.
+  if (state.stack.Deployment.Data?.Services.includes(Name)) return undefined;
   const unready = state.routeOrder.successorsOf(Name).filter((successor) => {
     // A rollback has no entry for a service that the deployment did not touch.
     const entry = state.entries.get(successor);

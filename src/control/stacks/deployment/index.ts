@@ -8,6 +8,7 @@
  * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
  * - `loop.ts` advances the deployment through `rollout.ts` and `finish.ts`. `failure.ts` decides whether it rolls back.
  * - `gates.ts` says why a service must wait, and `observe.ts` whether it has succeeded. Both read a `RolloutState`.
+ * - `release-snapshots.ts` and `checkpoints.ts` save the data before a release, and `data-rollback.ts` restores it.
  * - `route-order.ts` and `route-transfer.ts` move host names and paths between services without a gap.
  * - `variables.ts` keeps the variables of `ruche env`, and `authors.ts` records who has supplied each file and variable.
  * - `rotation.ts` rotates a secret or config, and `../rotated` applies past rotations to the revisions.
@@ -46,6 +47,7 @@ export {
   proposeRollback,
   type RevisionContext,
 } from './proposed-revision.ts';
+export { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';

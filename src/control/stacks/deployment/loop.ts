@@ -5,9 +5,13 @@ import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, QUARANTINE_MS, settled, Worklist } from '../../runtime/worklist.ts';
 import { Batch } from './batch.ts';
+import { observeCheckpoints } from './checkpoints.ts';
+import { advanceDataRollback, type RestoreCreation, releaseServices } from './data-rollback.ts';
 import { failDeployment } from './failure.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
 import { cleanUp, removeServices } from './finish.ts';
+import { withPause } from './progress.ts';
+import { awaitedSnapshot } from './release-snapshots.ts';
 import { RolloutStep } from './rollout.ts';
 
 /**
@@ -25,7 +29,7 @@ const INTERVAL_PER_TASK_MS = 0.1;
  * Creates the loop that advances deployments. All progress is in the store, so a new leader can continue them. It runs
  * apart from the loops that create and update tasks, because those expect a service to be committed before they see it.
  */
-export function stackLoop(): Loop {
+export function stackLoop(restoreCreation: RestoreCreation): Loop {
   const stacks = new Worklist<string>('stack');
   /** Why the Raft log rejected the last step of a stack. */
   const rejections = new Map<string, string>();
@@ -39,9 +43,10 @@ export function stackLoop(): Loop {
     if (rejection !== undefined && stored.Deployment.Phase !== 'rollout')
       return { transactions: [], recheckAt: context.now + QUARANTINE_MS };
     const batch = new Batch(view);
+    releaseServices(view, stored, batch);
     const { next: advanced, scanned = 0 } =
       rejection === undefined
-        ? advance(view, stored, batch, context)
+        ? advance(view, stored, batch, context, restoreCreation)
         : { next: failDeployment(view, stored, { Message: rejection }, context.now) };
     const next = advanced && requestFailureLog(view, advanced, context.now);
     const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
@@ -82,12 +87,17 @@ function advance(
   stack: StoredStack,
   batch: Batch,
   context: LoopContext,
+  restoreCreation: RestoreCreation,
 ): { readonly next: StoredStack | undefined; readonly scanned?: number } {
-  const { Phase } = stack.Deployment;
+  const { Phase, Data, Rollback } = stack.Deployment;
   if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
-      const step = new RolloutStep(view, stack, batch, context);
+      if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };
+      if (Data !== undefined && Data.Phase !== 'done')
+        return { next: advanceDataRollback(stack, Data, { ...context, view, batch, restoreCreation }) };
+      const observed = Rollback === undefined ? observeCheckpoints(view, stack) : stack;
+      const step = new RolloutStep(view, observed, batch, context);
       return { next: step.run(), scanned: step.scanned };
     }
     case 'removal':

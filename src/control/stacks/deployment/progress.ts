@@ -54,6 +54,15 @@ export function withDeployment(stack: StoredStack, fields: Partial<Deployment>):
   return { ...stack, Deployment: { ...stack.Deployment, ...fields } };
 }
 
+/** Says why no service is written yet, and suspends the deadline. */
+export function withPause(stack: StoredStack, message: string): StoredStack {
+  const entries = activeProgress(stack).map((entry) =>
+    entry.Action === 'remove' ? entry : withState(entry, entry.State, { message }),
+  );
+  const { ProgressAt: _suspended, ...Deployment } = withActiveProgress(stack, entries).Deployment;
+  return { ...stack, Deployment };
+}
+
 /** Sets the state of a service, and replaces the explanation of its previous state. */
 export function withState(
   entry: ServiceProgress,

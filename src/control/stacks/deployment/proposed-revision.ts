@@ -28,6 +28,7 @@ import {
   type Service,
   type ServiceSpec,
   type StoredStack,
+  type TakenSnapshot,
   taskNetworks,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -50,6 +51,8 @@ export interface ProposedRevision {
   readonly origin: Exclude<RevisionOrigin, 'adopted'>;
   /** The revision that a rollback copies. */
   readonly copyOf?: number;
+  /** The snapshots that a rollback restores first. */
+  readonly restores?: readonly TakenSnapshot[];
   readonly content: RevisionContent;
   /** The names of the live services that are in the content only because a partial deployment leaves them out. */
   readonly kept?: ReadonlySet<string>;

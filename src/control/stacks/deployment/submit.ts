@@ -1,11 +1,14 @@
 import { RucheError } from '../../../base/index.ts';
 import {
+  type Deployment,
   desiredReplicas,
   equalCanonical,
+  hasFeatureLevel,
   hasHttpRoutes,
   isJob,
   isScheduled,
   KEPT_REVISIONS,
+  LEVEL_0_5,
   labelValue,
   type RevisionContent,
   type RevisionRecord,
@@ -16,6 +19,7 @@ import {
   serviceModeKind,
   stackId,
   stackRevisionId,
+  volumesOfSnapshot,
 } from '../../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
@@ -36,18 +40,20 @@ import { unchanged } from '../../runtime/writes.ts';
 import { keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
+import { planCheckpoints } from './checkpoints.ts';
 import { compareStack, matches, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { endFailingDeployment } from './failing.ts';
 import { describeJobs } from './failure.ts';
-import { contentOf, latestRecord, nameOfSpec, servicesOfStack, sourceOf } from './find.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, sourceOf, withLatestRecord } from './find.ts';
 import { plannedWaits } from './gates.ts';
-import { removedFirst } from './handover.ts';
+import { removedFirst, writtenVolumes } from './handover.ts';
 import { outageWarnings } from './outages.ts';
 import { portReleases } from './port-handover.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
 import { liveContent, type ProposedRevision } from './proposed-revision.ts';
 import { assessService } from './readiness.ts';
+import { describeSnapshot, planSnapshots } from './release-snapshots.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
 import { readRolloutState } from './rollout-state.ts';
@@ -79,6 +85,8 @@ export interface SubmitOptions extends WriteContext {
 export interface Submission {
   readonly changes: readonly ServiceChange[];
   readonly warnings: readonly Warning[];
+  /** Sentences about snapshots, and about what happens to the data after a failure. */
+  readonly dataNotes?: readonly string[];
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
   /** The services that each service will wait for. */
@@ -116,7 +124,8 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
-  if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
+  const changesData = adoptsData || proposed.restores !== undefined;
+  if (stored !== undefined && !hasFailed(stored) && !changesData && fallback?.number !== undefined) {
     // Another record changes no service, but the next checkout depends on it.
     const hasSameRecord = equalCanonical(recordOf(fallback.content), recordOf(content));
     const isUnchanged =
@@ -136,7 +145,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   // A rollback runs no job, not even one that loses its schedule.
   const relevant = dryRun.warnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
   const warnings = [...outageWarnings(view, name, changes), ...relevant.map(withNamedSubject)];
-  if (origin === 'rollback') warnings.push(...dataWarnings(view, changes), ...changes.flatMap(repeatedRunWarnings));
+  if (origin === 'rollback') warnings.push(...dataWarnings(proposed, changes), ...changes.flatMap(repeatedRunWarnings));
   const baseline = takeBaseline(proposed, changes, fallback?.content, now);
   warnings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
   warnings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
@@ -145,6 +154,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   const records = [...earlier.history, ...added.map(({ record }) => record)];
   const dropped = expiredRecords(records, runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
+  const data = planData(proposed, fallback, changes);
   const stack: StoredStack = {
     ID: stackId(name),
     ...initialMeta(view, now),
@@ -159,6 +169,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
       })),
       TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
+      ...data.deployment,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
     },
     Volumes: [],
@@ -172,7 +183,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
       ...content.Payloads.map(({ Kind, ID }): Precondition => ({ kind: 'exists', table: Kind, id: ID })),
     ],
     changes: [
-      { kind: 'put', table: 'stack', object: stack, newVersion: true },
+      { kind: 'put', table: 'stack', object: withLatestRecord(stack, data.record), newVersion: true },
       ...added.map((each) => revisionCreation(view, name, each, now)),
       ...dropped.map(
         (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
@@ -181,7 +192,35 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   };
   const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
-  return { changes, warnings, canaries, waits, revision, adopted, transaction };
+  return { changes, warnings, dataNotes: data.notes, canaries, waits, revision, adopted, transaction };
+}
+
+/** Returns the fields with which a deployment takes or restores snapshots, and what its plan says about that. */
+function planData(
+  { view, stack, origin, restores }: ProposedRevision,
+  fallback: Fallback | undefined,
+  changes: readonly ServiceChange[],
+): {
+  record: Pick<RevisionRecord, 'Snapshots'>;
+  deployment: Pick<Deployment, 'Checkpoints' | 'Data'>;
+  notes: string[];
+} {
+  if (restores !== undefined) {
+    const Data = { Phase: 'requested', Services: changes.map(({ name }) => name), Remaining: restores } as const;
+    const note = 'All services of the stack stop while the data is restored. The replaced data is kept.';
+    return { record: {}, deployment: { Data }, notes: [note] };
+  }
+  if (origin !== 'deploy' || fallback === undefined || !hasFeatureLevel(view, LEVEL_0_5))
+    return { record: {}, deployment: {}, notes: [] };
+  // The data that a failed release has left does not belong to the revision that a rollback returns to.
+  const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
+  const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
+  const { checkpoints, notes } = planCheckpoints(view, changes, Snapshots);
+  return {
+    record: Snapshots.length > 0 ? { Snapshots } : {},
+    deployment: checkpoints.length > 0 ? { Checkpoints: checkpoints } : {},
+    notes: [...Snapshots.map(describeSnapshot), ...notes],
+  };
 }
 
 /** Returns the stack as a new revision finds it, after the end of a deployment that it may replace. */
@@ -467,8 +506,10 @@ function dryRunWrites({ view, origin }: ProposedRevision, changes: readonly Serv
   return { warnings, canaries };
 }
 
-function dataWarnings(view: View, changes: readonly ServiceChange[]): Warning[] {
+function dataWarnings({ view, restores = [] }: ProposedRevision, changes: readonly ServiceChange[]): Warning[] {
+  const restored = new Set(restores.flatMap(volumesOfSnapshot));
   return changes
+    .filter(({ live }) => !writtenVolumes(live?.Spec).isSubsetOf(restored))
     .filter(({ live, desired }) => live !== undefined && mayHaveConvertedData(view, live, desired))
     .map(({ name }) =>
       warning(

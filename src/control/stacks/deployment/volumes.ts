@@ -52,7 +52,7 @@ export function mayHaveConvertedData(view: View, live: Service, older: RevisionS
  * Reports whether a task's container may have started. The state `running` would be too strict, because a database can
  * convert its files and still never become healthy.
  */
-function mayHaveStarted(task: Task): boolean {
+export function mayHaveStarted(task: Task): boolean {
   const { State, ContainerStatus, Probes } = task.Status;
   if (State === 'rejected') return false;
   if (Probes !== undefined) return true;

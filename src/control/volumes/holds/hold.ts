@@ -35,6 +35,18 @@ export function holdRelease(view: View, owner: string): Change[] {
   return view.get('volumeHold', id) === undefined ? [] : [{ kind: 'remove', table: 'volumeHold', id }];
 }
 
+/** Returns the changes that release the slots of all services that need not stay held. */
+export function holdReduction(view: View, owner: string, staysHeld: (serviceId: string) => boolean): Change[] {
+  const hold = view.get('volumeHold', holdId(owner));
+  if (hold === undefined) return [];
+  const byService = Map.groupBy(slotsOfHold(view, hold), (key) => parseSlotKey(key).serviceId);
+  const Slots = [...byService].flatMap(([serviceId, keys]) => (staysHeld(serviceId) ? keys : []));
+  if (Slots.length === 0) return holdRelease(view, owner);
+  if (Slots.length === hold.Spec.Slots.length) return [];
+  // The version stays, because a new one would replace the tasks that already wait.
+  return [{ kind: 'put', table: 'volumeHold', object: { ...hold, Spec: { ...hold.Spec, Slots } } }];
+}
+
 /** Returns one of the holds on a slot. */
 export function findHold(view: View, slot: SlotKey): VolumeHold | undefined {
   if (view.count('volumeHold') === 0) return undefined;

@@ -13,6 +13,6 @@
  * again afterward, unless its restart policy forbids that. A task whose assignment raced with the hold can also run
  * briefly, so the node must check that no container runs before it changes data.
  */
-export { findHold, holdCreation, holdRelease, holdStatus } from './hold.ts';
+export { findHold, holdCreation, holdReduction, holdRelease, holdStatus } from './hold.ts';
 export { holdLoop } from './loop.ts';
 export { type Resumption, resumptionOf, START_TIMEOUT_MS } from './resumption.ts';

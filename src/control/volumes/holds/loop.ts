@@ -3,6 +3,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import {
   createTask,
   isAssigned,
+  isDirty,
   isInCurrentIteration,
   isLive,
   newestOf,
@@ -59,7 +60,8 @@ export function holdLoop(): Loop {
     keys,
     start: trackAll,
     mark(changed) {
-      if (changed.table === 'volumeHold') holds.mark('changed');
+      if (changed.table === 'volumeHold' || (changed.table === 'service' && tracked.has(changed.id)))
+        holds.mark('changed');
       if (changed.table === 'service' && stacks.has(changed.after?.Spec.Labels?.[STACK_LABEL] ?? ''))
         holds.mark('changed');
       const task = tracked.size > 0 && changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
@@ -89,7 +91,9 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
   if (service === undefined) return settled;
   // The restart policy decides about a task that has ended.
   const live = tasksInSlot(view, serviceId, slotRef).filter((task) => isLive(task) && !isTerminal(task.Status.State));
-  const active = live.filter((task) => !isWaiting(task, hold));
+  const active = live.filter(
+    (task) => !isWaiting(task, hold) || (hold.Spec.UpdatesTasks && isDirty(view, service, task)),
+  );
   const newest = newestOf(active);
   if (newest === undefined) return { transactions: live.flatMap((task) => explainWait(task, hold, context)) };
 

@@ -45,6 +45,7 @@ export {
   activeRestores,
   changedOperation,
   findAwaitedRestore,
+  findLockHolder,
   findOperation,
   isLoadingDump,
   legacyOperations,

@@ -6,7 +6,9 @@ import {
   labelValue,
   type NodeId,
   nodesOfOperation,
+  type ReportedSnapshot,
   type SnapshotGroup,
+  type SnapshotReason,
   UNTRACKED_FILES_LABEL,
   type VolumeRecord,
   volumeLock,
@@ -19,8 +21,13 @@ const INTERVAL_MS = 5 * 60_000;
 /** It applies to a volume that is still in the pool, although no service with the label writes to it. */
 const DEFAULT_RETENTION_MS = 24 * 3_600_000;
 
-/** Has a node take automatic snapshots of a group. */
-export type TakeSnapshots = (nodeId: NodeId, group: SnapshotGroup, signal: AbortSignal) => Promise<unknown>;
+/** Has a node take snapshots of some volumes at one instant. */
+export type TakeSnapshots = (
+  nodeId: NodeId,
+  names: readonly string[],
+  reason: SnapshotReason,
+  signal: AbortSignal,
+) => Promise<ReadonlyArray<Pick<ReportedSnapshot, 'id' | 'recordId'>>>;
 
 /** Reports whether the data of a record is known to be in its node's pool. */
 export function canSnapshot({ IsPooled, State, Problem }: VolumeRecord): boolean {
@@ -90,7 +97,13 @@ export function snapshotJob(take: TakeSnapshots): LeaderJob<{ nodeId: NodeId; gr
       return isChanging ? undefined : { nodeId, group };
     },
     dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + INTERVAL_MS),
-    perform: ({ nodeId, group }, signal) => take(nodeId, group, signal),
+    perform: ({ nodeId, group }, signal) =>
+      take(
+        nodeId,
+        group.volumes.map(({ volume }) => volume.Name),
+        'automatic',
+        signal,
+      ),
     record: () => undefined,
   };
 }

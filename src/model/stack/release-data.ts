@@ -1,0 +1,53 @@
+/** What deployments store about snapshots, from `LEVEL_0_5` on. See docs/design/snapshots.md. */
+import type { Instant } from '../../base/index.ts';
+import type { NodeId, ServiceId, TaskId } from '../ids.ts';
+import type { Task } from '../task/task.ts';
+
+interface ReleaseVolumes {
+  readonly NodeID: NodeId;
+  readonly Volumes: ReadonlyArray<{ readonly Name: string; readonly RecordID: string; readonly Generation: number }>;
+}
+
+export interface TakenSnapshot extends ReleaseVolumes {
+  readonly State: 'taken';
+  /** The store time at which the leader learned of it. */
+  readonly At: Instant;
+  /** The local snapshot of each volume, in the order of `Volumes`. */
+  readonly IDs: readonly string[];
+}
+
+/** One instant of a group of volumes. */
+export type ReleaseSnapshot =
+  | TakenSnapshot
+  | (ReleaseVolumes & ({ readonly State: 'requested' } | { readonly State: 'unusable'; readonly Reason: string }));
+
+/** The snapshot between a service's old task and its new one. It is usable only while no write can have been served since. */
+export interface Checkpoint {
+  readonly Service: string;
+  readonly ServiceID: ServiceId;
+  /** The version of the task template before the release, and the tasks that existed then. */
+  readonly SpecVersion: number;
+  readonly EarlierTasks: readonly TaskId[];
+  readonly Snapshot: ReleaseSnapshot;
+  /** The tasks that could still become ready at the last step of the deployment. */
+  readonly Watched: readonly TaskId[];
+  /** A task may have changed the data since the snapshot. */
+  readonly IsModified?: true;
+}
+
+/** The part of a rollback that restores snapshots. No service is written until it is `done`. */
+export interface DataRollback {
+  readonly Phase: 'requested' | 'stopping' | 'restoring' | 'done';
+  /** The names of the services that stop. */
+  readonly Services: readonly string[];
+  readonly Remaining: readonly TakenSnapshot[];
+  /** The volume operation that restores the first of `Remaining`. */
+  readonly OperationID?: string;
+}
+
+export const volumesOfSnapshot = ({ Volumes }: ReleaseSnapshot): string[] => Volumes.map(({ Name }) => Name);
+
+/** Reports whether a task runs the release. The version does not suffice, because a repeated release gets its earlier one again. */
+export function isOfRelease({ ID, Internal }: Task, { SpecVersion, EarlierTasks }: Checkpoint): boolean {
+  return Internal.SpecVersion !== SpecVersion && !EarlierTasks.includes(ID);
+}
