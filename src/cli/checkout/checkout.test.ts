@@ -63,7 +63,7 @@ const volumes: Partial<VolumesPort> = {
     conflicts: [],
     conflictCount: protectsFiles ? 1 : 0,
   }),
-  findPaths: async () => [],
+  findPaths: async (_node, paths) => (paths.includes('/') ? [{ Name: '/', IsEmpty: false }] : []),
 };
 
 const COMPOSE = `
