@@ -12,3 +12,11 @@ test("only administrators learn that a node cannot filter Docker's default bridg
   expect(runtimeWarnings(store, undefined)).toEqual([{ Message: expect.stringContaining('without networks on edge') }]);
   expect(runtimeWarnings(store, new Permissions([]))).toEqual([]);
 });
+
+test('the status says why a node has no user namespaces', () => {
+  const { store } = setUp();
+  const Description = { Hostname: 'edge', Internal: { UserNamespaceObstacle: 'Linux 5.15 is older than 5.19' } };
+  write(store, [put('node', { ...node(store), Status: { State: 'ready' }, Description })]);
+  const Message = 'tasks run without user namespaces on edge, because Linux 5.15 is older than 5.19';
+  expect(runtimeWarnings(store, undefined)).toEqual([{ Message }]);
+});

@@ -1,6 +1,18 @@
 import { formatList } from '../base/index.ts';
-import { type Node, nameOf, type Permissions, runcWarning, type User } from '../model/index.ts';
+import {
+  findHostUserOption,
+  hasUserNamespace,
+  type Node,
+  nameOf,
+  type Permissions,
+  runcWarning,
+  type Service,
+  type Task,
+  type User,
+} from '../model/index.ts';
 import type { View } from '../store/index.ts';
+
+const UNMAPPED_MOUNT = 'a mount is on a file system that cannot be idmapped, such as NFS';
 
 /** Tells administrators on which nodes the runtime does not isolate stacks or operators. Scans all users and nodes. */
 export function runtimeWarnings(view: View, permissions: Permissions | undefined): Array<{ Message: string }> {
@@ -18,7 +30,54 @@ export function runtimeWarnings(view: View, permissions: Permissions | undefined
     messages.push(
       `other containers can reach the tasks without networks on ${formatNames(unfiltered)}, because nftables cannot filter Docker's default bridge: see the daemon log there for the cause`,
     );
+  // A Docker Engine never has them, which matters only if there are users who must not become root.
+  const relevant = ready.filter((node) => hasOperators || !hasDockerEngine(node));
+  for (const gap of describeUserNamespaceGaps(relevant)) messages.push(`tasks run without user namespaces ${gap}`);
+  messages.push(...unmappedMountWarnings(view, ready));
   return messages.map((Message) => ({ Message }));
+}
+
+function unmappedMountWarnings(view: View, nodes: readonly Node[]): string[] {
+  const ids = new Set(nodes.flatMap(({ Description }) => Description?.Internal?.UnmappedServices ?? []));
+  const services = [...ids].flatMap((id) => view.get('service', id) ?? []).filter(({ Spec }) => hasUserNamespace(Spec));
+  if (services.length === 0) return [];
+  const names = formatList(services.map((service) => nameOf('service', service)).sort());
+  return [
+    `tasks of ${names} run without user namespaces, because ${UNMAPPED_MOUNT}: to accept that, set "userns_mode: host"`,
+  ];
+}
+
+/** Says why some of these tasks of a service have no user namespaces. Returns `undefined` if all have them. */
+export function explainUserNamespace(
+  view: View,
+  { ID, Spec: spec }: Service,
+  tasks: readonly Task[],
+): string | undefined {
+  if (!hasUserNamespace(spec)) {
+    const option = findHostUserOption(spec);
+    if (option !== undefined) return `off, because of ${option}`;
+    return 'off, because the service is from before version 0.5; to turn it on, set "userns_mode: auto"';
+  }
+  const nodes = new Set(tasks.flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? []));
+  const gaps = describeUserNamespaceGaps([...nodes]);
+  const unmapped = [...nodes].filter(({ Description }) => Description?.Internal?.UnmappedServices?.includes(ID));
+  if (unmapped.length > 0) gaps.push(`on ${formatNames(unmapped)}, because ${UNMAPPED_MOUNT}`);
+  return gaps.length === 0 ? undefined : `off ${gaps.join(', and ')}`;
+}
+
+/** Returns a phrase such as `on node1, because ...` for each reason for which nodes lack user namespaces. */
+function describeUserNamespaceGaps(nodes: readonly Node[]): string[] {
+  const byObstacle = Map.groupBy(nodes, (node) =>
+    hasDockerEngine(node)
+      ? 'only the embedded engine provides them'
+      : node.Description?.Internal?.UserNamespaceObstacle,
+  );
+  byObstacle.delete(undefined);
+  return Array.from(byObstacle, ([obstacle, affected]) => `on ${formatNames(affected)}, because ${obstacle}`);
+}
+
+function hasDockerEngine({ Description }: Node): boolean {
+  return Description?.Engine?.EngineVersion?.includes('+ruche.') === false;
 }
 
 function formatNames(nodes: readonly Node[]): string {

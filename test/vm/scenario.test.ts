@@ -101,6 +101,18 @@ test('confines a task with cgroup v2 and AppArmor', async () => {
   expect(await inStore('dd if=/dev/zero of=/dev/null bs=64M count=1; echo $?')).toBe('137');
 });
 
+test('runs a task with a secret, a volume and a published port in a user namespace', async () => {
+  const web = await dockerOn(WORKER, ['ps', '-qf', 'name=app_web']);
+  const script = `for file in /files/owned /etc/passwd; do touch $file; chown 70:71 $file; done; echo linked >/proc/1/fd/1
+stat -c %u /run/secrets/greeting; cat /proc/sys/kernel/shmmni /proc/1/attr/current /sys/fs/cgroup/memory.max`;
+  expect(await dockerOn(WORKER, ['exec', web, 'sh', '-ec', script])).toBe('0\n99\nruche-default (enforce)\nmax');
+  expect(await on(WORKER, 'stat -c %u /proc/$(pgrep -of ^httpd)')).toBe(String(2 ** 30));
+  const volume = await dockerOn(WORKER, ['volume', 'inspect', '-f', '{{.Mountpoint}}', 'app_files']);
+  expect(await on(WORKER, `stat -c %u:%g ${volume}/owned`)).toBe('70:71');
+  await expect.poll(() => dockerOn(WORKER, ['logs', web])).toContain('linked');
+  await expect.poll(() => dockerOn(WORKER, ['diff', web])).toContain('/etc/passwd');
+});
+
 test('encrypts traffic with kernel WireGuard', async () => {
   const received = async () => {
     const output = await on(WORKER, 'ip -n ruche-net-tunnels -s link show type wireguard');

@@ -6,6 +6,8 @@ services:
     init: true
     command: [httpd, -f, -h, /run/secrets]
     ports: ["8080:80"]
+    volumes: ["files:/files"]
+    sysctls: { kernel.shmmni: 99 }
     secrets: [greeting]
     deploy:
       placement:
@@ -34,5 +36,6 @@ secrets:
     external: true
 
 volumes:
+  files:
   data:
     driver_opts: { type: nfs, o: "addr=198.18.0.2,nfsvers=4", device: ":/srv" }

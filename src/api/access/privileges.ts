@@ -56,7 +56,7 @@ const reviewedFields = {
   task: words('ContainerSpec Resources RestartPolicy Placement Networks LogDriver ForceUpdate'),
   container: words(`Image Labels Command Args Hostname Env Dir User Groups Privileges Init StopSignal TTY OpenStdin
     ReadOnly Mounts StopGracePeriod Healthcheck Hosts DNSConfig Secrets Configs Sysctls CapabilityAdd CapabilityDrop
-    Ulimits OomScoreAdj EnabledLabels`),
+    Ulimits OomScoreAdj EnabledLabels UserNamespace`),
   mount: words('Type Source Target ReadOnly BindOptions VolumeOptions TmpfsOptions'),
   volume: words('NoCopy Labels Subpath DriverConfig'),
   network: words('Name Labels CheckDuplicate Driver Scope EnableIPv4 EnableIPv6 IPAM Internal Attachable Options'),

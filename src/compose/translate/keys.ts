@@ -125,9 +125,9 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   },
   user: 'translated',
   userns_mode: (mode) =>
-    mode === 'host'
-      ? isDefault
-      : { error: 'services cannot choose a user namespace; to run without root, write instead: user: "1000:1000"' },
+    mode === 'host' || mode === 'auto'
+      ? 'translated'
+      : { error: 'the modes are auto and host; to run without root, write instead: user: "1000:1000"' },
   uts: { error: "tasks cannot use the node's UTS namespace; write instead: hostname: '{{.Node.Hostname}}'" },
   volumes: 'translated',
   volumes_from: {

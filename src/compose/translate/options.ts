@@ -44,6 +44,8 @@ function translateNamespaces(service: ComposeService, options: ContainerOptions,
       at.note('The task has its own namespace, which no other task joins.');
     else options.add(`ruche.container.${key}`, mode, at);
   }
+  if (service.userns_mode === 'host' || service.userns_mode === 'auto')
+    options.add('ruche.container.userns', service.userns_mode, place.key('userns_mode'));
   if (service.shm_size === undefined) return;
   const at = place.key('shm_size');
   if (options.has('ruche.container.ipc')) at.note(`This key has no effect with "ipc: ${service.ipc}".`);

@@ -56,6 +56,7 @@ export interface Warning {
     | 'setting'
     | 'spec'
     | 'update-waits'
+    | 'user-namespace'
     | 'volume'
     | 'volume-kept'
     | 'volume-nodes-kept';

@@ -1,4 +1,4 @@
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { isLoopbackAddress } from '../network/address.ts';
 import {
   cpusetType,
@@ -128,5 +128,14 @@ export const containerOptionLabels = {
     privilege: 'none',
     defaultText: '64m',
     description: 'Sets the size of /dev/shm.',
+  },
+  'ruche.container.userns': {
+    ...option,
+    level: LEVEL_0_5,
+    type: choiceType(['auto', 'host']),
+    privilege: hostNamespace('user'),
+    defaultText: 'auto for new services',
+    description:
+      'With auto, the container has its own user namespace, unless one of its options or its node rules that out. With host, root in the container is root on the node. Only host needs the privilege.',
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

@@ -58,6 +58,7 @@ function* hostUserOptions(spec: ServiceSpec): Generator<string> {
 }
 
 function* labelOptions(container: ContainerSpec): Generator<string> {
+  if (containerLabelValue(container, 'ruche.container.userns') === 'host') yield 'its own setting';
   if (containerLabelValue(container, 'ruche.container.privileged')) yield 'privileged mode';
   if (containerLabelValue(container, 'ruche.container.pid') === 'host') yield "the node's PID namespace";
   if (containerLabelValue(container, 'ruche.container.ipc') === 'host') yield "the node's IPC namespace";

@@ -39,6 +39,7 @@ test.each(engineKinds)(
     const operator = { Name: 'olivia', Grants: [{ Role: 'operator', Stack: 'shop' }] };
     await fetchApi(daemon.socket, '/ruche/v1/users', { body: operator });
     const Warnings = isOld ? [{ Message: expect.stringContaining('operators may become root') }] : [];
+    if (engine === 'docker') Warnings.push({ Message: expect.stringContaining('without user namespaces') });
     await expect.poll(status).toMatchObject({ Health: 'healthy', Warnings });
     // The status includes the summary of a paused node.
     await daemon.dockerOk(['node', 'update', '--availability', 'pause', await daemon.dockerOk(['node', 'ls', '-q'])]);

@@ -1,10 +1,11 @@
 import { messageOf, withTimeout } from '../../../base/index.ts';
 import type { Explanation, Problem } from '../../../contract/index.ts';
 import { isLive, needsPrimary } from '../../../control/replicas/tasks/index.ts';
-import { describeProbes, type Task } from '../../../model/index.ts';
+import { describeProbes, type Task, userNamespaceHint } from '../../../model/index.ts';
 import {
   budgetProblems,
   describeImage,
+  explainUserNamespace,
   imageProblems,
   primaryProblems,
   serviceProblems,
@@ -39,8 +40,10 @@ export function explainHandlers(ports: ApiPorts) {
         ...imageProblems(view, service),
       ];
       const tasks = [...view.tasksOfService(service.ID)].filter(isLive);
+      const UserNamespace = explainUserNamespace(view, service, tasks);
       return json({
         Service,
+        ...(UserNamespace && { UserNamespace }),
         ...(needsPrimary(service) && { Members: describeMembers(view, tasks) }),
         ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
         ...probeResults(tasks.filter((task) => !isOnDownNode(view, task))),
@@ -97,7 +100,10 @@ async function withLogs(
     const task = view.get('task', problem.Task?.ID ?? '');
     if (task === undefined || !['crash', 'health', 'probe', 'exited'].includes(problem.Reason)) return problem;
     try {
-      return { ...problem, Logs: await withTimeout(ports.clock, timeout, (inner) => lastLines(ports, task, inner)) };
+      const Logs = await withTimeout(ports.clock, timeout, (inner) => lastLines(ports, task, inner));
+      const container = view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec.ContainerSpec;
+      const Hint = container?.UserNamespace === 'private' && userNamespaceHint([problem.Message, ...Logs]);
+      return { ...problem, Logs, ...(Hint && { Hint }) };
     } catch (error) {
       return { ...problem, LogsError: messageOf(error) };
     }

@@ -4,7 +4,9 @@ import { type FieldChange, shortenDigests } from '../../../contract/index.ts';
 import {
   type ContainerSpec,
   encodeJson,
+  findHostUserOption,
   formatDuration,
+  hasUserNamespace,
   imageReferenceOf,
   isAutoscaled,
   type Mount,
@@ -15,6 +17,7 @@ import {
   pinDigest,
   projectDirectories,
   type RevisionService,
+  type ServiceSpec,
   STACK_LABEL,
   serviceModeKind,
   type TaskSpec,
@@ -72,6 +75,7 @@ const omitted = new Set([
   'TaskTemplate.ForceUpdate',
   'TaskTemplate.ContainerSpec.Image',
   'TaskTemplate.ContainerSpec.EnabledLabels',
+  'TaskTemplate.ContainerSpec.UserNamespace',
 ]);
 
 /** The keys of these maps are the user's, so they keep their spelling. */
@@ -85,6 +89,7 @@ const IMAGE_LABEL_FIELD = 'deploy.labels.com.docker.stack.image';
 const impliedFields = new Map([
   ['deploy.labels.ruche.startup', 'compose'],
   ['deploy.labels.ruche.may-complete', 'true'],
+  ['userns_mode', 'auto'],
 ]);
 const DEFAULT_FILE_MODE = 0o444;
 
@@ -133,12 +138,19 @@ function fieldsOf(view: View, { Spec, Pin }: RevisionService): { plain: Fields; 
     ]);
     writeStruct(fields, view, normal as Struct, '', ''); // The normal form of a spec is an object.
     rewriteProjectMounts(fields, Spec.TaskTemplate);
+    fields.set('userns_mode', describeUserMode(Spec));
     // The cluster chooses this count, and a deployment keeps it.
     if (isAutoscaled(Spec)) fields.delete('deploy.replicas');
     return new Map([...fields].toSorted(([a], [b]) => rankOf(a) - rankOf(b)));
   };
   const normal = normalService(Spec);
   return { plain: flatten(normal), redacted: flatten(redact(normal)) };
+}
+
+function describeUserMode(spec: ServiceSpec): string {
+  if (hasUserNamespace(spec)) return 'auto';
+  const option = findHostUserOption(spec);
+  return option === undefined ? 'host' : `host (because of ${option})`;
 }
 
 /** The container comes before the policies, as in most Compose files. */

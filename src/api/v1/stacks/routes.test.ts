@@ -193,6 +193,7 @@ test('the status reports a stack that a failed deployment has left behind', asyn
       Stack: 'shop',
       Message: expect.stringContaining('revision 1 of stack shop failed'),
     },
+    expect.objectContaining({ Code: 'isolation', Message: expect.stringContaining('only the embedded engine') }),
   ]);
 });
 
@@ -221,9 +222,10 @@ test("an operator's rotation does not replace the file of a service that gains p
 
   const kept = [expect.stringContaining('keeps the content of its rotation')];
   expect((await plan(project('original'))).Warnings).toEqual(kept);
-  expect((await plan(project('by olga', hostRoot))).Warnings).toEqual([]);
+  const optedOut = expect.stringContaining('no longer run in user namespaces, because of the bind mount of /');
+  expect((await plan(project('by olga', hostRoot))).Warnings).toEqual([optedOut]);
   await api.root('POST', rotate, { Data: btoa('by root') });
-  expect((await plan(project('original', hostRoot))).Warnings).toEqual(kept);
+  expect((await plan(project('original', hostRoot))).Warnings).toEqual([...kept, optedOut]);
 });
 
 test('the routes of a host name and of a deployment are limited, because each is compared with the others', async () => {

@@ -28,3 +28,4 @@ export {
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';
 export { serviceRestart } from './service-restart.ts';
+export { withUserNamespace } from './user-namespace.ts';

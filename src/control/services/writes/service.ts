@@ -65,6 +65,7 @@ import {
   serviceWarnings,
   updateWarnings,
 } from './service-warnings.ts';
+import { userNamespaceWarnings, withUserNamespace } from './user-namespace.ts';
 
 export interface ServiceRequest extends KnownImage {
   /** The complete spec. It need not have been validated, and it may be a changed copy of a stored spec. */
@@ -85,6 +86,8 @@ export interface ServiceRequest extends KnownImage {
    * that were ignored when it was authorized.
    */
   readonly isAccepted?: true;
+  /** The spec of the service from which a one-off task derives. */
+  readonly origin?: ServiceSpec;
   /** Set by a deployment, which may move routes between the services of its stack. */
   readonly routeOwners?: RouteOwners | undefined;
 }
@@ -106,7 +109,11 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
   const name = request.spec.Name || randomName(context.random, isTaken);
   const accepted = request.isAccepted
     ? request.spec
-    : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
+    : withUserNamespace(
+        view,
+        acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor)),
+        request.origin,
+      );
   if (isTaken(name)) throw controlError('service-name-taken', { name });
   const resolved = resolveSpec(view, markClaims(view, accepted, request.permissions), undefined, request);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
@@ -148,7 +155,11 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
   const accepted = request.isAccepted
     ? validated
-    : acceptContainerLabels(markClaims(view, validated, request.permissions, service.Spec), service.Spec);
+    : withUserNamespace(
+        view,
+        acceptContainerLabels(markClaims(view, validated, request.permissions, service.Spec), service.Spec),
+        service.Spec,
+      );
   const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);
   if (withData !== accepted) checkDataLabels(withData);
   const resolved = resolveSpec(view, withData, service.ID, request);
@@ -281,6 +292,7 @@ function disconnectionWarnings(view: View, service: Service, { Name, TaskTemplat
 function clusterWarnings(view: View, id: ServiceId, spec: ServiceSpec, before?: ServiceSpec): WarningMessages {
   return {
     driver: driverWarnings(view, spec, before),
+    'user-namespace': userNamespaceWarnings(view, spec, before),
     'addresses-scarce': serviceAddressWarnings(view, spec, before),
     route: routeWarnings(view, spec),
     'affinity-unmatched': affinityWarnings(view, spec),

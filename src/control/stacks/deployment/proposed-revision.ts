@@ -36,7 +36,13 @@ import { controlError } from '../../errors.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import type { Warning, WriteContext } from '../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../services/rotated/index.ts';
-import { acceptSwarmNetwork, findNetworkExact, markClaims, networkCreation } from '../../services/writes/index.ts';
+import {
+  acceptSwarmNetwork,
+  findNetworkExact,
+  markClaims,
+  networkCreation,
+  withUserNamespace,
+} from '../../services/writes/index.ts';
 import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import { hasPin, specFor } from './compare.ts';
 import { addsSocketUser, withLiveDerivedLabels } from './derived-labels.ts';
@@ -111,13 +117,17 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
-      const accepted = acceptContainerLabels(markClaims(view, resolved, context.permissions, live?.Spec), live?.Spec);
+      const labeled = acceptContainerLabels(markClaims(view, resolved, context.permissions, live?.Spec), live?.Spec);
+      const accepted = withUserNamespace(view, labeled, live?.Spec);
       const Spec = live
         ? keepDeclaredLocations(view, live, keepContainers({ ...service, Spec: accepted }, live, needsNames))
         : accepted;
       const Pin = choosePin(Spec, service.Pin, live);
       const Credentials = service.Credentials ?? (live && reusableCredentials(live, Spec));
-      return { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
+      const desired = { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
+      // A service from before version 0.5 gets its user namespace when its tasks are replaced anyway.
+      const keepsTasks = live && haveSameContainers(live.Spec, specFor(live, desired)) && hasPin(live, desired);
+      return keepsTasks ? desired : { ...desired, Spec: withUserNamespace(view, Spec) };
     }),
   );
   const checkout = request.checkout ?? baseRevision(view, stack)?.content.Checkout;

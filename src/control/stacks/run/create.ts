@@ -67,7 +67,11 @@ export function runCreation(view: View, origin: Service, request: RunRequest, co
   const suffix = `-run-${newId(context.random).slice(0, RANDOM_SUFFIX_LENGTH)}`;
   const spec = runSpec(origin.Spec, Name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix, request, nodeId);
   const { Credentials, Image } = origin.Internal;
-  const write = serviceCreation(view, { spec, credentials: Credentials, permissions: undefined }, context);
+  const write = serviceCreation(
+    view,
+    { spec, origin: origin.Spec, credentials: Credentials, permissions: undefined },
+    context,
+  );
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
 

@@ -1,0 +1,73 @@
+import { expect, test } from 'vitest';
+import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { type ContainerSpec, hasUserNamespace, LEVEL_0_4, LEVEL_0_5 } from '../../../model/index.ts';
+import { serviceUpdate } from '../../services/writes/index.ts';
+import { runCreation } from '../run/index.ts';
+
+const isPrivate = (world: StackWorld, key = 'web') => hasUserNamespace(world.named(key).Spec);
+const contextOf = (world: StackWorld) => ({ now: world.clock.now(), random: world.random });
+
+/** Returns a cluster of version 0.5 with a service that was deployed at `level`. */
+function deployedAt(level: number): StackWorld {
+  const world = new StackWorld(undefined, level);
+  world.deploy([service('web', 'web:1')]);
+  world.setFeatureLevel(LEVEL_0_5);
+  return world;
+}
+
+/** Changes the container as `docker service update` does, and returns the codes of the warnings. */
+function update(world: StackWorld, change: ContainerSpec): string[] {
+  const live = world.named('web');
+  const spec = { ...live.Spec, TaskTemplate: { ContainerSpec: { Image: 'web:1', ...change } } };
+  const write = serviceUpdate(
+    world.view,
+    live,
+    { spec, credentials: undefined, permissions: undefined },
+    contextOf(world),
+  );
+  world.apply([write.transaction]);
+  return write.warnings.map(({ code }) => code);
+}
+
+test('a deployment restarts no older service just to give it a user namespace', () => {
+  const world = deployedAt(LEVEL_0_4);
+  const tasks = world.taskIds('web');
+  world.deploy([service('web', 'web:1', { Labels: { team: 'a' } }), service('new', 'new:1')]);
+  expect(world.taskIds('web')).toEqual(tasks);
+  expect([isPrivate(world), isPrivate(world, 'new')]).toEqual([false, true]);
+});
+
+test('an older service switches in a release that says so, and a rollback undoes that', () => {
+  const world = deployedAt(LEVEL_0_4);
+  const { warnings } = world.start([service('web', 'web:1')], {}, { 'web:1': `sha256:${'1'.repeat(64)}` });
+  expect(warnings.map(({ code }) => code)).toContain('user-namespace');
+  world.finish();
+  expect(isPrivate(world)).toBe(true);
+  world.rollBack();
+  expect(isPrivate(world)).toBe(false);
+});
+
+test('an update without a plan switches an older service only with the label', () => {
+  const world = deployedAt(LEVEL_0_4);
+  update(world, { Image: 'web:2' });
+  expect(isPrivate(world)).toBe(false);
+  update(world, { Labels: { 'ruche.container.userns': 'auto' } });
+  expect(isPrivate(world)).toBe(true);
+});
+
+test('a new service lacks its user namespace only while an option rules it out', () => {
+  const world = deployedAt(LEVEL_0_5);
+  expect(update(world, { CapabilityAdd: ['NET_ADMIN'] })).toContain('user-namespace');
+  expect(isPrivate(world)).toBe(false);
+  update(world, {});
+  expect(isPrivate(world)).toBe(true);
+});
+
+test.each([LEVEL_0_4, LEVEL_0_5])('a one-off task runs like its service from level %i', (level) => {
+  const world = deployedAt(level);
+  const request = { command: ['true'], env: [], hasTerminal: false, hasInput: false };
+  const { id, transaction } = runCreation(world.view, world.named('web'), request, contextOf(world));
+  world.apply([transaction]);
+  const run = world.view.get('service', id) ?? expect.unreachable('no run');
+  expect(hasUserNamespace(run.Spec)).toBe(level === LEVEL_0_5);
+});

@@ -1,0 +1,175 @@
+// Tasks run in user namespaces by default, and everything that touches their files still sees the owners that they see.
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ID_MAPPING } from '../../../src/os/index.ts';
+import { commandsOn } from '../../support/backups.ts';
+import { succeed, waitFor } from '../../support/command.ts';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+import { skipUnless } from '../../support/skip.ts';
+
+const CREATE = 'service create -qd --no-resolve-image --stop-signal KILL --restart-condition none';
+const UNPROTECTED = '--container-label ruche.container.security-opt=systempaths=unconfined';
+const WRITE_MARKER = 'echo 777 >/proc/sys/net/core/somaxconn; cat /proc/sys/net/core/somaxconn';
+const NGINX = '/usr/sbin/nginx';
+
+let fixture: DaemonFixture;
+let directory: string;
+let app: string;
+
+const docker = (line: string, ...rest: string[]) => fixture.daemon.dockerOk([...line.split(/\s+/), ...rest]);
+const shell = (container: string, script: string) => docker(`exec ${container} sh -c`, script);
+const { ruche } = commandsOn(() => fixture.daemon.socket);
+const pidOf = (container: string) => docker(`inspect -f {{.State.Pid}} ${container}`);
+
+async function ownerOf(path: string): Promise<string> {
+  const { uid, gid } = await stat(path);
+  return `${uid}:${gid}`;
+}
+
+/** Creates a service, and returns the ID of its running container. */
+async function start(name: string, flags: string, script = 'exec sleep 999'): Promise<string> {
+  await docker(`${CREATE} --name ${name} ${flags} busybox sh -c`, script);
+  const state = () => docker(`service ps --no-trunc --format {{.CurrentState}}:{{.Error}} ${name}`);
+  await waitFor(`${name} has started`, async () => /^(Running|Failed|Rejected)/.test(await state()));
+  expect(await state()).toMatch(/^Running/);
+  return await docker(`ps -qf name=${name}`);
+}
+
+beforeAll(async () => {
+  fixture = await createDaemonFixture('embedded');
+  directory = await mkdtemp(join(tmpdir(), 'ruche-userns-'));
+  await mkdir(join(directory, 'bound'), { mode: 0o700 });
+  await fixture.daemon.initSwarm();
+  await fixture.daemon.dockerOk(['secret', 'create', 'key', '-'], { input: 'hidden' });
+  app = await start(
+    'app',
+    `--init --hostname own --secret src=key,uid=70,gid=71,mode=0400 --mount src=data,dst=/data
+    --mount type=bind,ro,src=${directory}/bound,dst=/bound --mount type=tmpfs,dst=/scratch,tmpfs-mode=750
+    --sysctl net.core.somaxconn=555 --sysctl kernel.shmmni=99 --sysctl kernel.domainname=example ${UNPROTECTED}`,
+  );
+});
+afterAll(async () => {
+  await fixture?.dispose();
+  await rm(directory, { recursive: true, force: true });
+});
+
+test('root in a task is not root on the node, and a command joins all namespaces of the task', async () => {
+  const pid = await pidOf(app);
+  expect(await ownerOf(`/proc/${pid}`)).toBe(`${ID_MAPPING.hostID}:${ID_MAPPING.hostID}`);
+  expect(await shell(app, 'id -u; xargs </proc/self/uid_map')).toBe('0\n0 1073741824 1073741824');
+  for (const type of ['user', 'net', 'ipc', 'uts', 'mnt', 'pid']) {
+    const namespace = await readlink(`/proc/${pid}/ns/${type}`);
+    expect(namespace).not.toBe(await readlink(`/proc/${fixture.daemon.pid}/ns/${type}`));
+    for (const exec of ['exec', 'exec -t'])
+      expect(await docker(`${exec} ${app} readlink /proc/self/ns/${type}`)).toBe(namespace);
+  }
+  expect(await readdir('/run/ruche-stage', { recursive: true })).toEqual(['root']);
+});
+
+test('a task can write to an unprotected /proc/sys only if it has opted out', async () => {
+  expect(await shell(app, WRITE_MARKER)).toBe('555');
+  const exposed = await start('exposed', `${UNPROTECTED} --container-label ruche.container.userns=host`);
+  expect(await shell(exposed, WRITE_MARKER)).toBe('777');
+});
+
+test('sysctls, the hostname, secrets and read-only mounts take effect', async () => {
+  expect(await shell(app, 'cd /proc/sys; cat kernel/shmmni kernel/domainname kernel/hostname')).toBe(
+    '99\nexample\nown',
+  );
+  expect(await shell(app, 'xargs </proc/sys/net/ipv4/ping_group_range')).toBe('0 1073741823');
+  const modes = await shell(app, 'stat -c %u:%g:%a /run/secrets/key /bound /scratch /etc/hosts /dev/mqueue | xargs');
+  expect(modes).toBe('70:71:400 0:0:700 0:0:750 0:0:644 0:0:1777');
+  expect(await docker(`exec -u 70 ${app} cat /run/secrets/key`)).toBe('hidden');
+  expect(await shell(app, 'touch /run/secrets/key /bound/new /sys/new 2>&1 | grep -c Read-only')).toBe('3');
+});
+
+test('a volume has the same owners on the disk as in the task', async () => {
+  await shell(app, 'touch /data/root /data/user; chown 70:71 /data/user');
+  const volume = await docker('volume inspect -f {{.Mountpoint}} data');
+  expect([await ownerOf(`${volume}/root`), await ownerOf(`${volume}/user`)]).toEqual(['0:0', '70:71']);
+});
+
+test('a user other than root can open /dev/stdout, listen on port 80 and pass a health check', async () => {
+  const script = 'echo out >/dev/stdout && httpd -p 80 && exec sleep 999';
+  await writeFile(join(directory, 'check'), '#!/bin/sh\nnc 127.0.0.1 80 </dev/null >/dev/stdout', { mode: 0o755 });
+  const check = `--mount type=bind,src=${directory}/check,dst=/check --health-cmd /check --health-interval 1s`;
+  const web = await start('web', `--user 70 --read-only ${check}`, script);
+  expect(await docker(`logs ${web}`)).toBe('out');
+  await docker('service rm web');
+});
+
+test(
+  'nginx drops its privileges and logs through a link',
+  skipUnless(existsSync(NGINX), `requires ${NGINX}`),
+  async () => {
+    const config = `daemon off; user www; pid /tmp/pid; events {}
+    http { access_log /tmp/access.log; server { listen 80; root /site; } }`;
+    const script = `echo www:x:33:33::/: >>/etc/passwd; echo www:x:33: >>/etc/group; mkdir -p /var/lib/nginx
+    echo hello >/site/page; chown www /site/page; chmod 600 /site/page; ln -s /dev/stdout /tmp/access.log
+    echo '${config}' >/tmp/config; exec ${NGINX} -e /dev/stderr -c /tmp/config`;
+    const programs = ['/usr', '/lib', '/lib64']
+      .filter(existsSync)
+      .map((path) => `--mount type=bind,ro,src=${path},dst=${path}`);
+    const nginx = await start('nginx', `${programs.join(' ')} --mount src=site,dst=/site`, script);
+    await expect.poll(() => shell(nginx, '/bin/wget -qO- 127.0.0.1/page')).toBe('hello');
+    await expect.poll(() => docker(`logs ${nginx}`)).toContain('GET /page');
+    expect(await ownerOf(`/proc/${await pidOf(nginx)}`)).not.toBe('0:0');
+  },
+);
+
+test('explain names the option that opts out, and gives a hint for a raw socket', async () => {
+  await docker(`${CREATE} --name pinger busybox ping 127.0.0.1`);
+  await expect.poll(() => ruche('explain pinger')).toContain('add the capability NET_RAW');
+  await docker('service update -qd --no-resolve-image --cap-add NET_RAW pinger');
+  const container = await waitFor('the task runs', async () => (await docker('ps -qf name=pinger')) || undefined);
+  await expect.poll(() => docker(`logs ${container}`)).toContain('bytes from');
+  expect(await ruche('explain pinger')).toContain('User namespace: off, because of the capability NET_RAW');
+});
+
+test('a mount that cannot be idmapped opts out visibly if it needs a privilege, and otherwise fails the task', async () => {
+  await symlink('/sys/kernel', join(directory, 'link'));
+  await start('unmapped', `--mount type=bind,ro,src=${directory}/link,dst=/link`);
+  const label = 'com.docker.stack.namespace=shop';
+  await docker(`volume create --label ${label} shop_own`);
+  const volume = await docker('volume inspect -f {{.Mountpoint}} shop_own');
+  const onNode = (...command: string[]) =>
+    succeed('nsenter', [`--target=${fixture.daemon.pid}`, '--mount', ...command]);
+  await onNode('mount', '-t', 'ramfs', 'ramfs', volume);
+  onTestFinished(async () => void (await onNode('umount', volume)));
+  await docker(`${CREATE} --name refused -l ${label} --mount src=shop_own,dst=/own,volume-label=${label} busybox true`);
+  await expect.poll(() => ruche('explain refused')).toMatch(/does not support idmapped mounts.*userns_mode: host/);
+  await expect
+    .poll(() => fixture.daemon.get('/ruche/v1/status').then(JSON.stringify))
+    .toContain('tasks of unmapped run without user namespaces');
+  expect(await ruche('explain unmapped')).toMatch(/User namespace: off on .*cannot be idmapped/);
+});
+
+test.each(['running', 'stopped'])('cp, export, diff and commit keep the owners of a %s task', async (state) => {
+  const task = await start(state, '--mount dst=/data');
+  await shell(task, 'touch /owned; chown 70:71 /owned');
+  if (state === 'stopped') await docker(`kill ${task}`);
+  const [large, copy, archive] = [join(directory, 'large'), join(directory, state), join(directory, 'root.tar')];
+  const content = Buffer.alloc(8 * 1024 ** 2, state);
+  await writeFile(large, content, { mode: 0o600 });
+  for (const target of ['/large', '/data/large']) await docker(`cp ${large} ${task}:${target}`);
+  await docker(`cp ${task}:/data/large ${copy}`);
+  expect(content.equals(await readFile(copy))).toBe(true);
+  expect(await ownerOf(`${await docker(`inspect ${task} -f`, '{{(index .Mounts 0).Source}}')}/large`)).toBe('0:0');
+
+  await docker(`export -o ${archive} ${task}`);
+  expect(await succeed('tar', ['--numeric-owner', '-tvf', archive, 'large', 'owned'])).toMatch(
+    / 0\/0 .*large\n.* 70\/71 .*owned/,
+  );
+  expect((await docker(`diff ${task}`)).split('\n')).toEqual(['A /data', 'A /large', 'A /owned']);
+  await docker(`commit ${task} ${state}`);
+  expect(await docker(`run --rm ${state} stat -c %u:%g /large /owned`)).toBe('0:0\n70:71');
+});
+
+test('the next daemon adopts a task with its namespaces', async () => {
+  await fixture.daemon.kill();
+  await fixture.daemon.launch();
+  expect(await shell(app, `hostname; ${WRITE_MARKER}`)).toBe('own\n555');
+});
