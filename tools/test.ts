@@ -195,7 +195,7 @@ function selectTests(): readonly string[] {
   return shard === undefined ? tests : testsOfShard(tests, shard);
 }
 
-/** Says how this run differs from an ordinary one of the full tier. The text is empty if it does not. */
+/** Describes how this run differs from an ordinary one of the full tier. The text is empty if it does not. */
 function describeVariant(): string {
   const deviations = [
     ...(isSoak ? ['the soak tier'] : []),

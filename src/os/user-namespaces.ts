@@ -38,7 +38,7 @@ export interface UserNamespaceHost {
 }
 
 /**
- * Returns why this host cannot run containers in user namespaces, if it cannot. Tasks then run without them, so the answer depends only
+ * Returns why this host cannot run containers in user namespaces, if it cannot. Tasks then run without them, so the result depends only
  * on the host's configuration. A trial could also fail because a task has exhausted some resource.
  */
 export async function findUserNamespaceObstacle(stateDirectory: string): Promise<string | undefined> {

@@ -47,7 +47,7 @@ function unmappedMountWarnings(view: View, nodes: readonly Node[]): string[] {
   ];
 }
 
-/** Says why some of these tasks of a service have no user namespaces. Returns `undefined` if all have them. */
+/** Explains why some of these tasks of a service have no user namespaces. Returns `undefined` if all have them. */
 export function explainUserNamespace(
   view: View,
   { ID, Spec: spec }: Service,

@@ -198,7 +198,7 @@ class Attribution {
     }
   }
 
-  /** The author of a build vouches for its record too, because nobody can verify that an image came from those inputs. */
+  /** A build record is trusted only as much as its author, because the inputs of an image cannot be verified. */
   #addBuilds(): void {
     const { content, kept } = this.#proposed;
     const keptImages = new Set(this.#request.KeptImages);

@@ -195,7 +195,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   return { changes, warnings, dataNotes: data.notes, canaries, waits, revision, adopted, transaction };
 }
 
-/** Returns the fields with which a deployment takes or restores snapshots, and what its plan says about that. */
+/** Returns the fields with which a deployment takes or restores snapshots, and the related lines of its plan. */
 function planData(
   { view, stack, origin, restores }: ProposedRevision,
   fallback: Fallback | undefined,
