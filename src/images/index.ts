@@ -1,5 +1,6 @@
 /**
- * The image store and the registry client: pull, push, load, import, commit, tag, list and remove.
+ * The image store and the registry client: pull, push, load, import, commit, tag, list and remove. `dockerfile/` parses Dockerfiles
+ * for the embedded engine's builder and for the client.
  *
  * - Every image in the metadata is complete on disk, even after a crash. All other files are removed at startup.
  * - Content is addressed by digest, and every digest is verified before use. Each layer is unpacked once into its own
@@ -12,6 +13,20 @@
  */
 
 export { computeDigest, type Digest, digestHex, isDigest, parseDigest, shortId } from './digest.ts';
+export { BuildArguments, proxyEnvironment } from './dockerfile/arguments.ts';
+export { contextSources } from './dockerfile/context-sources.ts';
+export { buildError, explainFailure } from './dockerfile/errors.ts';
+export { contentOf, type Ownership, parseBoolean, parseMount, type StepMount } from './dockerfile/mounts.ts';
+export {
+  argsWithHeredocs,
+  type Instruction,
+  parseDockerfile,
+  parseTrigger,
+  type StageSource,
+  splitArguments,
+  splitStages,
+} from './dockerfile/parser.ts';
+export { sourceImages } from './dockerfile/source-images.ts';
 export {
   encodeImageConfig,
   type ImageConfig,

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { succeed } from '../../../test/support/command.ts';
-import { contextSources, sourceImages } from '../../engine/embedded/build/index.ts';
+import { contextSources, sourceImages } from '../../images/index.ts';
 import { imageReferenceOf } from '../../model/index.ts';
 import { NOTHING_DEPLOYED } from '../checkout/checkout.ts';
 import { type ProjectFlags, readStack } from '../deploy-project.ts';

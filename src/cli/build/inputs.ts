@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { compareText, formatList, messageOf } from '../../base/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
 import type { CatalogImage } from '../../contract/index.ts';
-import { contextSources, sourceImages } from '../../engine/embedded/build/index.ts';
+import { contextSources, sourceImages } from '../../images/index.ts';
 import { type BuildRecord, normalImageTag, type PullPolicy } from '../../model/index.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { isRemote } from './arguments.ts';

@@ -1,15 +1,13 @@
 import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { wallTime } from '../../../base/index.ts';
-import type { Digest } from '../../../images/index.ts';
-import { parseReference, selectRegistryAuth } from '../../../images/index.ts';
+import { contentOf, type Digest, parseReference, type StepMount, selectRegistryAuth } from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { readTar } from '../../../images/tar/index.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
 import { checksumOf, readsContext, writeCopyLayer } from './copy-step.ts';
 import type { BuildBackend, MakeLayer, PreparedStep, SourceLayers, StepResult } from './interpreter.ts';
-import { contentOf, type StepMount } from './mounts.ts';
 import type { Snapshot } from './plan.ts';
 import { MOUNT_ENTRY, type PreparedFiles, writeRunLayer } from './run-step.ts';
 import type { CopyStep, FileStep, RunStep } from './steps.ts';

@@ -3,12 +3,12 @@ import { createReadStream } from 'node:fs';
 import { chmod, mkdir, rm, unlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
 import { formatBytes, RucheError } from '../../../base/index.ts';
+import { buildError } from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { PathPatterns } from '../../../images/tar/index.ts';
 import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
 import { readContent, resolveInLayers } from '../rootfs/union.ts';
 import type { BuildCache } from './cache.ts';
-import { buildError } from './errors.ts';
 
 const MAX_DOCKERFILE_BYTES = 1024 * 1024;
 const IGNORE_FILE = '.dockerignore';

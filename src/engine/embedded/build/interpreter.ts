@@ -1,7 +1,6 @@
 // Performs the plan of a Dockerfile. All side effects go through `BuildBackend`.
 import { assert } from '../../../base/index.ts';
-import { computeDigest, type Digest, MAX_LAYERS } from '../../../images/index.ts';
-import { buildError, explainFailure } from './errors.ts';
+import { buildError, computeDigest, type Digest, explainFailure, MAX_LAYERS } from '../../../images/index.ts';
 import {
   type FindImage,
   type PlannedStep,

@@ -1,5 +1,6 @@
 import { Unsafe } from 'typebox';
 import {
+  buildError,
   familiarName,
   hostPlatform,
   imageError,
@@ -15,7 +16,6 @@ import {
   withDefaultTag,
 } from '../../../images/index.ts';
 import type { HostConfig } from '../../interface/container.ts';
-import { buildError } from './errors.ts';
 
 /** The limit for all encoded secrets of a build, which are kept in memory. */
 const MAX_SECRETS_BYTES = 4 * 1024 * 1024;

@@ -2,30 +2,29 @@
 import { posix } from 'node:path';
 import { unreachable } from '../../../base/index.ts';
 import {
+  argsWithHeredocs,
+  BuildArguments,
+  buildError,
   type Change,
   CONFIG_INSTRUCTIONS,
   computeDigest,
   type Digest,
   encodeImageConfig,
   expand,
+  explainFailure,
   hostPlatform,
   type ImageConfig,
+  type Instruction,
+  parseDockerfile,
   parseJsonList,
+  parseTrigger,
   platformRank,
   type RunConfig,
+  type StageSource,
+  splitStages,
   variablesOf,
 } from '../../../images/index.ts';
 import { inspectEnvironment } from '../spec/environment.ts';
-import { BuildArguments } from './arguments.ts';
-import {
-  argsWithHeredocs,
-  type Instruction,
-  parseDockerfile,
-  parseTrigger,
-  type StageSource,
-  splitStages,
-} from './dockerfile.ts';
-import { buildError, explainFailure } from './errors.ts';
 import type { BuildOptions } from './options.ts';
 import { type FileStep, flagValues, parseCopy, parseRun, type RunStep, sourceNames } from './steps.ts';
 

@@ -2,7 +2,14 @@ import { isUtf8 } from 'node:buffer';
 import { chmod, chown, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { unreachable } from '../../../base/index.ts';
-import { computeDigest, type Digest } from '../../../images/index.ts';
+import {
+  buildError,
+  computeDigest,
+  type Digest,
+  type Ownership,
+  proxyEnvironment,
+  type StepMount,
+} from '../../../images/index.ts';
 import { removeTree } from '../../../os/index.ts';
 import { BUILD_CPU_SHARES, stepMemoryBytes } from '../../build-limits.ts';
 import type { HostConfig } from '../../interface/container.ts';
@@ -14,11 +21,8 @@ import { startContainer } from '../containers/start.ts';
 import { removeContainer, waitContainer } from '../containers/stop.ts';
 import { attachContainer } from '../exec/attach.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
-import { proxyEnvironment } from './arguments.ts';
 import type { Build } from './build.ts';
 import { unpackArchive } from './context.ts';
-import { buildError } from './errors.ts';
-import type { Ownership, StepMount } from './mounts.ts';
 import { SecretMask } from './secret-mask.ts';
 import { secretsRoot } from './secrets.ts';
 import { type RunStep, SCRIPT_PATH } from './steps.ts';

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
-import { parseDocument, textMap } from '../../../images/index.ts';
+import { buildError, parseDocument, textMap } from '../../../images/index.ts';
 import type { EngineContext } from '../context.ts';
-import { buildError } from './errors.ts';
 
 /** The values of a build's secrets by their IDs. */
 export type BuildSecrets = ReadonlyMap<string, Buffer>;

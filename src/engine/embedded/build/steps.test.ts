@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { parseDockerfile } from '../../../images/index.ts';
 import { readTar, type TarHeader } from '../../../images/tar/index.ts';
 import { writeCopyLayer } from '../archive/helper/copy-layer.ts';
 import { FileTree } from '../archive/helper/file-tree.ts';
-import { parseDockerfile } from './dockerfile.ts';
 import { parseCopy } from './steps.ts';
 
 let directory: string;

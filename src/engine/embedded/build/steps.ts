@@ -1,11 +1,22 @@
 // Turns the instructions that change files into typed steps. The functions throw for invalid or unsupported arguments.
 import { posix } from 'node:path';
-import { type Change, expand, expandDocument, parseCommand, parseJsonList } from '../../../images/index.ts';
+import {
+  argsWithHeredocs,
+  buildError,
+  type Change,
+  contentOf,
+  expand,
+  expandDocument,
+  type Instruction,
+  parseBoolean,
+  parseCommand,
+  parseJsonList,
+  parseMount,
+  type StepMount,
+  splitArguments,
+} from '../../../images/index.ts';
 import { type ModeChange, parseModeChange } from '../archive/file-mode.ts';
 import type { TreeSource } from '../archive/helper/protocol.ts';
-import { argsWithHeredocs, type Instruction, splitArguments } from './dockerfile.ts';
-import { buildError } from './errors.ts';
-import { contentOf, parseBoolean, parseMount, type StepMount } from './mounts.ts';
 
 /** Where a step finds the script of a here-document that starts with `#!`. */
 export const SCRIPT_PATH = '/dev/pipes/script';

@@ -1,5 +1,6 @@
-import { expand, parseJsonList } from '../../../images/index.ts';
+import { expand, parseJsonList } from '../operations/shell-words.ts';
 import { BuildArguments } from './arguments.ts';
+import { failureAt } from './errors.ts';
 import {
   argsWithHeredocs,
   type Instruction,
@@ -7,8 +8,7 @@ import {
   parseTrigger,
   splitArguments,
   splitStages,
-} from './dockerfile.ts';
-import { failureAt } from './errors.ts';
+} from './parser.ts';
 
 /** A URL or a Git address has a colon, and a variable can stand for either. */
 const MAY_BE_REMOTE = /[:$]/;

@@ -1,6 +1,6 @@
 // Parses `RUN --mount`. No option names a path of the node: a source is a path in the context, a stage or an image.
 import { posix } from 'node:path';
-import { parseSize } from '../../../model/index.ts';
+import { parseSize } from '../../model/index.ts';
 import { buildError } from './errors.ts';
 
 /** The files that a mount starts with. */

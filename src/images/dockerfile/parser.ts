@@ -1,6 +1,6 @@
 // Parses Dockerfiles with dockerfile-ast.
 import { DockerfileParser } from 'dockerfile-ast';
-import { parseJsonList, splitRawWords } from '../../../images/index.ts';
+import { parseJsonList, splitRawWords } from '../operations/shell-words.ts';
 import { buildError, failureAt } from './errors.ts';
 
 /** The instructions and their flags. `parseHealthcheck` reads the flags of `HEALTHCHECK`. */

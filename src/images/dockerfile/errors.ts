@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors, formatBytes, messageOf, RucheError } from '../../../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, messageOf, RucheError } from '../../base/index.ts';
 
 /** Errors of `docker build` on the embedded engine. */
 export const buildError = defineErrors({
@@ -48,7 +48,7 @@ export async function explainFailure<T>(instruction: Located, perform: () => T |
   }
 }
 
-declare module '../../../base/index.ts' {
+declare module '../../base/index.ts' {
   interface ErrorCodes {
     build: CodeOf<typeof buildError>;
   }

@@ -1,5 +1,6 @@
-import { expand, hostPlatform, platformName, splitRawWords } from '../../../images/index.ts';
-import type { Instruction } from './dockerfile.ts';
+import { hostPlatform, platformName } from '../documents/platform.ts';
+import { expand, splitRawWords } from '../operations/shell-words.ts';
+import type { Instruction } from './parser.ts';
 
 /** Arguments that need no `ARG`. Unless they are declared, they do not affect the cache. */
 const PROXY_NAME = /^(https?|ftp|no|all)_proxy$/i;

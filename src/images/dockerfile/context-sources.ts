@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
-import { parseJsonList } from '../../../images/index.ts';
-import { argsWithHeredocs, type Instruction, parseDockerfile, parseTrigger, splitArguments } from './dockerfile.ts';
+import { parseJsonList } from '../operations/shell-words.ts';
 import { parseMount } from './mounts.ts';
+import { argsWithHeredocs, type Instruction, parseDockerfile, parseTrigger, splitArguments } from './parser.ts';
 
 /** Variables, quotes and escapes are not resolved here. */
 const NEEDS_EXPANSION = /[$"'\\`]/;
