@@ -5,12 +5,14 @@
 
 import { findRouteSecret, stackOf } from '../../control/index.ts';
 import {
+  CONTAINER_NAME_LABEL,
   type Config,
   type ContainerSpec,
   claimingStack,
   classifyContainerLabels,
   configReferences,
   DEFAULT_DATA_PATH_PORT,
+  DOCKER_SOCKETS,
   type Grant,
   grantableNames,
   isClusterWide,
@@ -93,6 +95,7 @@ export function* serviceRequirements(
   for (const labels of [spec.Labels ?? {}, classifyContainerLabels(spec, current).effective])
     for (const [label, value] of Object.entries(labels)) yield* labelPrivileges(label, value);
   if ((container.Labels?.[STACK_LABEL] ?? stack) !== stack) yield `label:${STACK_LABEL}`;
+  if (!isStored) yield* containerNameRequirements(views, spec);
   for (const name of container.CapabilityAdd ?? []) yield `capability:${name.toUpperCase().replace(/^CAP_/, '')}`;
   // An engine takes this for the start of an image ID. A few guesses would find the images that other stacks uploaded.
   if (/(^|\/)sha256:[0-9a-f]{1,11}$/.test(container.Image ?? '')) yield 'images';
@@ -103,6 +106,18 @@ export function* serviceRequirements(
   for (const { PublishedPort: port = 0 } of spec.EndpointSpec?.Ports ?? [])
     if (port !== 0 && isReservedPort(views.view(), port)) yield `port:${port}`;
   yield* referenceRequirements(views, spec, isStored, current);
+}
+
+/**
+ * The API socket cannot tell which stack calls it, so a `container_name` can attract the commands that another stack means for
+ * its own container. Only a user who may mount that socket, and could therefore reach those containers anyway, can choose one freely.
+ */
+function* containerNameRequirements({ view, permissions }: Views, spec: ServiceSpec): Generator<Requirement> {
+  const nameOf = (each: ServiceSpec | undefined) => each?.TaskTemplate?.ContainerSpec?.Labels?.[CONTAINER_NAME_LABEL];
+  const [live] = view().byName('service', spec.Name ?? '');
+  if (nameOf(spec) === undefined || nameOf(spec) === nameOf(live?.Spec)) return;
+  const mayMountSocket = DOCKER_SOCKETS.some((path) => permissions?.allowsIn(stackOf({ Spec: spec }), `bind:${path}`));
+  if (!mayMountSocket) yield `label:${CONTAINER_NAME_LABEL}`;
 }
 
 /** Returns the privileges, and the fields that require the admin role, that a stored spec needs beyond some grants. */

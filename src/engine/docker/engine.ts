@@ -138,6 +138,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
       ...(image.Config?.StopSignal && { stopSignal: image.Config.StopSignal }),
       ...(image.Config?.User && { user: image.Config.User }),
       ...(image.Config?.Volumes && { volumes: Object.keys(image.Config.Volumes) }),
+      ...(image.Config?.Labels && { labels: image.Config.Labels }),
     };
   }
 
@@ -451,7 +452,12 @@ interface ImageInspect {
   readonly Id: string;
   readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
-  readonly Config?: { readonly StopSignal?: string; readonly User?: string; readonly Volumes?: object | null } | null;
+  readonly Config?: {
+    readonly StopSignal?: string;
+    readonly User?: string;
+    readonly Volumes?: object | null;
+    readonly Labels?: Readonly<Record<string, string>> | null;
+  } | null;
 }
 
 function hasErrorCode(error: unknown, code: RucheError['code']): boolean {

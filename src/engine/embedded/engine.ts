@@ -117,6 +117,7 @@ function toEngineImage(image: ResolvedImage): EngineImage {
     ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}),
     ...(config.User ? { user: config.User } : {}),
     ...(config.Volumes && { volumes: Object.keys(config.Volumes) }),
+    ...(config.Labels && { labels: config.Labels }),
   };
 }
 

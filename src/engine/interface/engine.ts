@@ -108,6 +108,7 @@ export interface EngineImage {
   readonly user?: string;
   /** The paths of the image's `VOLUME` instructions, as it spells them. */
   readonly volumes?: readonly string[];
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
 /** Returns the host path to mount for the source of a bind mount. The daemon uses it to substitute its API socket. */

@@ -1,6 +1,6 @@
 /**
- * The container labels that `ruche deploy` derives from a project. They grant nothing, and a node of an older version ignores them, so
- * they are outside the label registry and need no feature level.
+ * The container labels that `ruche deploy` derives from a project. A node of an older version ignores them, so they are outside the
+ * label registry and need no feature level. Only `CONTAINER_NAME_LABEL` requires a privilege.
  */
 
 type Labels = Readonly<Record<string, string>>;
@@ -24,7 +24,7 @@ export const DERIVED_CONTAINER_LABELS: readonly string[] = [
   PRIVATE_FILES_LABEL,
 ];
 
-/** Anyone can choose a second name, so it must look neither like a task's name, which has a dot, nor like a container's ID. */
+/** A second name must hide no other container, so it must look neither like a task's name, which has a dot, nor like a container's ID. */
 export function isContainerAlias(name: string): boolean {
   return /^[a-zA-Z0-9][\w-]+$/.test(name) && !/^[0-9a-f]{12,}$/.test(name);
 }

@@ -17,13 +17,18 @@ const HALF_CLOSED_MS = 3_600_000;
 const TCP_LISTEN = '0A';
 
 /** Gives the API access to this node's containers and their ports, on either engine. */
-export function localContainers(engine: Pick<Engine, 'inspectContainer' | 'listContainers'>): ContainersPort {
+export function localContainers(
+  engine: Pick<Engine, 'findImage' | 'inspectContainer' | 'listContainers'>,
+): ContainersPort {
   let connections = 0;
   return {
     inspect: (reference, signal) => engine.inspectContainer(reference, signal),
     async listByAlias(alias, signal) {
       const labeled = await engine.listContainers(`${CONTAINER_NAME_LABEL}=${alias}`, signal);
-      return labeled.filter(({ Config }) => Config.Labels?.[TASK_ID_LABEL] !== undefined);
+      const tasks = labeled.filter(({ Config }) => Config.Labels?.[TASK_ID_LABEL] !== undefined);
+      // A Docker Engine adds the labels of the image, which need no privilege.
+      const images = await Promise.all(tasks.map(({ Image }) => engine.findImage(Image, signal)));
+      return tasks.filter((_task, index) => images[index]?.labels?.[CONTAINER_NAME_LABEL] !== alias);
     },
     async connect(container, port) {
       if (connections >= MAX_CONNECTIONS)
