@@ -366,6 +366,10 @@ export const apiError = defineErrors({
     message: ({ image, service, reason }: { image: string; service: string; reason: string }) =>
       `cannot check whether ${image} has moved, so nothing was changed: ${reason}; try again, or keep the image that ${service} runs with --pull missing`,
   },
+  'stack-plan-impossible': {
+    kind: 'invalid',
+    message: ({ obstacle }: { obstacle: string }) => `nothing was changed, because ${obstacle}`,
+  },
   'stack-plan-outdated': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>

@@ -349,10 +349,9 @@ export const cliError = defineErrors({
       `nothing was changed, because the input is empty; for an empty value, write ${name}=`,
   },
   'env-file-empty': { kind: 'invalid', message: () => 'nothing was changed, because the input has no variables' },
-  'stack-plan-impossible': {
+  'stack-plan-refused': {
     kind: 'invalid',
-    message: ({ service, reason }: { service: string; reason: string }) =>
-      `nothing was changed, because no node can start ${service}: ${reason}`,
+    message: ({ obstacle }: { obstacle: string }) => `nothing was changed, because ${obstacle}`,
   },
   'stack-plan-unconfirmed': {
     kind: 'invalid',

@@ -149,6 +149,7 @@ export {
   describeRevisionUser,
   describeSource,
   type ProgressRow,
+  planObstacle,
   planRisks,
   progressRow,
   shortenDigests,

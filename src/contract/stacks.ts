@@ -189,7 +189,7 @@ const planSchema = named('Plan', {
             Service: text(),
             Reason: text(),
             Rejected: optional(
-              flag('Every eligible node would reject its tasks, so a client should not apply the plan.'),
+              flag('Every eligible node would reject its tasks, so the API refuses to apply the plan.'),
             ),
           }),
         ),

@@ -245,6 +245,7 @@ export {
   FAILURE_LOG_LINES,
   type FoundVolume,
   type HostState,
+  hasStartRequirements,
   type ImagePaths,
   type ImplicitVolumes,
   type InheritedInput,

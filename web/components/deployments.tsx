@@ -6,6 +6,7 @@ import {
   describeRevisionDetails,
   describeRevisionUser,
   describeSource,
+  planObstacle,
   planRisks,
   progressRow,
 } from '../../src/contract/wording/stacks.ts';
@@ -258,7 +259,7 @@ function RollBack({ name, number }: { name: string; number: number }) {
       command={`ruche stack rollback ${quote(name)} ${number}`}
       run={() => applyPlan(change, plan)}
       isDestructive={planRisks(plan).length > 0}
-      isDisabled={!hasWork(plan)}
+      isDisabled={!hasWork(plan) || planObstacle(plan) !== undefined}
     >
       A rollback does not run jobs, so it does not undo a migration.
       <PlanDetails plan={plan} />

@@ -1,7 +1,7 @@
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useId, useRef, useState } from 'react';
 import { useLocation } from 'wouter';
-import { planRisks } from '../../src/contract/wording/stacks.ts';
+import { planObstacle, planRisks } from '../../src/contract/wording/stacks.ts';
 import { Card, Empty, Failure, Loading, Notice, Page, useParam } from '../components/basics.tsx';
 import { Checkbox, Field } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';
@@ -159,7 +159,7 @@ function Review({
           <button
             type="button"
             className={risks.length > 0 ? 'danger' : 'primary'}
-            disabled={isPending}
+            disabled={isPending || planObstacle(plan) !== undefined}
             onClick={() => mutate()}
           >
             {isPending && <Icon name="busy" />}

@@ -1,7 +1,14 @@
 import type { Command } from 'commander';
 import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
-import { type Plan, type PlanQuery, planRisks, type StackChange, stackChangeRequest } from '../../contract/index.ts';
+import {
+  type Plan,
+  type PlanQuery,
+  planObstacle,
+  planRisks,
+  type StackChange,
+  stackChangeRequest,
+} from '../../contract/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
@@ -79,9 +86,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (flags.dryRun || !hasWork) return finish(plan);
 
-  const rejected = plan.Fit?.Unplaced.find(({ Rejected }) => Rejected);
-  if (rejected !== undefined)
-    throw cliError('stack-plan-impossible', { service: rejected.Service, reason: printable(rejected.Reason) });
+  // The API would refuse the plan too, but only after the prompt and the uploads.
+  const obstacle = planObstacle(plan);
+  if (obstacle !== undefined) throw cliError('stack-plan-refused', { obstacle: printable(obstacle) });
   if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions]);
   await request.beforeApply?.(plan);
   await apply(daemon, request, plan);

@@ -65,6 +65,12 @@ export function planRisks({ Changes, DataWarnings, Fit, WarningDetails = [] }: P
   ].filter((risk) => risk !== false);
 }
 
+/** Returns why the API refuses to apply a plan, or `undefined` if it does not. */
+export function planObstacle({ Fit }: Plan): string | undefined {
+  const rejected = Fit?.Unplaced.find(({ Rejected }) => Rejected);
+  return rejected && `no node can start ${rejected.Service}: ${rejected.Reason}`;
+}
+
 export function shortenDigests(image: string): string {
   return image.replaceAll(/sha256:([0-9a-f]{12})[0-9a-f]{52}/g, '$1');
 }

@@ -247,3 +247,26 @@ test('the routes of a host name and of a deployment are limited, because each is
   const twentyHosts = (service: number) => Array.from({ length: 20 }, (_, at) => `${at}.s${service}.test`).join();
   await expect(plan(routed(6, twentyHosts))).rejects.toThrow('at most 2000 pairs');
 });
+
+test('refuses a revision that no node can start, even without a dry run', async () => {
+  const index = storeIndex();
+  const oversized = web({}, { Resources: { Limits: { NanoCPUs: 4_096e9 } } });
+  const { status, raw } = await api.send(operator, 'POST', `${SHOP}/deploy`, oversized);
+  expect([status, raw, storeIndex()]).toEqual([400, expect.stringContaining('no node can start shop_web'), index]);
+  await deployAsRoot(web({}, { Resources: { Limits: { NanoCPUs: 1e8 } } }));
+});
+
+test('only a user who may mount the API socket can choose the name under which it finds a container', async () => {
+  const named = (name: string, User = 'root') => web({ Labels: { 'ruche-container-name': name }, User });
+  const plan = (client: RequestOptions, body: object) => api.send(client, 'POST', `${SHOP}/deploy?dry-run=true`, body);
+  const trusted = await api.user('tom', { Role: 'operator', Stack: 'shop', Allow: ['bind:/var/run/docker.sock'] });
+  const refusal = expect.stringContaining('label:ruche-container-name');
+  const created = stackService('shop_db', { Labels: { 'ruche-container-name': 'db' } });
+  expect((await api.send(operator, 'POST', '/services/create', created)).raw).toEqual(refusal);
+  expect((await plan(operator, named('db'))).raw).toEqual(refusal);
+  expect((await plan(trusted, named('db'))).status).toBe(200);
+
+  await deployAsRoot(named('db'));
+  expect((await plan(operator, named('db', 'nobody'))).status).toBe(200);
+  expect((await plan(operator, named('blog-db', 'nobody'))).raw).toEqual(refusal);
+});

@@ -1,7 +1,8 @@
 import type { Instant } from '../../../base/index.ts';
-import type { Plan, PlanQuery } from '../../../contract/index.ts';
+import { type Plan, type PlanQuery, planObstacle } from '../../../contract/index.ts';
 import {
   decideSubmission,
+  hasStartRequirements,
   type ProposedRevision,
   type RevisionContext,
   visibleView,
@@ -114,6 +115,10 @@ async function submit(
 
   const { preparations } = planned.proposed;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
+  if (hasStartRequirements(planned.proposed.content.Services.map(({ Spec }) => Spec))) {
+    const obstacle = planObstacle(await checkFit(plan, planned, signal));
+    if (obstacle !== undefined) throw apiError('stack-plan-impossible', { obstacle });
+  }
   await request.beforeWrites?.();
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
   await commit(swarm, signal, 'the stack', (view, now) => {

@@ -52,8 +52,7 @@ export function startCheckOf(
 ): StartCheck | undefined {
   const { Spec } = service;
   const requirements = requirementsOf(Spec, stack);
-  if (requirements.paths.length === 0 && requirements.ulimits.length === 0 && requirements.nanoCpus === 0)
-    return undefined;
+  if (isEmpty(requirements)) return undefined;
   const assigned = new Set([...forecast.tasksOfService(service.ID)].filter(isLive).map(({ NodeID }) => NodeID));
   const staysWithData = hasRequiredData(previous) && hasRequiredData(Spec);
   const needsAllNodes = isGlobal(service) || staysWithData || pinnedHostname(Spec) !== undefined;
@@ -63,6 +62,15 @@ export function startCheckOf(
     !needsAllNodes && findRejection(forecast, node, [service], { ignored }) === undefined;
   const nodes = [...forecast.list('node')].filter((node) => assigned.has(node.ID) || isAlternative(node));
   return assigned.size === 0 ? undefined : { ...requirements, service: Spec.Name ?? '', nodes, needsAllNodes };
+}
+
+/** Reports whether a node could reject any service of a revision. Unlike `startCheckOf`, it needs no forecast. */
+export function hasStartRequirements(stack: readonly ServiceSpec[]): boolean {
+  return stack.some((spec) => !isEmpty(requirementsOf(spec, stack)));
+}
+
+function isEmpty({ paths, ulimits, nanoCpus }: StartRequirements): boolean {
+  return paths.length === 0 && ulimits.length === 0 && nanoCpus === 0;
 }
 
 function requirementsOf(spec: ServiceSpec, stack: readonly ServiceSpec[]): StartRequirements {
