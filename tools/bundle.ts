@@ -63,6 +63,7 @@ export const OPTIONAL_LIBRARIES = [
   'acme-client',
   'croner',
   'dockerfile-ast',
+  'jose',
   'openid-client',
   're2js',
   'reflect-metadata',

@@ -55,7 +55,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     folders: ['src/api/access/', 'src/api/audit/', 'src/cli/access/'],
-    tests: ['security/users', 'security/read-only', 'dashboard/sso', 'dashboard/administration'],
+    tests: ['security/users', 'security/ci-login', 'security/read-only', 'dashboard/sso', 'dashboard/administration'],
   },
   {
     folders: ['src/ca/', 'src/rpc/'],

@@ -48,6 +48,7 @@ function toRow(record: AuditRecord): string[] {
     Time,
     Node = '-',
     User,
+    Job,
     Via,
     Address = '-',
     Action,
@@ -58,7 +59,7 @@ function toRow(record: AuditRecord): string[] {
     Details = {},
     Reason,
   } = record;
-  const details = Object.entries(Details).map(
+  const details = Object.entries({ ...Details, ...(Job && { job: Job }) }).map(
     ([name, value]) => `${name}=${/[\s"]/.test(value) ? JSON.stringify(value) : value}`,
   );
   // One action covers several requests, such as `stop` and `kill`.

@@ -72,9 +72,10 @@ export async function resolveDaemon(options: ConnectionOptions, env = process.en
   const { config, socket, host, context } = options;
   if (socket !== undefined) return socket;
   if (config !== undefined) return (await readConfiguration(config)).socket;
-  const fromToken = host === undefined && context === undefined ? await tokenAddress(env) : undefined;
+  const report = (notice: string) => showNotice(printable(notice));
+  const fromToken = host === undefined && context === undefined ? await tokenAddress(env, report) : undefined;
   const selected = fromToken ?? dockerAddress(options, env) ?? (await defaultDaemon(env));
-  return withFailover(selected, (notice) => showNotice(printable(notice)));
+  return withFailover(selected, report);
 }
 
 /** Registers the command that serves an `ssh://` connection on a host without the docker CLI. */

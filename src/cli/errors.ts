@@ -161,7 +161,16 @@ export const cliError = defineErrors({
   'logout-with-token': {
     kind: 'invalid',
     message: () =>
-      'RUCHE_TOKEN needs no logout; to revoke the token, run "ruche token rm", and to end a login, name it with --context',
+      'a token needs no logout; to revoke the token, run "ruche token rm", and to end a login, name it with --context',
+  },
+  'trust-claim-invalid': {
+    kind: 'invalid',
+    message: ({ text }: { text: string }) => `invalid claim "${text}"; write NAME=VALUE, as in repository_id=1234`,
+  },
+  'trust-rule-missing': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `${name} is an ordinary user; to list the trust rules, run: ruche sso trust ls`,
   },
   'token-stack-repeated': {
     kind: 'invalid',

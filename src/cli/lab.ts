@@ -282,7 +282,7 @@ async function runCommand(
 
 /** Returns an environment that points the docker CLI at a host's daemon. */
 function dockerEnvironment(lab: Lab, host: Host): NodeJS.ProcessEnv {
-  const { DOCKER_CONTEXT, RUCHE_URL, RUCHE_TOKEN, ...environment } = process.env;
+  const { DOCKER_CONTEXT, RUCHE_URL, RUCHE_TOKEN, RUCHE_AUDIENCE, RUCHE_ID_TOKEN, ...environment } = process.env;
   return { ...environment, DOCKER_HOST: `unix://${hostPaths(lab, host).socket}` };
 }
 

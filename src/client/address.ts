@@ -22,6 +22,8 @@ export interface RemoteAddress {
   readonly ip?: string;
   /** An API token. It is sent only over TLS, and only to a verified server. */
   readonly token?: string | undefined;
+  /** The client has no credential yet, so it can call only the routes for logins. */
+  readonly isAnonymous?: boolean;
   /** For the HTTPS endpoint, the known addresses of the cluster. The first one is the one that the user has given. */
   readonly alternatives?: readonly URL[];
   /** The docker context that remembers those addresses. */

@@ -25,6 +25,25 @@ export const clientError = defineErrors({
     message: ({ missing, present }: { missing: string; present: string }) =>
       `${present} is set, but ${missing} is empty; set both, or neither`,
   },
+  'credential-variable-missing': {
+    kind: 'invalid',
+    message: () =>
+      'RUCHE_URL is set, but RUCHE_TOKEN is empty; set it, or let a CI job log in with RUCHE_AUDIENCE or RUCHE_ID_TOKEN',
+  },
+  'credential-variables-conflict': {
+    kind: 'invalid',
+    message: ({ other }: { other: string }) => `both RUCHE_TOKEN and ${other} are set; unset one of them`,
+  },
+  'id-token-not-offered': {
+    kind: 'invalid',
+    message: () =>
+      'RUCHE_AUDIENCE is set, but this job cannot get an ID token; on GitHub, give it "permissions: id-token: write", on Forgejo "enable-openid-connect: true", and on GitLab an entry RUCHE_ID_TOKEN in id_tokens. Pull requests from forks get no ID token',
+  },
+  'id-token-unavailable': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) =>
+      `cannot get an ID token from the CI system (${reason}); run the job again`,
+  },
   'token-variable-invalid': {
     kind: 'invalid',
     message: ({ name, expected }: { name: string; expected: string }) => `${name} is invalid; it must be ${expected}`,

@@ -311,10 +311,24 @@ test.each([
 test.each([
   [{ RUCHE_URL: 'a' }, 'RUCHE_TOKEN is empty'],
   [{ RUCHE_TOKEN: TOKEN }, 'RUCHE_URL is empty'],
+  [{ RUCHE_ID_TOKEN: 'a.b.c' }, 'RUCHE_URL is empty'],
+  [{ RUCHE_URL: 'a', RUCHE_TOKEN: TOKEN, RUCHE_ID_TOKEN: 'a.b.c' }, 'unset one'],
+  [{ RUCHE_URL: 'a', RUCHE_AUDIENCE: 'sts.example' }, 'RUCHE_AUDIENCE is invalid'],
+  [{ RUCHE_URL: 'a', RUCHE_AUDIENCE: 'ruche:ci:1' }, 'id-token: write'],
   [{ RUCHE_URL: 'http://a', RUCHE_TOKEN: TOKEN }, 'RUCHE_URL is invalid'],
   [{ RUCHE_URL: TOKEN, RUCHE_TOKEN: TOKEN }, 'RUCHE_URL is invalid'],
   [{ RUCHE_URL: 'a', RUCHE_TOKEN: 'a\nb' }, 'RUCHE_TOKEN is invalid'],
   [{ RUCHE_URL: 'a', RUCHE_TOKEN: TOKEN, RUCHE_FINGERPRINT: 'abc' }, 'RUCHE_FINGERPRINT is invalid'],
 ])('rejects the variables %j', async (env, message) => {
   await expect(tokenAddress(env)).rejects.toThrow(message);
+});
+
+test('a job logs in at a manager that has a leader, and not at a server with another CA', async () => {
+  const URLs: string[] = [];
+  const impostor = await startManager('impostor', [], ['127.0.0.1'], await newAuthority());
+  const [a, b] = [await startManager('a', URLs), await startManager('b', URLs)];
+  a.serveCa = (_request, response) => response.end(JSON.stringify({ CACertificate: ca, HasLeader: false }));
+  b.handle = (_request, response) => response.end(JSON.stringify({ TTLSeconds: 3_600 }));
+  await tokenAddress({ ...variables(impostor, a, b), RUCHE_TOKEN: '', RUCHE_ID_TOKEN: 'a.b.c' });
+  expect([impostor.requests, a.requests, b.requests]).toEqual([[], [], ['POST /ruche/v1/login/ci']]);
 });

@@ -46,7 +46,7 @@ interface ResolvedEndpoint {
 
 interface Answer {
   readonly target: ResolvedEndpoint;
-  readonly session: SessionInfo | undefined;
+  readonly session: Pick<SessionInfo, 'HasLeader' | 'URLs'> | undefined;
 }
 
 /**
@@ -60,7 +60,8 @@ export function withFailover(
   report: (notice: string) => void,
   timing = defaultTiming,
 ): DaemonAddress {
-  if (typeof address === 'string' || address.alternatives === undefined) return address;
+  if (typeof address === 'string' || address.alternatives === undefined || address.failover !== undefined)
+    return address;
   return { ...address, failover: new ManagerChoice(address, report, timing) };
 }
 
@@ -186,7 +187,9 @@ class ManagerChoice implements Failover {
   /** A manager that rejects the credential has no session. The command's own request then reports the reason. */
   async #probe(target: ResolvedEndpoint, signal: AbortSignal): Promise<Answer> {
     const timeoutMs = this.#timing.probeTimeoutMs;
-    const response = await callApi(target.address, v1('GET /session'), { signal, timeoutMs });
+    const response = this.#origin.isAnonymous
+      ? await callApi(target.address, v1('GET /login'), { signal, timeoutMs })
+      : await callApi(target.address, v1('GET /session'), { signal, timeoutMs });
     return { target, session: response.ok ? response.body : undefined };
   }
 

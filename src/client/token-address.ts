@@ -1,29 +1,37 @@
 /** The address of a pipeline, which has environment variables instead of a login. */
 import { RucheError } from '../base/index.ts';
-import { parseEndpoint, type RemoteAddress } from './address.ts';
+import { type DaemonAddress, parseEndpoint } from './address.ts';
 import { downloadEndpointCa, fingerprintOf } from './endpoint-ca.ts';
 import { clientError } from './errors.ts';
 import { noManagerError } from './failover.ts';
+import { jobIdentity, loginAsJob } from './job-login.ts';
 
 /**
- * Returns the cluster that `RUCHE_URL`, `RUCHE_TOKEN` and `RUCHE_FINGERPRINT` select, or `undefined` if neither of the first
- * two is set. With a fingerprint, it downloads the CA. Without one, the system's CAs verify the server.
+ * Returns the cluster that `RUCHE_URL` selects, or `undefined` if neither that variable nor a credential is set. The credential
+ * is `RUCHE_TOKEN`, or the identity of a CI job. With `RUCHE_FINGERPRINT`, it downloads the CA. Without it, the system's CAs
+ * verify the server.
  *
- * @throws {RucheError} If the variables are incomplete or invalid, or if no address has a CA with that fingerprint.
+ * @param report Receives the notices of a job's login, for as long as the process runs.
+ * @throws {RucheError} If the variables are incomplete or invalid, if no address has a CA with that fingerprint, or if the job's
+ *   login fails.
  */
 export async function tokenAddress(
   env: Readonly<Record<string, string | undefined>>,
-): Promise<RemoteAddress | undefined> {
+  report: (notice: string) => void = () => undefined,
+): Promise<DaemonAddress | undefined> {
   const [list, token, fingerprint] = [env.RUCHE_URL, env.RUCHE_TOKEN, env.RUCHE_FINGERPRINT].map((text) =>
     text?.trim(),
   );
-  if (!list && !token) return undefined;
+  const job = jobIdentity(env);
+  if (!list && !token && !job) return undefined;
   // A pipeline with a missing secret must not fall back to another cluster or to wider permissions.
-  if (!list) throw clientError('token-variable-missing', { missing: 'RUCHE_URL', present: 'RUCHE_TOKEN' });
-  if (!token) throw clientError('token-variable-missing', { missing: 'RUCHE_TOKEN', present: 'RUCHE_URL' });
+  if (!list)
+    throw clientError('token-variable-missing', { missing: 'RUCHE_URL', present: job?.variable ?? 'RUCHE_TOKEN' });
+  if (!token && !job) throw clientError('credential-variable-missing');
+  if (token && job) throw clientError('credential-variables-conflict', { other: job.variable });
   // These errors do not quote the value, which may be a misplaced token.
   const invalid = (name: string, expected: string) => clientError('token-variable-invalid', { name, expected });
-  if (!/^[\w-]+$/.test(token)) throw invalid('RUCHE_TOKEN', 'the output of "ruche token create"');
+  if (token && !/^[\w-]+$/.test(token)) throw invalid('RUCHE_TOKEN', 'the output of "ruche token create"');
   if (fingerprint && !/^sha256:[0-9a-f]{64}$/.test(fingerprint))
     throw invalid('RUCHE_FINGERPRINT', 'the value that "ruche endpoint status" prints, including "sha256:"');
   const parseUrl = (text: string) => {
@@ -35,7 +43,8 @@ export async function tokenAddress(
   const url = parseUrl(first);
   const alternatives = [url, ...rest.map(parseUrl)];
   const ca = fingerprint ? await downloadCa(alternatives, fingerprint) : undefined;
-  return { url, alternatives, token, tls: { ca, rejectUnauthorized: true } };
+  const address = { url, alternatives, tls: { ca, rejectUnauthorized: true } };
+  return job ? loginAsJob(address, job, report) : { ...address, token };
 }
 
 /** Asks all addresses at once. */

@@ -29,22 +29,41 @@ const password = Type.String({ minLength: 12, maxLength: 1_024, description: '12
 const version = optional(Type.Integer({ description: 'the version that the change is based on' }));
 const grants = list(grantSchema);
 
+const trustFields = {
+  Issuer: text(),
+  Claims: Type.Array(request('RequiredClaim', { Name: text(128), Value: text() }), { maxItems: 20 }),
+  TTLSeconds: Type.Integer({ minimum: 10, maximum: 3_600, description: 'between ten seconds and one hour' }),
+};
+const trustRule = optional(request('TrustRule', trustFields));
+
 const userSchema = response('User', {
   ID: text(),
   Version: Type.Integer(),
   Name: userName,
   Grants: Type.Array(grantSchema),
   Disabled: flag,
-  Login: Type.Unsafe<'password' | 'sso' | 'token'>({ type: 'string', enum: ['password', 'sso', 'token'] }),
+  Login: Type.Unsafe<'password' | 'sso' | 'token' | 'ci'>({ type: 'string', enum: ['password', 'sso', 'token', 'ci'] }),
+  Trust: optional(
+    response('UserTrust', {
+      ...trustFields,
+      Audience: Type.String({ description: 'The claim aud that an ID token must have.' }),
+    }),
+  ),
   CreatedAt: time,
 });
 export type UserInfo = Type.Static<typeof userSchema>;
-const userCreateSchema = request('UserCreate', { Name: userName, Grants: grants, Password: optional(password) });
+const userCreateSchema = request('UserCreate', {
+  Name: userName,
+  Grants: grants,
+  Password: optional(password),
+  Trust: trustRule,
+});
 const userUpdateSchema = request('UserUpdate', {
   Version: version,
   Grants: optional(grants),
   Disabled: optional(flag),
   Password: optional(password),
+  Trust: trustRule,
 });
 const passwordChangeSchema = request('PasswordChange', { CurrentPassword: text(), Password: password });
 
@@ -66,8 +85,10 @@ const tokenCreateSchema = request('TokenCreate', {
   Scope: optional(tokenScopeSchema),
 });
 
+const hasLeader = optional(Type.Boolean({ description: 'Whether the responding manager has a leader.' }));
 const loginOptionsSchema = response('LoginOptions', {
   Sso: flag,
+  HasLeader: hasLeader,
   CACertificate: optional(Type.String({ description: "Present if the cluster issues the server's certificate." })),
 });
 export type LoginOptions = Type.Static<typeof loginOptionsSchema>;
@@ -83,11 +104,23 @@ const loginSchema = request('Login', {
 });
 export type LoginRequest = Type.Static<typeof loginSchema>;
 
+const jobLoginSchema = request('JobLogin', {
+  IDToken: text(12_288),
+  /** The secret that the token should have. A job that sends the same one again renews its token instead of adding one. */
+  Token: optional(
+    Type.String({ pattern: '^ruche_[\\w-]{43}$', description: 'ruche_ followed by 256 secret bits in base64url' }),
+  ),
+});
+const jobTokenSchema = response('JobToken', {
+  Token: Type.String(),
+  TTLSeconds: Type.Integer({ description: 'The time until the token expires, unless it is renewed.' }),
+});
+
 const sessionSchema = response('Session', {
   User: userSchema,
   Credential: credentialSchema,
   URLs: optional(Type.Array(text(), { description: 'The names of the endpoint, and the addresses of all managers.' })),
-  HasLeader: optional(Type.Boolean({ description: 'Whether the responding manager has a leader.' })),
+  HasLeader: hasLeader,
   Certificate: optional(Type.String()),
   SessionKey: optional(
     Type.String({ description: 'Present only in the response that sets the cookie, which is not valid without it.' }),
@@ -219,6 +252,14 @@ export const accessOperations = {
     isPublic: true,
     request: loginSchema,
     response: sessionSchema,
+  },
+  'POST /login/ci': {
+    id: 'loginJob',
+    summary: 'Exchange the ID token of a CI job for a short-lived API token, or renew that token',
+    permission: ['session', 'create'],
+    isPublic: true,
+    request: jobLoginSchema,
+    response: jobTokenSchema,
   },
   'GET /session': {
     id: 'getSession',

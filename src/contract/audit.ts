@@ -10,6 +10,7 @@ const recordSchema = Type.Object(
   {
     Time: Type.String({ format: 'date-time' }),
     User: optional('The user, the existing user that a failed login names, or the subject of a TLS client.'),
+    Job: optional('The CI job that acted as the user.'),
     Via: text('The kind of connection: https, socket, mounted-socket, read-only-socket, tls or tcp.'),
     Credential: optional("The ID of the user's token, certificate or session."),
     Address: optional("The client's IP address, or the node that passed the request on."),

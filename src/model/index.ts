@@ -28,6 +28,17 @@ export {
 export { Permissions } from './access/permissions.ts';
 export { markPortClaims, yieldsPorts } from './access/port-claims.ts';
 export { isConfined, narrowGrants, type TokenScope, tokenScopeSchema } from './access/token-scope.ts';
+export {
+  audienceOf,
+  claimText,
+  describeJob,
+  findMismatch,
+  findTrustProblem,
+  type TokenClaims,
+  type TrustRule,
+  trustWarnings,
+  userIdOfAudience,
+} from './access/trust.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export {
   BACKUP_REPOSITORY_ID,

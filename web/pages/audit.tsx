@@ -98,11 +98,16 @@ export function Audit() {
               User: ({ User, Via }) =>
                 User ? <strong>{User}</strong> : <span className="muted">({Via === 'https' ? 'anonymous' : Via})</span>,
               Action: ({ Action, Request }) => <code title={Request}>{Action}</code>,
-              Object: ({ Object: name, Details = {}, Reason, Request }) => (
+              Object: ({ Object: name, Details = {}, Job, Reason, Request }) => (
                 <>
                   <span className="details">{name}</span>{' '}
                   <small className="details">
-                    {[...Object.entries(Details).map((entry) => entry.join('=')), Reason].join(' ').trim() || Request}
+                    {[
+                      ...Object.entries({ ...Details, ...(Job && { job: Job }) }).map((entry) => entry.join('=')),
+                      Reason,
+                    ]
+                      .join(' ')
+                      .trim() || Request}
                   </small>
                 </>
               ),

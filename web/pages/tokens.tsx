@@ -20,6 +20,11 @@ import { byName, count, dateTime, quote, sentence } from '../data/format.ts';
 import { currentSession } from '../data/session.ts';
 import type { CredentialInfo, UserInfo } from '../data/types.ts';
 
+const tokenDenials: Partial<Record<UserInfo['Login'], string>> = {
+  sso: 'A single sign-on user cannot have tokens.',
+  ci: 'Only the CI jobs of this user get tokens.',
+};
+
 export function Tokens() {
   return (
     <Page
@@ -87,11 +92,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
       <Card
         title={count(tokens.length, 'API token')}
         aside={
-          <Action
-            label="Create a token"
-            subject=""
-            denied={owner?.Login === 'sso' ? 'A single sign-on user cannot have tokens.' : undefined}
-          >
+          <Action label="Create a token" subject="" denied={owner && tokenDenials[owner.Login]}>
             <CreateToken owner={owner} />
           </Action>
         }
@@ -106,7 +107,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
 function OwnerField(props: { value: string; onChange: (name: string) => void }) {
   const { data = [], error } = useApi(USERS);
   const owners = data
-    .filter(({ Login }) => Login !== 'sso')
+    .filter(({ Login }) => tokenDenials[Login] === undefined)
     .sort(byName)
     .map(({ Name }) => [Name, Name]);
   return error ? (

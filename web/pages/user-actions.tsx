@@ -179,8 +179,10 @@ export function SetPassword({ user, isOwn }: UserProps & { isOwn?: boolean }) {
   );
 }
 
-export const ssoDenial = ({ Login }: UserInfo) =>
-  Login === 'sso' ? 'The identity provider manages this user.' : undefined;
+const ssoDenial = ({ Login }: UserInfo) => (Login === 'sso' ? 'The identity provider manages this user.' : undefined);
+
+export const passwordDenial = (user: UserInfo) =>
+  user.Login === 'ci' ? 'Only CI jobs log in as this user.' : ssoDenial(user);
 
 export function UserActions({ user }: UserProps) {
   const [, navigate] = useLocation();
@@ -192,7 +194,7 @@ export function UserActions({ user }: UserProps) {
       <Action label="Change roles" subject={`of ${Name}`} kind="primary" denied={own ?? ssoDenial(user)}>
         <EditRoles user={user} />
       </Action>
-      <Action label="Set password" subject={`of ${Name}`} denied={ssoDenial(user)}>
+      <Action label="Set password" subject={`of ${Name}`} denied={passwordDenial(user)}>
         <SetPassword user={user} />
       </Action>
       <Action key={verb} label={verb} subject={Name} denied={own}>

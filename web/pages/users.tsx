@@ -18,9 +18,9 @@ import { denial } from '../data/session.ts';
 import type { State } from '../data/states.ts';
 import type { UserInfo } from '../data/types.ts';
 import { Credentials } from './tokens.tsx';
-import { CreateUser, roleDescriptions, SetPassword, ssoDenial, UserActions } from './user-actions.tsx';
+import { CreateUser, passwordDenial, roleDescriptions, SetPassword, UserActions } from './user-actions.tsx';
 
-const logins = { password: 'a password', sso: 'single sign-on', token: 'tokens only' };
+const logins = { password: 'a password', sso: 'single sign-on', token: 'tokens only', ci: 'a CI identity' };
 const useUsers = () => useApi(USERS, { everyMs: 10_000 });
 const stateOf = ({ Disabled }: UserInfo): State =>
   Disabled ? { tone: 'idle', label: 'Disabled' } : { tone: 'good', label: 'Enabled' };
@@ -101,7 +101,7 @@ export function UserPage({ name }: { name: string }) {
 
 export function Account({ user }: { user: UserInfo }) {
   const denied =
-    ssoDenial(user) ??
+    passwordDenial(user) ??
     (user.Login === 'token' ? 'You have no password. An administrator can set one under Users.' : undefined);
   return (
     <Page

@@ -77,6 +77,11 @@ export function principalOf({ user, credential: { ID, Spec } }: Identity): strin
   return Spec.Scope === undefined ? user.ID : (Spec.TokenID ?? ID);
 }
 
+/** Returns the name of the CI job that makes a request, if one does. */
+export function jobOf(identity: Identity | undefined): string | undefined {
+  return identity?.user.Spec.Trust && identity.credential.Spec.Name;
+}
+
 /** Like `findIdentity`, but throws `credential-invalid`. */
 export function requireIdentity(view: View, presented: Presented, now: Instant): Identity {
   const identity = findIdentity(view, presented, now);

@@ -25,6 +25,7 @@ export const unsavedMeta: Meta = { Version: { Index: 0 }, CreatedAt: zeroTimesta
 const bodyFormats: Partial<Record<V1Endpoint, { readonly limitBytes: number; readonly isDocker?: true }>> = {
   // Anyone can send a login, so its body is kept small.
   'POST /login': { limitBytes: 16 * 1024 },
+  'POST /login/ci': { limitBytes: 16 * 1024 },
   // Real image configurations have a few kilobytes.
   'POST /images': { limitBytes: 2 * 1024 * 1024 },
   'POST /stacks/{name}/deploy': { limitBytes: MAX_STACK_BYTES, isDocker: true },

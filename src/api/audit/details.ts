@@ -78,10 +78,12 @@ const swarm: Describe = (spec: SwarmSpec, exchange) => ({
     .join(';'),
 });
 
-const user = ({ Grants, Disabled, Password }: RequestOf<'POST /users/{id}'>) => ({
+const user = ({ Grants, Disabled, Password, Trust }: RequestOf<'POST /users/{id}'>) => ({
   grants: Grants && formatGrants(Grants),
   disabled: Disabled,
   password: Password && 'set',
+  issuer: Trust?.Issuer,
+  claims: Trust?.Claims.map(({ Name, Value }) => `${quote(Name)}=${quote(Value)}`).join(','),
 });
 
 const connection: Describe = (_body, exchange) => ({

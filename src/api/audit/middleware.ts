@@ -7,7 +7,7 @@ import type { AuditRecord } from '../../contract/index.ts';
 import type { AuditLog } from '../../history/index.ts';
 import { nameOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { wallTime } from '../access/identity.ts';
+import { jobOf, wallTime } from '../access/identity.ts';
 import { readObject } from '../http/body.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
@@ -77,11 +77,13 @@ function isSensitive({ path, verb }: RouteInfo): boolean {
 
 function describeCaller(view: View | undefined, { caller, identity, loginName }: Exchange) {
   const User = identity?.user.Spec.Name ?? (caller.kind === 'tls' ? caller.subject : loginName);
+  const Job = jobOf(identity);
   const nodeId = 'nodeId' in caller ? caller.nodeId : undefined;
   const Address =
     'address' in caller ? caller.address : nodeId && (view?.get('node', nodeId)?.Description?.Hostname ?? nodeId);
   return {
     ...(User && { User }),
+    ...(Job && { Job }),
     Via: connections[caller.kind] ?? caller.kind,
     ...(identity && { Credential: identity.credential.ID }),
     ...(Address && { Address: shorten(Address) }),

@@ -29,6 +29,10 @@ export const accessError = defineErrors({
     kind: 'unauthorized',
     message: ({ reason }: { reason: string }) => `single sign-on failed: ${reason}`,
   },
+  'job-login-failed': {
+    kind: 'unauthorized',
+    message: ({ reason }: { reason: string }) => `the job's ID token was refused: ${reason}`,
+  },
   'sso-provider-unavailable': {
     kind: 'unavailable',
     message: ({ issuer, reason }: { issuer: string; reason: string }) =>

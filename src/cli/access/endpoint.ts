@@ -18,6 +18,7 @@ import {
   withGrantOptions,
   withRevokeOptions,
 } from './flags.ts';
+import { registerTrust } from './trust.ts';
 
 interface EnableFlags extends CommonFlags {
   readonly port?: string;
@@ -110,6 +111,7 @@ export function registerSso(program: Command): void {
     apiCommand(sso, 'grant <group>', 'Give a group a role, replacing the grant for the same stack'),
   ).action(changeGroup(addGrants));
   withRevokeOptions(apiCommand(sso, 'revoke <group>', "Remove a group's grants")).action(changeGroup(removeGrants));
+  registerTrust(sso);
 }
 
 async function update(flags: CommonFlags, change: (current: EndpointInfo) => EndpointUpdate): Promise<void> {

@@ -1,14 +1,21 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { type Grant, grantFeatures } from './grant.ts';
 import type { TokenScope } from './token-scope.ts';
+import type { TrustRule } from './trust.ts';
 
 /** A person or a program that uses the HTTPS endpoint. */
 export interface User extends Meta {
   readonly ID: string;
-  readonly Spec: { readonly Name: string; readonly Grants: readonly Grant[]; readonly Disabled: boolean };
+  readonly Spec: {
+    readonly Name: string;
+    readonly Grants: readonly Grant[];
+    readonly Disabled: boolean;
+    /** The CI jobs that act as this user. Such a user has no other way to log in. */
+    readonly Trust?: TrustRule;
+  };
   readonly Internal: InternalMeta & {
     /** An Argon2id hash in the PHC string format. */
     readonly PasswordHash?: string;
@@ -19,7 +26,10 @@ export interface User extends Meta {
 
 export const userKind: Kind<User, 'subject'> = {
   level: LEVEL_0_4,
-  features: (user) => grantFeatures(user.Spec.Grants),
+  features: ({ Spec }) => [
+    ...grantFeatures(Spec.Grants),
+    ...(Spec.Trust ? [{ name: 'a trust rule', level: LEVEL_0_5 } as const] : []),
+  ],
   nameOf: (user) => user.Spec.Name,
   lookupIgnoresCase: true,
   indexes: { subject: (user) => user.Internal.Sso?.Subject },
@@ -31,6 +41,7 @@ export interface Credential extends Meta {
   readonly Spec: {
     readonly UserID: string;
     readonly Type: 'token' | 'session' | 'certificate';
+    /** If the user has a trust rule, this names the CI job. */
     readonly Name: string;
     /** A wall-clock time. */
     readonly ExpiresAt: Instant;

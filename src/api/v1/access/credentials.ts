@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { CredentialInfo, RequestOf } from '../../../contract/index.ts';
 import { controlError } from '../../../control/index.ts';
 import {
@@ -80,9 +81,10 @@ const categoryOf = ({ Type, TokenID }: Credential['Spec']) =>
   Type === 'token' ? 'token' : TokenID ? 'token login' : 'login';
 
 /**
- * Stores a credential, and removes the user's expired ones. At the limit, a login replaces an old one.
+ * Stores a credential, and removes the user's expired ones. At the limit, a login or the token of a CI job replaces an old one.
+ * If the user has a live credential with the same digest, it is renewed, so that its open requests continue.
  *
- * @throws `login-failed` if the password has changed since `user` was read.
+ * @throws `login-failed` or `job-login-failed` if the password or the trust rule has changed since `user` was read.
  */
 export async function issueCredential(
   ports: ApiPorts,
@@ -91,21 +93,29 @@ export async function issueCredential(
   signal: AbortSignal,
 ): Promise<Credential> {
   const Spec = { ...fields, UserID: user.ID };
-  const object = { ID: newId(ports.random), ...unsavedMeta, Spec, Internal: { Revision: 0, Digest } };
+  const created: Credential = { ID: newId(ports.random), ...unsavedMeta, Spec, Internal: { Revision: 0, Digest } };
+  let object = created;
   await commit(ports.swarm, signal, 'the user', (view) => {
     const current = findUser(view, user.ID);
     if (current.Internal.PasswordHash !== user.Internal.PasswordHash) throw accessError('login-failed');
+    if (!isDeepStrictEqual(current.Spec.Trust, user.Spec.Trust))
+      throw accessError('job-login-failed', { reason: 'the rule has just changed; try again' });
+    const [sameSecret] = view.find('credential', 'digest', Digest);
+    if (sameSecret !== undefined && (sameSecret.Spec.UserID !== user.ID || sameSecret.Spec.Type !== Spec.Type))
+      throw invalid('the token is already in use; choose another one');
     const { live = [], expired = [] } = Object.groupBy(view.find('credential', 'user', user.ID), (credential) =>
       isLive(view, credential, wallTime(ports)) ? 'live' : 'expired',
     );
-    const similar = live.filter((other) => categoryOf(other.Spec) === categoryOf(Spec));
+    const renewed = live.find((other) => other === sameSecret);
+    object = renewed === undefined ? created : { ...renewed, Spec };
+    const similar = live.filter((other) => other !== renewed && categoryOf(other.Spec) === categoryOf(Spec));
     const surplus = similar.length < MAX_CREDENTIALS ? [] : oldestOfBusiestToken(similar);
-    if (surplus.length > 0 && Spec.Type === 'token')
+    if (surplus.length > 0 && Spec.Type === 'token' && user.Spec.Trust === undefined)
       throw invalid(`a user can have at most ${MAX_CREDENTIALS} tokens; revoke one with: ruche token rm`);
     // Writing the user makes a concurrent password change or removal start over, so that it sees this credential.
     return saveUser(current, [
       ...[...expired, ...surplus].map(revocation),
-      { kind: 'put', table: 'credential', object },
+      { kind: 'put', table: 'credential', object, ...(renewed && { newVersion: true }) },
     ]);
   });
   return requireManager(ports.swarm).view().get('credential', object.ID) ?? object;
@@ -152,6 +162,8 @@ async function createToken(ports: ApiPorts, exchange: Exchange, request: Request
     throw invalid(
       "a single sign-on user cannot have tokens, because they would outlive the user's account; create a user for the token",
     );
+  if (user.Spec.Trust !== undefined)
+    throw invalid(`user ${user.Spec.Name} belongs to a trust rule, so only its CI jobs get tokens`);
   if (Scope !== undefined) checkScope(Scope, user.Spec.Name, grantsOf(view, user));
   const Token = newSecret();
   const ExpiresAt = wallTime(ports) + TTLSeconds * 1_000;

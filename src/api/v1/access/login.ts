@@ -22,6 +22,8 @@ import type { ApiPorts, ManagerPort } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
 import { endpointUrls } from './endpoint.ts';
+import { IssuerKeys } from './issuers.ts';
+import { loginJob } from './job-login.ts';
 import { authorizationUrl, completeSso } from './sso.ts';
 import { describeUser, findUser, savePassword } from './users.ts';
 
@@ -30,17 +32,23 @@ const SESSION_MS = 12 * 3_600_000;
 
 export function loginHandlers(ports: ApiPorts) {
   const limiter = new LoginLimiter(ports.clock);
+  const issuerKeys = new IssuerKeys(ports.clock);
   const view = () => requireManager(ports.swarm).view();
   return {
     'GET /login': () => {
       const { Sso, Tls, CACert } = requireEndpoint(view()).Internal;
-      return json({ Sso: Sso !== undefined, ...(Tls === undefined && { CACertificate: CACert }) });
+      const HasLeader = requireManager(ports.swarm).leader() !== undefined;
+      return json({ Sso: Sso !== undefined, HasLeader, ...(Tls === undefined && { CACertificate: CACert }) });
     },
     'GET /login/sso': async (exchange) =>
       json({
         URL: await limiter.run(addressOf(exchange), undefined, () => authorizationUrl(view(), exchange.queryParams)),
       }),
     'POST /login': (exchange, body) => login(ports, limiter, exchange, body),
+    'POST /login/ci': async (exchange, body) => {
+      requireEndpoint(view());
+      return json(await limiter.run(addressOf(exchange), undefined, () => loginJob(ports, issuerKeys, exchange, body)));
+    },
     'GET /session': (exchange) => json(describeSession(requireManager(ports.swarm), callerOf(exchange))),
     'DELETE /session': async (exchange) => {
       await revokeCredential(ports, exchange, callerOf(exchange).credential.ID);
@@ -80,7 +88,7 @@ async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange,
   const issue = async (Type: 'session' | 'certificate', proof: string | Buffer) => {
     const fields = {
       Type,
-      Name: `login from ${address}`,
+      Name: token && user.Spec.Trust ? token.Spec.Name : `login from ${address}`,
       ExpiresAt: expiresAt,
       ...(token && { TokenID: token.ID }),
       ...(token?.Spec.Scope && { Scope: token.Spec.Scope }),

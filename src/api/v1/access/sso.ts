@@ -14,6 +14,7 @@ import { accessError, invalid } from '../../http/errors.ts';
 import type { QueryParams } from '../../http/query.ts';
 import { commit, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { parseIssuer } from './issuers.ts';
 import { saveUser } from './users.ts';
 
 const TIMEOUT_SECONDS = 8;
@@ -28,9 +29,8 @@ export async function discover(provider: SsoProvider): Promise<Configuration> {
   const cached = configurations.get(provider);
   if (cached !== undefined) return cached;
   const { Issuer, ClientID, ClientSecret } = provider;
-  const url = URL.parse(Issuer);
-  const isLocal = url?.protocol === 'http:' && ['127.0.0.1', '[::1]', 'localhost'].includes(url.hostname);
-  if (url === null || (url.protocol !== 'https:' && !isLocal)) throw invalid('the issuer must be an https:// URL');
+  const url = parseIssuer(Issuer);
+  const isLocal = url.protocol === 'http:';
   const oidc = await import('openid-client');
   const options = { timeout: TIMEOUT_SECONDS, execute: isLocal ? [oidc.allowInsecureRequests] : [] };
   try {

@@ -1,6 +1,14 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { RequestOf, UserInfo } from '../../../contract/index.ts';
 import { controlError } from '../../../control/index.ts';
-import { type Credential, newId, type User } from '../../../model/index.ts';
+import {
+  audienceOf,
+  type Credential,
+  findTrustProblem,
+  newId,
+  type TrustRule,
+  type User,
+} from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import { grantsOf } from '../../access/identity.ts';
 import { hashPassword } from '../../access/passwords.ts';
@@ -11,6 +19,7 @@ import { json, list } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { downloadKeys } from './issuers.ts';
 
 export function userHandlers(ports: ApiPorts) {
   return {
@@ -42,9 +51,33 @@ export function findUser(view: View, id: string): User {
 }
 
 export function describeUser(view: View, user: User): UserInfo {
-  const { ID, Version, CreatedAt, Spec, Internal } = user;
-  const Login = Internal.Sso ? 'sso' : Internal.PasswordHash ? 'password' : 'token';
-  return { ID, Version: Version.Index, ...Spec, Grants: [...grantsOf(view, user)], Login, CreatedAt };
+  const { ID, Version, CreatedAt } = user;
+  const { Trust, ...spec } = user.Spec;
+  return {
+    ID,
+    Version: Version.Index,
+    ...spec,
+    Grants: [...grantsOf(view, user)],
+    Login: loginMethodOf(user),
+    ...(Trust && { Trust: { ...Trust, Claims: [...Trust.Claims], Audience: audienceOf(user) } }),
+    CreatedAt,
+  };
+}
+
+function loginMethodOf({ Spec, Internal }: User): UserInfo['Login'] {
+  if (Spec.Trust !== undefined) return 'ci';
+  if (Internal.Sso !== undefined) return 'sso';
+  return Internal.PasswordHash === undefined ? 'token' : 'password';
+}
+
+const noPasswordForJobs = () => invalid('the user of a trust rule has no password, because only its CI jobs log in');
+
+/** Throws if a rule is unsafe, or if this manager cannot read the keys of its issuer. */
+async function checkTrust(rule: TrustRule | undefined): Promise<void> {
+  if (rule === undefined) return;
+  const problem = findTrustProblem(rule);
+  if (problem !== undefined) throw invalid(problem);
+  await downloadKeys(rule.Issuer);
 }
 
 export const revocation = ({ ID }: Credential): Change => ({ kind: 'remove', table: 'credential', id: ID });
@@ -73,10 +106,17 @@ export function savePassword(view: View, user: User, PasswordHash: string, { ide
 const userResponse = (view: View, id: string) => json(describeUser(view, findUser(view, id)));
 
 async function createUser({ swarm, random }: ApiPorts, exchange: Exchange, body: RequestOf<'POST /users'>) {
-  const { Name, Grants, Password } = body;
+  const { Name, Grants, Password, Trust } = body;
   checkGrants(Grants);
+  if (Trust && Password) throw noPasswordForJobs();
+  await checkTrust(Trust);
   const Internal = { Revision: 0, ...(Password && { PasswordHash: await hashPassword(Password, exchange.signal) }) };
-  const user = { ID: newId(random), ...unsavedMeta, Spec: { Name, Grants, Disabled: false }, Internal };
+  const user = {
+    ID: newId(random),
+    ...unsavedMeta,
+    Spec: { Name, Grants, Disabled: false, ...(Trust && { Trust }) },
+    Internal,
+  };
   await commit(swarm, exchange.signal, 'the user', (view) => {
     if (view.byName('user', Name).length > 0) throw accessError('user-name-taken', { name: Name });
     return saveUser(user);
@@ -87,6 +127,7 @@ async function createUser({ swarm, random }: ApiPorts, exchange: Exchange, body:
 async function updateUser({ swarm }: ApiPorts, exchange: Exchange, body: RequestOf<'POST /users/{id}'>) {
   const { Version, Password, ...fields } = body;
   checkGrants(fields.Grants);
+  await checkTrust(fields.Trust);
   const hash = Password && (await hashPassword(Password, exchange.signal));
   await commit(swarm, exchange.signal, 'the user', (view) => {
     const stored = findUser(view, exchange.param('id'));
@@ -94,8 +135,14 @@ async function updateUser({ swarm }: ApiPorts, exchange: Exchange, body: Request
     checkUnchanged(stored, Version);
     if (stored.Internal.Sso && (hash || fields.Grants))
       throw invalid('a single sign-on user has no password, and gets roles from groups; see: ruche sso grant --help');
+    if (stored.Spec.Trust && hash) throw noPasswordForJobs();
+    if (!stored.Spec.Trust && fields.Trust)
+      throw invalid(`user ${stored.Spec.Name} does not belong to a trust rule; choose another name for the rule`);
     const user = { ...stored, Spec: { ...stored.Spec, ...fields } };
-    return hash ? savePassword(view, user, hash, exchange) : saveUser(user, [], true);
+    if (hash) return savePassword(view, user, hash, exchange);
+    // A job that the new rule would refuse must not keep its token.
+    const keepsTokens = isDeepStrictEqual(user.Spec.Trust, stored.Spec.Trust);
+    return saveUser(user, keepsTokens ? [] : [...view.find('credential', 'user', user.ID)].map(revocation), true);
   });
   return userResponse(requireManager(swarm).view(), exchange.param('id'));
 }

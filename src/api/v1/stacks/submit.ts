@@ -10,6 +10,7 @@ import {
   warningsAbout,
 } from '../../../control/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
+import { jobOf } from '../../access/identity.ts';
 import { authorizeProposedRevision } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -39,7 +40,9 @@ export interface SubmitRequest {
 
 /** Returns the name under which a request appears in the history of a stack. */
 export function userOf({ identity, caller }: Exchange): string | undefined {
-  return identity?.user.Spec.Name ?? (caller.kind === 'tls' ? caller.subject : undefined);
+  if (identity === undefined) return caller.kind === 'tls' ? caller.subject : undefined;
+  const job = jobOf(identity);
+  return job === undefined ? identity.user.Spec.Name : `${identity.user.Spec.Name} (${job})`;
 }
 
 /** Reads a query parameter that decides whether something is written, so a misspelled value must not count as false. */

@@ -1,0 +1,120 @@
+import type { Command } from 'commander';
+import { type DaemonAddress, fetchApi, fingerprintOf } from '../../client/index.ts';
+import { type EndpointInfo, type UserInfo, v1 } from '../../contract/index.ts';
+import { trustWarnings } from '../../model/index.ts';
+import { resolveDaemon } from '../connection.ts';
+import { cliError } from '../errors.ts';
+import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
+import { alignColumns, printable, printPlain, printResult, writeError } from '../output.ts';
+import {
+  addGrants,
+  apiCommand,
+  type CommonFlags,
+  describeLostPrivileges,
+  formatGrants,
+  type GrantFlags,
+  withGrantOptions,
+} from './flags.ts';
+
+interface AddFlags extends GrantFlags {
+  readonly issuer: string;
+  readonly claim?: readonly string[];
+  readonly ttl: string;
+  readonly replace?: true;
+}
+
+/** A trust rule is stored as a user, so the commands for users change its grants and disable it. */
+type RuleUser = UserInfo & Required<Pick<UserInfo, 'Trust'>>;
+
+const hasRule = (user: UserInfo): user is RuleUser => user.Trust !== undefined;
+
+export function registerTrust(sso: Command): void {
+  const trust = sso.command('trust').description('Let CI jobs log in with their own identity, without a stored secret');
+  const add = apiCommand(trust, 'add <name>', 'Trust the CI jobs that have certain claims, as a new user')
+    .requiredOption('--issuer <url>', 'Issuer of the ID tokens, such as https://token.actions.githubusercontent.com')
+    .option('--claim <name=value>', 'Claim that a token must have exactly (repeatable)', collect);
+  withGrantOptions(add)
+    .option('--ttl <duration>', "Lifetime of a job's token, which a running command renews", '10m')
+    .option('--replace', 'Replace the rule with this name and all its grants, and keep its audience')
+    .action(addRule);
+  apiCommand(trust, 'ls', 'List the trust rules')
+    .addOption(quietOption())
+    .action(async (flags: CommonFlags & ListFlags) => {
+      const users = await fetchApi(await resolveDaemon(flags), v1('GET /users'));
+      const rules = users.filter(hasRule).sort((a, b) => a.Name.localeCompare(b.Name));
+      if (flags.quiet) return printPlain(...rules.map(({ Name }) => Name));
+      printResult(flags, rules, ...formatRules(rules));
+    });
+  apiCommand(trust, 'rm <name>', 'Remove a trust rule, and end the connections of its jobs').action(
+    async (name: string, flags: CommonFlags) => {
+      const daemon = await resolveDaemon(flags);
+      const { ID } = await findRule(daemon, name);
+      await fetchApi(daemon, v1('DELETE /users/{id}', { id: ID }));
+      printResult(flags, { Removed: name }, name);
+    },
+  );
+}
+
+async function addRule(Name: string, flags: AddFlags): Promise<void> {
+  const Claims = (flags.claim ?? []).map(parseClaim);
+  const Trust = { Issuer: flags.issuer, Claims, TTLSeconds: parseSeconds('--ttl', flags.ttl) };
+  const Grants = addGrants([], flags);
+  const daemon = await resolveDaemon(flags);
+  const endpoint = await fetchApi(daemon, v1('GET /endpoint'));
+  const previous = flags.replace && (await findRule(daemon, Name));
+  const request = previous
+    ? v1('POST /users/{id}', { id: previous.ID, body: { Version: previous.Version, Grants, Trust } })
+    : v1('POST /users', { body: { Name, Grants, Trust } });
+  const user = await fetchApi(daemon, request);
+  printResult(flags, user, ...[user].filter(hasRule).flatMap((rule) => describeSetup(rule, endpoint)));
+  const warnings = [
+    ...trustWarnings(Trust),
+    ...describeLostPrivileges(previous?.Grants ?? [], Grants),
+    ...(endpoint.Enabled
+      ? []
+      : ['Jobs cannot connect yet. Run "ruche endpoint enable", which prints the address and the fingerprint.']),
+  ];
+  for (const warning of warnings) writeError(`Warning: ${printable(warning)}\n`);
+}
+
+function parseClaim(text: string): { Name: string; Value: string } {
+  const [Name, Value] = text.split(/=(.*)/s);
+  if (!Name || !Value) throw cliError('trust-claim-invalid', { text });
+  return { Name, Value };
+}
+
+async function findRule(daemon: DaemonAddress, name: string): Promise<RuleUser> {
+  const user = await fetchApi(daemon, v1('GET /users/{id}', { id: name }));
+  if (!hasRule(user)) throw cliError('trust-rule-missing', { name });
+  return user;
+}
+
+function describeSetup({ Name, Grants, Trust }: RuleUser, { URLs, CACertificate }: EndpointInfo): string[] {
+  const variables = [
+    ...(URLs.length > 0 ? [`RUCHE_URL: ${URLs.join(',')}`] : []),
+    ...(CACertificate === undefined ? [] : [`RUCHE_FINGERPRINT: ${fingerprintOf(CACertificate)}`]),
+    `RUCHE_AUDIENCE: ${Trust.Audience}`,
+  ];
+  return [
+    `Matching jobs act as ${Name} (${formatGrants(Grants)}). Give them these variables, which are not secret:`,
+    '',
+    ...variables.map((line) => `    ${line}`),
+    '',
+    'A job also needs one setting to get an ID token:',
+    '',
+    '    GitHub   permissions: { id-token: write, contents: read }',
+    '    Forgejo  enable-openid-connect: true',
+    '    GitLab   id_tokens: { RUCHE_ID_TOKEN: { aud: $RUCHE_AUDIENCE } }',
+  ];
+}
+
+function formatRules(rules: readonly RuleUser[]): string[] {
+  const rows = rules.map(({ Name, Disabled, Grants, Trust: { Issuer, Claims, Audience } }) => [
+    Disabled ? `${Name} (disabled)` : Name,
+    Issuer,
+    Claims.map((claim) => `${claim.Name}=${claim.Value}`).join(' '),
+    formatGrants(Grants),
+    Audience,
+  ]);
+  return alignColumns([['NAME', 'ISSUER', 'CLAIMS', 'GRANTS', 'AUDIENCE'], ...rows]);
+}

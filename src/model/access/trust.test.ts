@@ -1,0 +1,53 @@
+import { expect, test } from 'vitest';
+import { describeJob, findMismatch, findTrustProblem, type TrustRule, trustWarnings } from './trust.ts';
+
+const GITHUB = 'https://token.actions.githubusercontent.com';
+
+function rule(claims: string, Issuer = GITHUB): TrustRule {
+  const pairs = claims
+    .split(' ')
+    .filter(Boolean)
+    .map((claim) => claim.split('='));
+  return { Issuer, Claims: pairs.map(([Name = '', Value = '']) => ({ Name, Value })), TTLSeconds: 600 };
+}
+
+test.each([
+  ['', 'every repository'],
+  ['ref=refs/heads/main environment=production', 'every repository'],
+  ['job_workflow_ref=acme/workflows/.github/workflows/deploy.yml@refs/heads/main', 'every repository'],
+  ['sub=environment:production', 'every repository'],
+  ['sub=repo:acme/*', 'wildcard'],
+  ['repository_id=1 ref=a ref=b', 'repeated'],
+  ['repository_id=1 aud=a', 'claim aud'],
+])('refuses a rule with the claims "%s"', (claims, problem) => {
+  expect(findTrustProblem(rule(claims))).toContain(problem);
+});
+
+test('any issuer needs a claim that identifies a repository or its owner', () => {
+  expect(findTrustProblem(rule('ref=main', 'https://git.example'))).toContain('every repository');
+  for (const claims of ['repository_id=1', 'namespace_id=1', 'sub=repo:acme/shop:pull_request'])
+    expect(findTrustProblem(rule(claims))).toBeUndefined();
+});
+
+test.each([
+  ['repository_id=1 ref=refs/heads/main', []],
+  ['project_id=1 ref=main ref_type=branch', []],
+  ['repository=acme/shop environment=production', ['same name']],
+  ['repository_id=1', ['every branch']],
+  ['project_id=1 ref=main', ['a tag']],
+])('warns of what the claims "%s" leave open', (claims, warnings) => {
+  expect(trustWarnings(rule(claims))).toEqual(warnings.map((text) => expect.stringContaining(text)));
+});
+
+test('compares whole values, and names the repository before any other claim', () => {
+  const main = rule('ref=main project_id=12');
+  expect(findMismatch(main, { ref: 'main', project_id: 12 })).toBeUndefined();
+  expect(findMismatch(main, { ref: 'test', project_id: '123' })).toBe('project_id');
+  for (const ref of ['main2', 'Main', ['main'], undefined])
+    expect(findMismatch(main, { ref, project_id: '12' })).toBe('ref');
+});
+
+test('names a job of GitLab or of an unknown system, without control characters', () => {
+  expect(describeJob({ project_path: 'acme/shop', job_id: '9', user_login: 'bob' })).toBe('acme/shop job 9 by bob');
+  expect(describeJob({ sub: 'a\u001b[2Jb' })).toBe('a [2Jb');
+});
