@@ -41,6 +41,7 @@ export const AREAS: readonly Area[] = [
       'services/postgres',
       'services/restic',
       'sim-data',
+      'sim-snapshots',
       'sim-single-writer',
     ],
   },

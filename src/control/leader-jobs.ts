@@ -3,7 +3,12 @@ import type { RunCredentialHelper } from './cluster/image-catalog/registry-login
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
 import { deliveryJob, problemCheckJob, type SendDelivery } from './cluster/notifications/index.ts';
 import { type BackupIo, backupJob, type MaintenanceIo, maintenanceJob } from './data/backups/index.ts';
-import { type VolumeOperationIo, volumeOperationJob } from './data/operations/index.ts';
+import {
+  type SendHolders,
+  snapshotHoldJob,
+  type VolumeOperationIo,
+  volumeOperationJob,
+} from './data/operations/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
@@ -30,6 +35,7 @@ export interface VolumeIo {
   readonly operations: VolumeOperationIo;
   readonly checks: VolumeCheckIo;
   readonly takeSnapshots: TakeSnapshots;
+  readonly sendHolders: SendHolders;
 }
 
 export interface NotificationIo {
@@ -51,7 +57,14 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   ];
 }
 
-function volumeJobs({ ready, backups, operations, checks, takeSnapshots }: VolumeIo): readonly LeaderJob[] {
+function volumeJobs({
+  ready,
+  backups,
+  operations,
+  checks,
+  takeSnapshots,
+  sendHolders,
+}: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
     maintenanceJob(backups),
@@ -59,6 +72,7 @@ function volumeJobs({ ready, backups, operations, checks, takeSnapshots }: Volum
     volumeCheckJob(checks),
     snapshotJob(takeSnapshots),
     releaseSnapshotJob(takeSnapshots),
+    snapshotHoldJob(sendHolders),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -850,6 +850,7 @@ export {
   type ReportedSnapshot,
   SNAPSHOT_REASONS,
   type SnapshotGroup,
+  type SnapshotHolder,
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';

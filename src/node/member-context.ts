@@ -17,7 +17,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   /** Undefined for a simulated engine, which has no volumes. */
   readonly checkVolume?: CheckVolume;
   readonly projectMounts?: ProjectMounts;
-  readonly pool?: { readonly problem: string | undefined; readonly isSupported: boolean };
+  readonly pool?: { readonly problem: string | undefined; readonly exists: boolean; readonly isSupported: boolean };
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

@@ -174,6 +174,7 @@ export async function openNodeVolumes(
       backups,
       operations: operationRunner(options),
       checks: transport,
+      sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
         const volumes = names.map((Name) => ({ Name, Labels: {} }));
         return takeSnapshots(options, manager().view(), { nodeId, volumes, reason }, signal);

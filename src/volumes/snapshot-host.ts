@@ -19,6 +19,7 @@ import { measure } from './host/rsync.ts';
 import { syncFileSystem } from './host/staging.ts';
 import type { VolumeHost } from './host/volume-host.ts';
 import { hasChangedSince } from './pool/btrfs.ts';
+import { initialHolds } from './pool/holds.ts';
 import { dataOf, subvolumeOf } from './pool/pooled-data.ts';
 import type { LocalSnapshot } from './pool/retention.ts';
 import type { SnapshotStore, WhilePaused } from './pool/snapshot-store.ts';
@@ -71,6 +72,8 @@ export class SnapshotHost {
         for (const id of request.ids) held.use(await this.#store.open(id));
         return yield* serveLease(this.#options.clock, input, signal);
       }
+      case 'snapshot-holders':
+        return await this.#store.reconcileHolds(request.holders, this.#options.clock.now());
       case 'snapshot-measure': {
         using snapshot = await this.#store.open(request.id);
         return await measure(dataOf(snapshot.path), signal);
@@ -159,7 +162,7 @@ export class SnapshotHost {
     const names = members.map(({ volume }) => volume.Name);
     const snapshots = members.map(({ volume, hasUntracked: _saved, ...origin }) => {
       const id = LOCAL_SNAPSHOT_PREFIX + Buffer.from(random.bytes(ID_BYTES)).toString('hex');
-      return { ...origin, id, volume: volume.Name, reason, holds: [] };
+      return { ...origin, id, volume: volume.Name, reason, holds: initialHolds(reason) };
     });
     const whilePaused: WhilePaused = async (work) => {
       // A snapshot waits until all dirty data is written, and the tasks need not be paused for most of that.

@@ -4,7 +4,7 @@ import { generateScenario } from './plan/index.ts';
 import { dataPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { searchSeeds } from './seed-search.ts';
-import { failedRelease, operationUnderFault } from './workload/data.ts';
+import { failedRelease, operationUnderFault, poolOperationUnderFault } from './workload/data.ts';
 import { initialVersion } from './world/versions.ts';
 
 const faults = [
@@ -32,11 +32,31 @@ describe.each([
   });
 });
 
+describe.each([
+  ['conversion', 'convert', 2],
+  ['node', 'move', 2],
+  ['local-snapshot', 'rewind', 1],
+] as const)('an operation in the pool whose source is a %s', (source, action, count) => {
+  test.each(faults)('keeps all invariants with a $kind of $node at any time', async (fault) => {
+    let completed = 0;
+    for (const seed of [1, 2, 4, 7]) {
+      const events = poolOperationUnderFault(action, fault, 900 * seed);
+      const workload = { everyMs: 1_000_000, services: 0 };
+      const plan = { ...dataPlan, faultPhaseMs: 90_000, workload, faults: [], events };
+      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+      expect(failure).toBeUndefined();
+      if (counts.get(`branch operation from ${source} complete`) === count) completed++;
+    }
+    expect(completed).toBeGreaterThan(0);
+  });
+});
+
 test.each(faults)('a failed release returns with all acknowledged entries after a $kind of $node', async (fault) => {
   await searchSeeds('both the automatic and the manual rollback restore the data', async (seed) => {
     if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
     const workload = { everyMs: 1_000_000, services: 0 };
-    const plan = { ...dataPlan, faultPhaseMs: 120_000, workload, faults: [], events: failedRelease(fault, 700 * seed) };
+    // The run outlasts the time within which all holds must end.
+    const plan = { ...dataPlan, faultPhaseMs: 300_000, workload, faults: [], events: failedRelease(fault, 700 * seed) };
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
     expect(failure).toBeUndefined();
     return counts.get('branch operation from local-snapshot complete') === 2;

@@ -72,6 +72,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly Proxy?: ProxyReport;
     /** Read it with `recordingErrorOf`. It is not a condition either. */
     readonly RecordingErrors?: RecordingErrors;
+    /** Set if the node has a volume pool, whose snapshots can have holds. */
+    readonly HasPool?: true;
     /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
     readonly PoolProblem?: string;
     /** Set if the node cannot have a volume pool, because it has no btrfs or uses the Docker Engine. */

@@ -36,3 +36,10 @@ export interface ReportedSnapshot {
   readonly unchangedUntil: number;
   readonly expiresAt: number;
 }
+
+/** Something in the cluster's state that needs snapshots on a node, such as a deployment. */
+export interface SnapshotHolder {
+  readonly name: string;
+  /** These snapshots get its hold. Those that have it already keep it for as long as the holder exists. */
+  readonly ids: readonly string[];
+}

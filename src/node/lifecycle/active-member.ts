@@ -238,6 +238,7 @@ export class ActiveMember {
             conditions: active.#monitors.conditions,
             unreachablePeers: active.#monitors.unreachablePeers,
             proxy: proxy.report,
+            hasPool: context.pool?.exists === true,
             isPoolUnsupported: context.pool?.isSupported !== true || context.configuration.engine === 'docker',
             poolProblem: active.#monitors.poolProblem,
             recordingErrors: active.#monitors.recordingErrors,

@@ -32,6 +32,7 @@ export interface InternalDetails {
   readonly unreachablePeers?: UnreachablePeers | undefined;
   readonly proxy?: ProxyReport | undefined;
   readonly recordingErrors?: RecordingErrors | undefined;
+  readonly hasPool?: boolean;
   readonly isPoolUnsupported?: boolean;
   readonly poolProblem?: string | undefined;
   readonly devices?: DeviceReport;
@@ -69,6 +70,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(UnreachablePeers !== undefined && { UnreachablePeers }),
       ...(details.proxy !== undefined && { Proxy: details.proxy }),
       ...(details.recordingErrors !== undefined && { RecordingErrors: details.recordingErrors }),
+      ...(details.hasPool && { HasPool: true }),
       ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
       ...(details.isPoolUnsupported && { PoolUnsupported: true }),
       ...(Devices.length > 0 && { Devices }),

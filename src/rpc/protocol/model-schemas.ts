@@ -202,6 +202,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
       Proxy: proxyReport,
       RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
+      HasPool: oneOf(true),
       PoolProblem: conditionMessage,
       PoolUnsupported: oneOf(true),
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),

@@ -252,7 +252,7 @@ export class VolumeHost {
     if (found !== undefined && deletesData) {
       await removeEndedTasks(this.#engines, Name, signal);
       await volumes.remove(Name);
-      await pool?.snapshots.prune(pool.snapshots.list().filter(({ volume }) => volume === Name));
+      await pool?.snapshots.deleteHistory(Name);
     }
     await this.marks.forget(Name, signal);
   }

@@ -2,10 +2,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Semaphore } from '../../base/index.ts';
-import { VOLUME_NAME } from '../../model/index.ts';
+import { type SnapshotHolder, VOLUME_NAME } from '../../model/index.ts';
 import { renameDurably, replaceFile, undefinedIfNotFound } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { deleteSubvolume, hasNestedSubvolumes, runTool } from './btrfs.ts';
+import { HoldReconciler } from './holds.ts';
 import type { LocalSnapshot } from './retention.ts';
 
 const SNAPSHOT_ID = /^[0-9a-z]{1,64}$/;
@@ -28,6 +29,9 @@ export class SnapshotStore {
   readonly #abandoned = new Set<LocalSnapshot>();
   /** The holds that end with this process. */
   readonly #readers = new Set<{ readonly id: string }>();
+  readonly #holds = new HoldReconciler();
+  /** The snapshots whose records lack a change, because the pool was full or read-only. */
+  readonly #unsaved = new Set<string>();
   /** Keeps a snapshot from getting a hold while it is being deleted. */
   readonly #lock = new Semaphore(1);
 
@@ -125,7 +129,7 @@ export class SnapshotStore {
   }
 
   /**
-   * Adds or releases a hold, durably.
+   * Adds or releases a hold, durably. The hold also ends unless the leader lists its holder; see `reconcileHolds`.
    *
    * @throws {RucheError} `volume-operation-refused` if a snapshot to be held has been deleted.
    */
@@ -138,6 +142,31 @@ export class SnapshotStore {
       await this.#write(changed);
       this.#snapshots.set(id, changed);
     });
+  }
+
+  /** Applies the leader's list of holders, durably. `now` is a monotonic time. */
+  reconcileHolds(holders: readonly SnapshotHolder[], now: number): Promise<void> {
+    return this.#lock.run(() => this.#update(this.#holds.reconcile(this.#snapshots.values(), holders, now)));
+  }
+
+  /** Deletes the history of a volume. A snapshot with a hold expires instead, so it is deleted when that ends. */
+  async deleteHistory(volume: string): Promise<void> {
+    const history = () => [...this.#snapshots.values()].filter((snapshot) => snapshot.volume === volume);
+    await this.prune(history());
+    await this.#lock.run(() => this.#update(history().map((snapshot) => ({ ...snapshot, expiresAt: 0 }))));
+  }
+
+  /** The changes take effect even if they cannot be written, because a full pool is when holds matter. */
+  async #update(changed: readonly LocalSnapshot[]): Promise<void> {
+    for (const snapshot of changed) {
+      this.#snapshots.set(snapshot.id, snapshot);
+      this.#unsaved.add(snapshot.id);
+    }
+    for (const id of this.#unsaved) {
+      const snapshot = this.#snapshots.get(id);
+      if (snapshot !== undefined) await this.#write(snapshot);
+      this.#unsaved.delete(id);
+    }
   }
 
   /** Deletes those of the snapshots that have no hold by now, and what failed attempts have left. */

@@ -89,6 +89,11 @@ export class VolumePool {
     return this.#problem;
   }
 
+  /** Whether the node has a pool that is in use. */
+  get exists(): boolean {
+    return this.#isLoaded;
+  }
+
   get isSupported(): boolean {
     return this.#isLoaded || isBtrfsAvailable();
   }

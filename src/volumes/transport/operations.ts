@@ -7,6 +7,7 @@ import {
   LOCAL_SNAPSHOT_PREFIX,
   SNAPSHOT_REASONS,
   type SnapshotGroup,
+  type SnapshotHolder,
   type SnapshotReason,
   VOLUME_NAME,
   type VolumeReference,
@@ -100,6 +101,7 @@ export type SnapshotRequest =
   | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
   | { readonly operation: 'snapshot-list' }
   | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
+  | { readonly operation: 'snapshot-holders'; readonly holders: readonly SnapshotHolder[] }
   | { readonly operation: 'snapshot-measure'; readonly id: string }
   | { readonly operation: 'snapshot-read'; readonly id: string; readonly listsProjectFiles: boolean }
   | ({ readonly operation: 'snapshot-clone'; readonly id: string } & Staging);

@@ -27,6 +27,7 @@ import {
   nameOf,
   type ReportedSnapshot,
   type SnapshotGroup,
+  type SnapshotHolder,
   type SnapshotReason,
   type VolumeCheck,
   type VolumeReference,
@@ -211,6 +212,11 @@ export class VolumeTransport {
     if (ids.length > 0)
       await this.#lease(nodeId, { operation: 'snapshot-hold', ids }, AbortSignal.any([signal, released.signal]));
     return { [Symbol.dispose]: () => released.abort(failed('the snapshots were released')) };
+  }
+
+  /** Sends the complete list of those who need snapshots on a node. Their holds are durable. See `HoldReconciler`. */
+  async sendHolders(nodeId: NodeId, holders: readonly SnapshotHolder[], signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'snapshot-holders', holders }, signal));
   }
 
   /** Like `measure`, for a local snapshot. */

@@ -92,6 +92,7 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     const { file, open, pool, note, take } = await createPool();
     const snapshot = await take(1);
     await pool.snapshots.setHold('day1', 'standby', true);
+    await pool.snapshots.reconcileHolds([{ name: 'deployment', ids: ['day1'] }], 0);
     await writeFile(note, 'second');
     expect(await problemOf(await open())).toBeUndefined();
     await runTool('umount', [file.mountPoint]);
@@ -102,9 +103,21 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     const rebooted = await open();
     expect(await readFile(note, 'utf8')).toBe('second');
     expect(await readFile(join(snapshot, 'note'), 'utf8')).toBe('first');
-    expect(rebooted.snapshots.list()).toMatchObject([{ id: 'day1', holds: ['standby'] }]);
+    expect(rebooted.snapshots.list()).toMatchObject([{ id: 'day1', holds: ['standby', 'deployment'] }]);
     expect(await problemOf(rebooted)).toBeUndefined();
     expect((await measureDisk(file.mountPoint)).totalBytes).toBe(384 * MIB);
+  });
+
+  test('deletes the held snapshots of a removed volume when their holds end', async () => {
+    const { clock, pool, take } = await createPool();
+    await take(1);
+    await take(2, ['deployment']);
+    await pool.snapshots.deleteHistory('data');
+    await pool.maintain();
+    expect(pool.snapshots.list()).toMatchObject([{ id: 'day2' }]);
+    for (const now of [0, 60_000]) await pool.snapshots.reconcileHolds([], clock.now() + now);
+    await pool.maintain();
+    expect(pool.snapshots.list()).toEqual([]);
   });
 
   test('keeps its space despite fstrim, and stays writable on a full host', async () => {

@@ -1,5 +1,7 @@
-import { dataPlan } from '../plan/named-plans.ts';
-import { backupAfterDeletion } from '../workload/data.ts';
+import type { LeaderJob } from '../../../src/control/index.ts';
+import type { SnapshotHolder } from '../../../src/model/index.ts';
+import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
+import { backupAfterDeletion, failedRelease } from '../workload/data.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -8,7 +10,25 @@ function dataBug(name: string, description: string, seams: Partial<Seams>): Bug 
   return { name, description, plan: dataPlan, seams: () => seams };
 }
 
-/** Bugs in the handling of volume records. */
+/** Changes the lists of holders that the leader sends. */
+function holdBug(name: string, description: string, change: (input: HoldInput) => HoldInput | undefined): Bug {
+  const jobs: Seams['jobs'] = (all) =>
+    all.map((job) => {
+      if (job.name !== 'snapshot-holds') return job;
+      const input: LeaderJob['input'] = (view, key) => {
+        const original = job.input(view, key) as HoldInput | undefined;
+        return original && change(original);
+      };
+      return { ...job, input };
+    });
+  return { name, description, plan: snapshotsPlan, seams: () => ({ jobs }) };
+}
+
+interface HoldInput {
+  readonly holders: readonly SnapshotHolder[];
+}
+
+/** Bugs in the handling of volume records and snapshots. */
 export const dataBugs: readonly Bug[] = [
   dataBug('record-ends-with-service', 'a volume record is deleted with its last claim', {
     loops: mapWrites((change) => {
@@ -63,5 +83,23 @@ export const dataBugs: readonly Bug[] = [
       events: backupAfterDeletion,
     },
     symptom: 'but not its data',
+  },
+  {
+    ...holdBug('release-without-holds', 'the leader lists no holders', (input) => ({ ...input, holders: [] })),
+    symptom: 'which a release needs',
+  },
+  {
+    ...holdBug('holds-never-end', 'the leader sends no empty list of holders', (input) =>
+      input.holders.length === 0 ? undefined : input,
+    ),
+    plan: {
+      ...snapshotsPlan,
+      name: 'quiet-after-release',
+      faultPhaseMs: 300_000,
+      workload: { everyMs: 1_000_000, services: 0 },
+      faults: [],
+      events: failedRelease({ kind: 'crash', node: 'leader', forMs: 2_000 }, 5_000),
+    },
+    symptom: 'is still held',
   },
 ];

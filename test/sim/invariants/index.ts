@@ -16,6 +16,7 @@ import { exitStatusAccurate } from './exit-status-accurate.ts';
 import { featureLevelSupported } from './feature-level-supported.ts';
 import { globalUpdatesPassFullNodes } from './global-updates-pass-full-nodes.ts';
 import { historyWithinLimit } from './history-within-limit.ts';
+import { holdsMatchNeeds } from './holds-match-needs.ts';
 import { indexesMatchTables } from './indexes-match-tables.ts';
 import type { Invariant } from './invariant.ts';
 import { jobsMatchSpec } from './jobs-match-spec.ts';
@@ -61,6 +62,7 @@ export const invariants: readonly Invariant[] = [
   pendingOnlyWithoutCapacity,
   tasksStayWithVolumes,
   dataSurvives,
+  holdsMatchNeeds,
   uniqueAllocations,
   vxlanIdCooldown,
   noStuckWaiter,

@@ -133,6 +133,14 @@ export const dataPlan: Plan = {
   ],
 };
 
+/** The same with snapshots: conversions, local restores, rollbacks of data, expiry and full pools. */
+export const snapshotsPlan: Plan = {
+  ...dataPlan,
+  name: 'snapshots',
+  faultPhaseMs: 400_000,
+  workload: { everyMs: 40_000, services: 1, dataEveryMs: 6_000, hasSnapshots: true },
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -151,6 +159,7 @@ export const namedPlans: readonly Plan[] = [
   lifecyclePlan,
   stackPlan,
   dataPlan,
+  snapshotsPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

@@ -95,6 +95,8 @@ export const planSchema = Type.Object(
         stackEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Average interval between the operations on a stack with required data. */
         dataEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
+        /** Whether that stack usually has snapshots, and releases that crash. */
+        hasSnapshots: Type.Optional(Type.Boolean()),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */

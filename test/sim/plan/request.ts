@@ -138,10 +138,26 @@ export const stackActionSchema = Type.Union([
   request('remove', { stack }),
 ]);
 
-/** An operation on the data of the stack `bank`. `load` restores a dump. `delete` removes the unused volumes of all hosts behind Ruche's back. */
+/**
+ * An operation on the data of the stack `bank`. `load` restores a dump. `delete` removes the unused volumes of all hosts behind Ruche's back.
+ * `rewind` restores a local snapshot, and `fill` fills the pool of a host for a while.
+ */
 export const dataActionSchema = Type.Object(
   {
-    kind: Type.Enum(['move', 'backup', 'restore', 'load', 'import', 'prune', 'delete', 'reset', 'recover']),
+    kind: Type.Enum([
+      'move',
+      'backup',
+      'restore',
+      'load',
+      'import',
+      'prune',
+      'delete',
+      'reset',
+      'recover',
+      'snapshot',
+      'rewind',
+      'fill',
+    ]),
     host: Type.String(),
     slot: Type.Integer(),
   },

@@ -13,17 +13,25 @@ import {
   planRestore,
   repositoryUpdate,
   servicesOfStack,
+  snapshotGroupOf,
   volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { DEFAULT_RETENTION, expectedVolumeOf, newId, volumesOfOperation } from '../../../src/model/index.ts';
+import {
+  type BackupSnapshot,
+  DEFAULT_RETENTION,
+  expectedVolumeOf,
+  newId,
+  volumesOfOperation,
+} from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { DataAction } from '../plan/request.ts';
-import { randomStream } from '../virtual/index.ts';
+import { pick, randomStream } from '../virtual/index.ts';
 import { volumeNamesOf } from '../world/host-volumes.ts';
 import type { World } from '../world/world.ts';
 import { DATA_STACK, LEDGER, SHARER } from './data.ts';
 
+const FULL_POOL_MS = 20_000;
 const never = new AbortController().signal;
 
 /** Does what a user's command would. The cluster may refuse it. */
@@ -32,6 +40,8 @@ export async function applyDataAction(world: World, action: DataAction): Promise
   world.trace.record('client', JSON.stringify(action));
   await checkOutdatedCopies(world);
   if (kind === 'prune' || kind === 'delete') return await removeUnusedVolumes(world, kind);
+  if (kind === 'fill') return fillPool(world, action.host);
+  if (kind === 'snapshot') return takeSnapshot(world, action.slot);
   const server = world.client.server();
   if (server === undefined) return;
   const random = randomStream(world.scenario.seed, `data ${world.timeline.now}`);
@@ -76,6 +86,12 @@ function decide(
       .map((snapshot) => ({ ...snapshot, Kind }) as const);
     return operationCreation(view, id, planRestore(view, { snapshots, node, name: undefined }), now);
   }
+  if (kind === 'rewind') {
+    const snapshots = localSnapshots(world, view, `${LEDGER}${slot}`);
+    const chosen = pick(context.random, snapshots);
+    const request = { node: undefined, name: undefined };
+    return chosen && operationCreation(view, id, planRestore(view, { ...request, snapshots: [chosen] }), now);
+  }
   if (kind === 'import') {
     const name = `${LEDGER}${slot}`;
     const isNew = [...view.find('volumeRecord', 'volume', name)].length === 0;
@@ -94,6 +110,40 @@ function decide(
   world.count('branch lost volume reset');
   world.data.acknowledged.delete(lost.Name);
   return reset;
+}
+
+function fillPool(world: World, name: string): void {
+  const host = world.host(name);
+  if (host !== undefined) host.data.pool.fullUntil = host.wall() + FULL_POOL_MS;
+}
+
+function takeSnapshot(world: World, slot: number): void {
+  const view = world.view();
+  if (view === undefined) return;
+  for (const record of view.find('volumeRecord', 'volume', `${LEDGER}${slot}`)) {
+    const data = world.data.reach(record.NodeID)?.data;
+    const group = snapshotGroupOf(view, [record]);
+    if (group.volumes.every(({ volume }) => data?.isPooled(volume.Name))) data?.takeSnapshots(group, 'manual');
+  }
+}
+
+/** Returns the history of a volume on all nodes, as the API lists it. */
+function localSnapshots(world: World, view: View, Volume: string): BackupSnapshot[] {
+  return [...world.hosts.values()].flatMap(({ name: Hostname, nodeId: NodeID, data }) =>
+    [...data.pool.snapshots.values()]
+      .filter(({ recordId }) => view.get('volumeRecord', recordId)?.Name === Volume)
+      .map(({ id: ID, recordId, reason: Reason }) => {
+        const origin = { NodeID, Hostname, Stack: DATA_STACK, Volume, VolumeIDs: [recordId] };
+        const unused = { Time: '', ClusterID: '', Path: '', SizeBytes: 0 };
+        return {
+          ID,
+          Kind: 'files',
+          ...origin,
+          ...unused,
+          Local: { Reason, UnchangedUntil: '', ExpiresAt: '' },
+        } as const;
+      }),
+  );
 }
 
 /** Does what the manager that receives an archive does. If it cannot reach the target, the leader must end the import. */
@@ -115,7 +165,7 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
       const view = world.view();
       const isCurrent = entries.length > 0 && view !== undefined && findVolumeRecord(view, nodeId, name) !== undefined;
       if (kind === 'prune' && isCurrent) world.fail('data-survives', `a prune has deleted the current copy of ${name}`);
-      data.volumes.delete(name);
+      data.delete(name);
     }
   }
 }

@@ -11,6 +11,7 @@ export const LEDGER = `${DATA_STACK}_ledger`;
 export const SHARER = 'audit';
 
 const DATA_ACTIONS = ['move', 'move', 'backup', 'backup', 'restore', 'load', 'import', 'prune', 'delete'] as const;
+const POOL_ACTIONS = ['snapshot', 'snapshot', 'rewind', 'rewind', 'rewind', 'fill', 'fill', 'move'] as const;
 const RESET_INTERVAL_MS = 20_000;
 /** A deleted volume is noticed by the next check of its node. */
 const RESET_AFTER_FAULTS_MS = 200_000;
@@ -78,6 +79,25 @@ export function operationUnderFault(
   ];
 }
 
+/** A database on `worker1` gets snapshots. Then an operation starts, and a fault follows `faultAfterMs` later. */
+export function poolOperationUnderFault(
+  kind: 'convert' | 'move' | 'rewind',
+  fault: NonNullable<ScenarioEvent['fault']>,
+  faultAfterMs: number,
+): ScenarioEvent[] {
+  const services = deployment.services.map((member) => ({ ...member, hasSnapshots: true }));
+  const operation = kind === 'convert' ? { stack: deployment } : { data: { kind, host: 'worker2', slot: 1 } };
+  return [
+    { atMs: 500, stack: deployment },
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 10_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
+    { atMs: 25_000, stack: { ...deployment, services } },
+    { atMs: 50_000, data: { kind: 'snapshot', host: '', slot: 1 } },
+    { atMs: 55_000, ...operation },
+    { atMs: 55_000 + faultAfterMs, fault },
+  ];
+}
+
 /** A release of a database with snapshots crashes, and the user later undoes it with its data. A fault follows each by `faultAfterMs`. */
 export function failedRelease(fault: NonNullable<ScenarioEvent['fault']>, faultAfterMs: number): ScenarioEvent[] {
   const release = (image: string): StackAction => ({
@@ -97,6 +117,7 @@ export function failedRelease(fault: NonNullable<ScenarioEvent['fault']>, faultA
     { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
     { atMs: 30_000, stack: release(imageReference('doomed', 0)) },
     { atMs: 30_000 + faultAfterMs, fault },
+    ...['worker1', 'worker2'].map((host) => ({ atMs: 30_000, data: { kind: 'fill', host, slot: 0 } }) as const),
     { atMs: 90_000, stack: { kind: 'rollback', stack: DATA_STACK, withData: true } },
     { atMs: 90_000 + faultAfterMs / 2, fault },
   ];
@@ -108,20 +129,24 @@ export function generateDataActions(
   hosts: readonly string[],
   seed: number,
 ): ScenarioEvent[] {
-  const { dataEveryMs } = workload;
+  const { dataEveryMs, hasSnapshots = false } = workload;
   if (dataEveryMs === undefined) return [];
   const random = randomStream(seed, 'data');
   const events: ScenarioEvent[] = [];
   for (let atMs = 500; atMs < faultPhaseMs; atMs += 1 + random.below(2 * dataEveryMs)) {
     const roll = events.length === 0 ? 0 : random.below(100);
-    if (roll < 35) events.push({ atMs, stack: { kind: 'deploy', stack: DATA_STACK, services: drawServices(random) } });
+    if (roll < 35) {
+      const services = hasSnapshots ? drawRelease(random) : drawServices(random);
+      events.push({ atMs, stack: { kind: 'deploy', stack: DATA_STACK, services } });
+    } else if (roll < 43 && hasSnapshots)
+      events.push({ atMs, stack: { kind: 'rollback', stack: DATA_STACK, withData: true } });
     else if (roll < 47)
       events.push({
         atMs,
         stack: { kind: pick(random, ['rollback', 'cancel', 'remove'] as const) ?? 'remove', stack: DATA_STACK },
       });
     else {
-      const kind = pick(random, DATA_ACTIONS) ?? 'move';
+      const kind = pick(random, hasSnapshots ? [...DATA_ACTIONS, ...POOL_ACTIONS] : DATA_ACTIONS) ?? 'move';
       events.push({
         atMs,
         data: { kind, host: pick(random, hosts) ?? '', slot: withProbability(random, 0.8) ? 1 : 2 },
@@ -131,6 +156,15 @@ export function generateDataActions(
   for (let atMs = RESET_INTERVAL_MS; atMs < faultPhaseMs + RESET_AFTER_FAULTS_MS; atMs += RESET_INTERVAL_MS)
     events.push({ atMs, data: { kind: 'reset', host: '', slot: 0 } });
   return events;
+}
+
+/** Most releases keep the shape with which the data can return by itself. The others rename, share, scale or convert it. */
+function drawRelease(random: Random): StackMember[] {
+  if (withProbability(random, 0.3))
+    return drawServices(random).map((member) => ({ ...member, hasSnapshots: withProbability(random, 0.6) }));
+  const image = imageReference(withProbability(random, 0.35) ? 'doomed' : 'steady', random.below(3));
+  const release = { ...params, image, health: 'cmd', monitorMs: 5_000 } as const;
+  return [{ key: 'db', params: release, volume: `${LEDGER}{{.Task.Slot}}`, hasSnapshots: true }];
 }
 
 function drawServices(random: Random): StackMember[] {

@@ -3,6 +3,7 @@ import {
   planBackup,
   type StepInput,
   type StepResult,
+  snapshotGroupOf,
   type VolumeCheckIo,
   type VolumeIo,
   type VolumeOperationIo,
@@ -19,7 +20,7 @@ import {
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { requireRecordedData } from '../../../src/volumes/index.ts';
+import { isInPool, requireRecordedData } from '../../../src/volumes/index.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -93,25 +94,33 @@ export class ClusterData {
       signal: AbortSignal,
       entriesOf: (name: string, at: number) => Promise<readonly number[]>,
     ) => {
-      const Receipts = await Array.fromAsync(volumesOfOperation({ Spec }), async (name, at) => {
-        const entries = await entriesOf(name, at);
-        return await call(Spec.Target.NodeID, signal, ({ data }) => data.stage(ID, name, entries));
+      const Receipts = await Array.fromAsync(Spec.Volumes, async ({ Volume: { Name, IsPooled } }, at) => {
+        const entries = await entriesOf(Name, at);
+        const isClone = Spec.Source.Kind === 'local-snapshot' && Spec.Source.NodeID === Spec.Target.NodeID;
+        return await call(Spec.Target.NodeID, signal, ({ data }) => {
+          if (IsPooled && !isClone && data.pool.isFull) throw new Error('the volume pool is full');
+          return data.stage(ID, Name, entries);
+        });
       });
       return { Receipts };
     };
     const saved = (id: string | undefined) => this.snapshots[Number(id)]?.entries ?? [];
-    const takeSnapshots: VolumeIo['takeSnapshots'] = async (nodeId, names, _reason, signal) => {
-      const records = await requireRecordedData({ clock, transport: { check } }, view(), nodeId, names, signal);
-      return await call(nodeId, signal, ({ data }) =>
-        records.map(({ ID, Name }) => ({ id: data.takeSnapshot(Name), recordId: ID })),
-      );
+    const takeSnapshots: VolumeIo['takeSnapshots'] = async (nodeId, names, reason, signal) => {
+      const pooled = names.filter((Name) => isInPool(view(), nodeId, { Name, Labels: {} }));
+      const records = await requireRecordedData({ clock, transport: { check } }, view(), nodeId, pooled, signal);
+      const group = snapshotGroupOf(view(), records);
+      const taken = await call(nodeId, signal, ({ data }) => data.takeSnapshots(group, reason));
+      return taken.filter(({ volume }) => names.includes(volume));
     };
+    const sendHolders: VolumeIo['sendHolders'] = (nodeId, holders, signal) =>
+      call(nodeId, signal, ({ data }) => data.pool.reconcileHolds(holders));
+    const sourceOf = ({ Spec: { Source, Target } }: StepInput) => (Source.Kind === 'node' ? Source : Target).NodeID;
 
     const operations: VolumeOperationIo = {
-      copy: (move, signal) => call(sourceAs('node', move).NodeID, signal, () => ({ TotalBytes: 1 })),
+      copy: (move, signal) => call(sourceOf(move), signal, () => ({ TotalBytes: 1 })),
       finish: (move, signal) =>
         stage(move, signal, async (name) => {
-          const { NodeID } = sourceAs('node', move);
+          const NodeID = sourceOf(move);
           if (await call(NodeID, signal, (host) => isInUse(host, name))) throw new Error(`${name} is in use`);
           return (await read(NodeID, name, signal)).entries;
         }),
@@ -120,25 +129,32 @@ export class ClusterData {
       clone: (restore, signal) =>
         stage(restore, signal, async (name, at) => {
           const { NodeID, SnapshotIDs } = sourceAs('local-snapshot', restore);
-          const entries = await call(NodeID, signal, ({ data }) => data.snapshots.get(SnapshotIDs[at] ?? ''));
+          const entries = await call(
+            NodeID,
+            signal,
+            ({ data }) => data.pool.snapshots.get(SnapshotIDs[at] ?? '')?.entries,
+          );
           if (entries === undefined) throw new Error(`the snapshot of ${name} does not exist`);
           return entries;
         }),
       preserve: async (restore, signal) => {
-        const taken = await takeSnapshots(
-          restore.Spec.Target.NodeID,
-          volumesOfOperation(restore),
-          'before-restore',
-          signal,
-        );
-        return { UndoSnapshots: taken.map(({ id }) => id) };
+        const names = volumesOfOperation(restore);
+        const taken = await takeSnapshots(restore.Spec.Target.NodeID, names, 'before-restore', signal);
+        return taken.length === names.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       },
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
-      swap: ({ ID, Spec: { Source, Target, Stack }, Receipts }, signal) =>
+      swap: ({ ID, Spec: { Source, Target, Stack, Volumes }, Receipts }, signal) =>
         call(Target.NodeID, signal, (host) =>
           swapStaged(host, Receipts, signal, (name, entries, previous) => {
-            if (Source.Kind === 'dump') host.data.kept.set(`${ID}/${name}`, previous);
-            else if (Source.Kind !== 'node' && !isAutomatic(view(), Stack, ID)) this.acknowledged.set(name, entries);
+            const { data } = host;
+            const isCopy = Source.Kind === 'node' || Source.Kind === 'conversion';
+            if (Source.Kind === 'dump')
+              data.kept.set(`${ID}/${name}`, previous && { entries: previous, isPooled: data.isPooled(name) });
+            else if (!isCopy && !isAutomatic(view(), Stack, ID)) this.acknowledged.set(name, entries);
+            data.setPooled(
+              name,
+              Volumes.some(({ Volume }) => Volume.Name === name && Volume.IsPooled),
+            );
           }),
         ),
       load: (restore, signal) =>
@@ -173,7 +189,7 @@ export class ClusterData {
         return { startedAt, snapshots: [], errors };
       },
     };
-    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots };
+    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots, sendHolders };
   }
 }
 
@@ -212,8 +228,9 @@ async function revertSwap(host: Host, operationId: string, name: string, signal:
   const { data } = host;
   if (isInUse(host, name)) throw new Error('a container still uses the volume');
   const previous = data.kept.get(`${operationId}/${name}`);
-  if (previous === undefined) data.volumes.delete(name);
-  else data.open(name).entries = previous;
+  if (previous === undefined) data.delete(name);
+  else data.open(name).entries = previous.entries;
+  data.setPooled(name, previous?.isPooled === true);
   await data.marks.forget(name, signal);
   await data.marks.protect(name, signal);
 }

@@ -92,6 +92,7 @@ export class Daemon {
     this.process = new Process(timeline, host.name);
     this.raftThread = new Process(timeline, host.name);
     host.data.interceptMark = seams.volumeMark;
+    host.data.pool.reopen();
     this.#clock = seams.clock({ ...createClock(this.process, host.createProcessWallClock()), wall: host.wall });
     this.#caller = { process: this.process, link: host.link, clock: this.#clock };
     this.#identity = new SimulatedIdentity(host, () => this.#onRenewed());
@@ -276,7 +277,8 @@ export class Daemon {
       prober: simulatedProber(host, () => this.#options.timeline.now),
       extendDescription: () => {
         const Conditions = this.#conditions.conditions;
-        return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }) } };
+        const pool = host.data.pool.exists && { HasPool: true as const };
+        return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }), ...pool } };
       },
       checkVolume: (expected, signal) => process.receive(host.data.check(expected, signal)),
       files: seams.taskFiles(host.files),

@@ -1,11 +1,18 @@
+import type { Instant } from '../../../src/base/index.ts';
 import type { ContainerCreate } from '../../../src/engine/index.ts';
-import type { ExpectedVolume, VolumeCheck } from '../../../src/model/index.ts';
+import type { ExpectedVolume, SnapshotGroup, SnapshotReason, VolumeCheck } from '../../../src/model/index.ts';
 import { type VolumeMark, VolumeMarks } from '../../../src/volumes/index.ts';
+import { HostPool, type SimulatedLocalSnapshot } from './host-pool.ts';
 
 /** A simulated volume. Its tasks append numbers to it. */
 export interface SimulatedVolume {
   readonly fingerprint: string;
   entries: number[];
+}
+
+interface KeptData {
+  readonly entries: number[];
+  readonly isPooled: boolean;
 }
 
 /** The volumes on the disk of one host, with the real `VolumeMarks`. Every write is durable. */
@@ -14,9 +21,9 @@ export class HostVolumes {
   /** The data that moves and restores have prepared, by operation and volume. */
   readonly staged = new Map<string, readonly number[]>();
   /** The data that the restores of dumps have replaced, with the same keys. */
-  readonly kept = new Map<string, number[] | undefined>();
-  /** The entries of each local snapshot, by its ID. The simulated pool never fills up, and nothing in it expires. */
-  readonly snapshots = new Map<string, readonly number[]>();
+  readonly kept = new Map<string, KeptData | undefined>();
+  readonly pool: HostPool;
+  /** The names of the volumes that are in the pool, or that will be created there. */
   readonly #pooled = new Set<string>();
   readonly #files = new Map<string, VolumeMark>();
   #created = 0;
@@ -29,19 +36,40 @@ export class HostVolumes {
     fingerprint: async (name) => this.volumes.get(name)?.fingerprint,
   });
 
-  /** Checks the mark of a volume. One that does not exist yet will be created in the pool if its task expects that. */
-  async check(expected: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
-    if (expected.IsPooled && !this.volumes.has(expected.Name)) this.#pooled.add(expected.Name);
-    const check = await this.marks.check(expected, signal);
-    return this.#pooled.has(expected.Name) ? { ...check, isPooled: true } : check;
+  constructor(wall: () => Instant) {
+    this.pool = new HostPool(wall);
   }
 
-  /** Returns the ID of the new snapshot. */
-  takeSnapshot(name: string): string {
-    if (!this.#pooled.has(name)) throw new Error(`${name} is not in the pool`);
-    const id = `s${this.snapshots.size}`;
-    this.snapshots.set(id, [...this.open(name).entries]);
-    return id;
+  /** Checks the mark of a volume. One that does not exist yet will be created in the pool if its task expects that. */
+  async check(expected: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
+    if (expected.State === 'new' && !this.volumes.has(expected.Name))
+      this.setPooled(expected.Name, expected.IsPooled === true);
+    const check = await this.marks.check(expected, signal);
+    return this.isPooled(expected.Name) ? { ...check, isPooled: true } : check;
+  }
+
+  isPooled(name: string): boolean {
+    return this.#pooled.has(name);
+  }
+
+  setPooled(name: string, isPooled: boolean): void {
+    if (isPooled) this.#pooled.add(name);
+    else this.#pooled.delete(name);
+    this.pool.exists ||= isPooled;
+  }
+
+  /** Deletes a volume. Its snapshots stay. */
+  delete(name: string): void {
+    this.volumes.delete(name);
+    this.#pooled.delete(name);
+  }
+
+  /** Takes snapshots of a group at one instant. */
+  takeSnapshots({ volumes, retentionMs }: SnapshotGroup, reason: SnapshotReason): SimulatedLocalSnapshot[] {
+    return volumes.map(({ volume: { Name }, recordId }) => {
+      if (!this.isPooled(Name)) throw new Error(`${Name} is not in the pool`);
+      return this.pool.take({ volume: Name, recordId, entries: this.open(Name).entries }, reason, retentionMs);
+    });
   }
 
   /** Returns the receipt for the swap. */

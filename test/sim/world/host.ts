@@ -63,7 +63,7 @@ export class Host {
   files = new MemoryTaskFiles();
   engine: SimulatedEngine;
   agentFile = new AgentFile();
-  data = new HostVolumes();
+  data = new HostVolumes(() => this.wall());
   readonly diskFaults: DiskFaultState = { extraLatency: 0, hangs: 0, blockedSyncs: [], syncTriggers: new Map() };
   readonly eventFilter: EventFilter;
   readonly startGate = new StartGate();
@@ -179,7 +179,7 @@ export class Host {
     this.deleteRaftLog();
     this.engine = this.#newEngine();
     this.agentFile = new AgentFile();
-    this.data = new HostVolumes();
+    this.data = new HostVolumes(this.wall);
     this.endpointRecords = new Map();
     this.nodeId = nodeId;
     this.isManager = this.rejoinRole === 'manager';

@@ -18,6 +18,7 @@ export {
 } from './requests.ts';
 export { planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
 export { planDataRollback } from './rollback-plan.ts';
+export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import type { ServiceSpec } from '../../../model/index.ts';
+import { snapshotHoldJob } from '../../data/operations/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { listOperations } from '../../volumes/records/index.ts';
@@ -19,6 +20,7 @@ const web = (image: string) =>
     UpdateConfig: { Order: 'start-first', Parallelism: 1 },
   });
 const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
+const holdJob = snapshotHoldJob(() => expect.unreachable());
 
 /** The ID of each snapshot lists the images that were running when it was taken. */
 class DataWorld extends StackWorld {
@@ -42,6 +44,12 @@ class DataWorld extends StackWorld {
     return listOperations(this.view).flatMap(({ Spec: { Source } }) =>
       Source.Kind === 'local-snapshot' ? Source.SnapshotIDs : [],
     );
+  }
+
+  /** Returns the snapshots that the leader asks the nodes to hold. */
+  get held(): string[] {
+    const inputs = Array.from(this.view.list('node'), ({ ID }) => holdJob.input(this.view, ID));
+    return [...new Set(inputs.flatMap((input) => input?.holders.flatMap(({ ids }) => ids) ?? []))].sort();
   }
 
   override finish(eachSecond?: () => void) {
@@ -142,6 +150,22 @@ test('rollback --data skips the data that a failed release has left for its fix'
   world.startDataRollback();
   expect(world.finish().State).toBe('succeeded');
   expect(world.restored).toEqual(['[db:1]']);
+});
+
+test('the snapshots of a release are held until the stack runs a good revision, or is removed', () => {
+  const world = new DataWorld();
+  const seen = new Set<string>();
+  world.start([db('unready:1')]);
+  world.finish(() => seen.add(world.held.join(' ')));
+  expect(seen).toContain('[] [db:1]');
+  expect(world.held).toEqual([]);
+
+  for (const image of ['crash:1', 'unready:1']) {
+    expect(world.deploy([db(image)]).State).toBe('failed');
+    expect(world.held).toEqual(['[db:1]']);
+  }
+  world.remove();
+  expect(world.held).toEqual([]);
 });
 
 test('a restore that fails leaves the current version running', () => {

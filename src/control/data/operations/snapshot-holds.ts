@@ -1,0 +1,99 @@
+/** Tells each node which of its snapshots the stored state still needs. See docs/design/snapshots.md. */
+import { compareText } from '../../../base/index.ts';
+import {
+  isChangingData,
+  type NodeId,
+  type ReleaseSnapshot,
+  type SnapshotHolder,
+  type StoredStack,
+  type VolumeOperation,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import type { LeaderJob } from '../../runtime/leader-job.ts';
+
+/** A node ends a hold only after several lists have omitted it, so unchanged lists are repeated. */
+const INTERVAL_MS = 60_000;
+const TIMEOUT_MS = 30_000;
+
+/** Sends a node the complete list of its holders. It is safe to repeat. */
+export type SendHolders = (nodeId: NodeId, holders: readonly SnapshotHolder[], signal: AbortSignal) => Promise<void>;
+
+interface Need extends SnapshotHolder {
+  readonly nodeId: NodeId;
+}
+
+function needsOfOperation(operation: VolumeOperation): Need[] {
+  const { Source } = operation.Spec;
+  if (Source.Kind !== 'local-snapshot' || !isChangingData(operation)) return [];
+  return [{ name: `operation/${operation.ID}`, nodeId: Source.NodeID, ids: Source.SnapshotIDs }];
+}
+
+/**
+ * A release needs its snapshots until the stack runs a good revision again. After a failure, they are the way back with
+ * `ruche stack rollback --data`. Checkpoints are needed only while their deployment is in progress.
+ */
+function needsOfStack({ ID, History, Deployment }: StoredStack): Need[] {
+  const lastSettled = History.findLastIndex(({ State }) => State === 'succeeded' || State === 'rolled-back');
+  return History.slice(lastSettled + 1).flatMap(({ Number: revision, State, Snapshots = [] }) => {
+    const needs = needsOfSnapshots(`release/${ID}/${revision}`, Snapshots);
+    if (State !== 'deploying' && State !== 'rolling-back') return needs;
+    const checkpoints = (Deployment.Checkpoints ?? []).map(({ Snapshot }) => Snapshot);
+    const restored = Deployment.Data?.Remaining ?? [];
+    return [...needs, ...needsOfSnapshots(`deployment/${ID}/${revision}`, [...checkpoints, ...restored])];
+  });
+}
+
+function needsOfSnapshots(name: string, snapshots: readonly ReleaseSnapshot[]): Need[] {
+  return snapshots.flatMap((one) => (one.State === 'taken' ? { name, nodeId: one.NodeID, ids: one.IDs } : []));
+}
+
+/** Returns everything in the stored state that needs snapshots on a node, sorted by name. */
+function snapshotHolders(view: View, nodeId: string): SnapshotHolder[] {
+  const needs = [
+    ...[...view.list('volumeOperation')].flatMap(needsOfOperation),
+    ...[...view.list('stack')].flatMap(needsOfStack),
+  ].filter((need) => need.nodeId === nodeId);
+  const holders = Array.from(
+    Map.groupBy(needs, ({ name }) => name),
+    ([name, group]) => ({
+      name,
+      ids: [...new Set(group.flatMap(({ ids }) => ids))],
+    }),
+  );
+  return holders.sort((a, b) => compareText(a.name, b.name));
+}
+
+/**
+ * Sends each node with a pool its holders, after every change and once a minute. Nothing else releases a hold, so there
+ * is no step that a crash or an election could lose. It writes nothing to the store.
+ */
+export function snapshotHoldJob(send: SendHolders): LeaderJob<{ nodeId: NodeId; holders: SnapshotHolder[] }> {
+  return {
+    name: 'snapshot-holds',
+    timeoutMs: TIMEOUT_MS,
+    backoff: { initialMs: 1_000, maxMs: 10_000 },
+    concurrency: 16,
+    keys: (view) => [...view.list('node')].flatMap((node) => (node.Description?.Internal?.HasPool ? node.ID : [])),
+    *changedKeys({ changes }) {
+      for (const { table, id, before, after } of changes) {
+        if (table === 'node' && [before, after].some((node) => node?.Description?.Internal?.HasPool)) yield id;
+        if (table === 'stack') yield* nodesOf([before, after], needsOfStack);
+        if (table === 'volumeOperation') yield* nodesOf([before, after], needsOfOperation);
+      }
+    },
+    input(view, id) {
+      const node = view.get('node', id);
+      if (node?.Status.State !== 'ready') return undefined;
+      const holders = snapshotHolders(view, id);
+      // A node reports a new pool with a delay.
+      return node.Description?.Internal?.HasPool || holders.length > 0 ? { nodeId: node.ID, holders } : undefined;
+    },
+    dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + INTERVAL_MS),
+    perform: ({ nodeId, holders }, signal) => send(nodeId, holders, signal),
+    record: () => undefined,
+  };
+}
+
+function nodesOf<Owner>(owners: ReadonlyArray<Owner | undefined>, needsOf: (owner: Owner) => Need[]): NodeId[] {
+  return owners.flatMap((owner) => (owner === undefined ? [] : needsOf(owner))).map(({ nodeId }) => nodeId);
+}

@@ -1,0 +1,47 @@
+/** Decides which holds the snapshots of a node have. See docs/design/snapshots.md. */
+import type { SnapshotHolder, SnapshotReason } from '../../model/index.ts';
+import type { LocalSnapshot } from './retention.ts';
+
+/**
+ * A hold ends when the leader's lists have omitted its holder for this long. That exceeds the deadline for taking a
+ * release's snapshot, and the deadline for sending a list. A list that is late, or that comes from a deposed leader,
+ * therefore releases nothing.
+ */
+const RELEASE_DELAY_MS = 45_000;
+
+/**
+ * Returns the holds of a new snapshot. That of a release is needed before the leader has stored its ID. No list names
+ * this holder, so the hold ends by itself once the managers have had time to add their own.
+ */
+export const initialHolds = (reason: SnapshotReason): string[] => (reason === 'release' ? ['new'] : []);
+
+/** Compares the holds on a node with the holders that the cluster's state has. Only a list ends a hold, and time alone does not. */
+export class HoldReconciler {
+  /** The monotonic time of the first list that omitted a hold, by snapshot and holder. */
+  #omittedSince = new Map<string, number>();
+
+  /** Returns the snapshots whose holds must change, with their new holds. `now` is a monotonic time in milliseconds. */
+  reconcile<Snapshot extends Pick<LocalSnapshot, 'id' | 'holds'>>(
+    snapshots: Iterable<Snapshot>,
+    holders: readonly SnapshotHolder[],
+    now: number,
+  ): Snapshot[] {
+    const names = new Set(holders.map(({ name }) => name));
+    const omittedSince = new Map<string, number>();
+    const isKept = (id: string, holder: string) => {
+      if (names.has(holder)) return true;
+      const key = `${id} ${holder}`;
+      const since = this.#omittedSince.get(key) ?? now;
+      omittedSince.set(key, since);
+      return now - since < RELEASE_DELAY_MS;
+    };
+    const changed = [...snapshots].flatMap((snapshot) => {
+      const kept = snapshot.holds.filter((holder) => isKept(snapshot.id, holder));
+      const added = holders.filter(({ name, ids }) => ids.includes(snapshot.id) && !kept.includes(name));
+      if (kept.length === snapshot.holds.length && added.length === 0) return [];
+      return { ...snapshot, holds: [...kept, ...added.map(({ name }) => name)] };
+    });
+    this.#omittedSince = omittedSince;
+    return changed;
+  }
+}

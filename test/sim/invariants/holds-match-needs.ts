@@ -1,0 +1,54 @@
+import { latestRecord, listOperations } from '../../../src/control/index.ts';
+import { hasOperationEnded, type ReleaseSnapshot, type StoredStack } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
+import { ms } from '../virtual/index.ts';
+import type { Invariant } from './invariant.ts';
+
+const name = 'holds-match-needs';
+
+/** A hold ends with the second list of the minute that omits it. The rest is for a list that fails. */
+const RELEASE_DEADLINE = ms(150_000);
+
+/** It also runs the maintenance of each pool, because it must see every snapshot that is deleted. */
+export const holdsMatchNeeds: Invariant = {
+  name,
+  description: 'no pool deletes a snapshot that a release needs for its rollback, and no hold outlasts all needs',
+  observe: (world) => {
+    let lastNeededAt = 0;
+    return {
+      onTick: (view) => {
+        const pools = [...world.hosts.values()].filter(({ data }) => data.pool.exists);
+        if (pools.length === 0) return;
+        const { now } = world.timeline;
+        if (view === undefined || mayNeedSnapshots(view)) lastNeededAt = now;
+        const needed = [...(view?.list('stack') ?? [])].flatMap(snapshotsForRollback);
+        const quietFrom = Math.max(lastNeededAt, ...Array.from(world.hosts.values(), (host) => host.faultFreeFrom));
+        for (const host of pools.filter((each) => world.daemon(each) !== undefined)) {
+          const { pool } = host.data;
+          for (const { id, expiresAt } of pool.maintain()) {
+            world.count(`branch local snapshot ${expiresAt <= host.wall() ? 'expired' : 'deleted early'}`);
+            if (needed.includes(id)) world.fail(name, `${host.name} has deleted ${id}, which a release needs`);
+          }
+          const held = [...pool.snapshots.values()].find(({ holds }) => holds.length > 0);
+          if (held !== undefined && now > quietFrom + RELEASE_DEADLINE)
+            world.fail(name, `${held.id} on ${host.name} is still held for ${held.holds.join(', ')}`);
+        }
+      },
+    };
+  },
+};
+
+const isSettled = (stack: StoredStack) => ['succeeded', 'rolled-back'].includes(latestRecord(stack).State);
+
+function mayNeedSnapshots(view: View): boolean {
+  return ![...view.list('stack')].every(isSettled) || !listOperations(view).every(hasOperationEnded);
+}
+
+/** Returns the snapshots that the newest release has taken, unless it has succeeded or returned. */
+function snapshotsForRollback(stack: StoredStack): readonly string[] {
+  if (isSettled(stack)) return [];
+  const { State, Snapshots = [] } = latestRecord(stack);
+  const checkpoints = State.endsWith('failed') ? [] : (stack.Deployment.Checkpoints ?? []);
+  const idsOf = (snapshot: ReleaseSnapshot) => (snapshot.State === 'taken' ? snapshot.IDs : []);
+  return [...Snapshots, ...checkpoints.map(({ Snapshot }) => Snapshot)].flatMap(idsOf);
+}

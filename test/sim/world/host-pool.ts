@@ -1,0 +1,76 @@
+import type { Instant } from '../../../src/base/index.ts';
+import type { SnapshotHolder, SnapshotReason } from '../../../src/model/index.ts';
+import {
+  chooseForSpace,
+  findObsolete,
+  HoldReconciler,
+  initialHolds,
+  type LocalSnapshot,
+} from '../../../src/volumes/index.ts';
+
+/** A snapshot lives for a second instead of each minute of its retention, so that some expire within a run. */
+const RETENTION_SCALE = 60;
+
+export interface SimulatedLocalSnapshot extends LocalSnapshot {
+  readonly entries: readonly number[];
+}
+
+/** The snapshots on one host, with the real rules for retention and holds. Every write is durable. */
+export class HostPool {
+  readonly snapshots = new Map<string, SimulatedLocalSnapshot>();
+  /** The pool is created on first use. */
+  exists = false;
+  /** Until this wall time, the pool gives up all the history that it may, and takes no new data. */
+  fullUntil: Instant = 0;
+  readonly #wall: () => Instant;
+  #holds = new HoldReconciler();
+  #taken = 0;
+
+  constructor(wall: () => Instant) {
+    this.#wall = wall;
+  }
+
+  get isFull(): boolean {
+    return this.#wall() < this.fullUntil;
+  }
+
+  /** Forgets what the daemon had only in its memory. */
+  reopen(): void {
+    this.#holds = new HoldReconciler();
+  }
+
+  take(
+    { volume, recordId, entries }: Pick<SimulatedLocalSnapshot, 'volume' | 'recordId' | 'entries'>,
+    reason: SnapshotReason,
+    retentionMs: number,
+  ): SimulatedLocalSnapshot {
+    const takenAt = this.#wall();
+    const snapshot = {
+      id: `s${takenAt}x${++this.#taken}`,
+      volume,
+      recordId,
+      subvolume: volume,
+      reason,
+      takenAt,
+      unchangedUntil: takenAt,
+      expiresAt: takenAt + retentionMs / RETENTION_SCALE,
+      holds: initialHolds(reason),
+      entries: [...entries],
+    };
+    this.snapshots.set(snapshot.id, snapshot);
+    return snapshot;
+  }
+
+  reconcileHolds(holders: readonly SnapshotHolder[]): void {
+    for (const changed of this.#holds.reconcile(this.snapshots.values(), holders, this.#wall()))
+      this.snapshots.set(changed.id, changed);
+  }
+
+  /** Deletes what the real pool would, and returns it. */
+  maintain(): LocalSnapshot[] {
+    const history = [...this.snapshots.values()];
+    const deleted = [...findObsolete(history, this.#wall()), ...(this.isFull ? chooseForSpace(history) : [])];
+    for (const { id } of deleted) this.snapshots.delete(id);
+    return deleted;
+  }
+}
