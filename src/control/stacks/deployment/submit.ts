@@ -21,7 +21,13 @@ import {
   stackRevisionId,
   volumesOfSnapshot,
 } from '../../../model/index.ts';
-import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
+import {
+  type Change,
+  checkFeatureLevel,
+  type Precondition,
+  type Transaction,
+  type View,
+} from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { checkAuthServices } from '../../network/ingress/index.ts';
 import { affinityWarnings } from '../../placement/affinity/index.ts';
@@ -396,8 +402,7 @@ function chooseFallback(
   const number = stored?.Current;
   const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
-  // After a manual rollback that failed, the current revision is the one that the user wanted to leave.
-  const isRejected = origin === 'deploy' && stored !== undefined && latestRecord(stored).Origin === 'rollback';
+  const isRejected = origin === 'deploy' && stored !== undefined && isCurrentRejected(stored);
   if (stored !== undefined && hasFailed(stored) && !isRejected && !isStackReady(view, name, now)) return current;
   return { number: undefined, content: liveContent(view, name, current?.content) };
 }
@@ -426,9 +431,19 @@ function checkNoRuns(view: View, name: string): void {
   throw controlError('stack-conflict', { reason });
 }
 
+const isFailure = ({ State }: RevisionRecord) => State === 'failed' || State === 'rollback-failed';
+
 function hasFailed(stack: StoredStack): boolean {
-  const { State } = latestRecord(stack);
-  return State === 'failed' || State === 'rollback-failed';
+  return isFailure(latestRecord(stack));
+}
+
+/**
+ * Reports whether the user has tried to roll back from the current revision. A rollback that follows a failed release
+ * was meant to leave that release, whose remains must not become the revision to return to.
+ */
+function isCurrentRejected(stack: StoredStack): boolean {
+  const left = stack.History.findLast((record) => record.Origin !== 'rollback' || !isFailure(record));
+  return latestRecord(stack).Origin === 'rollback' && (left === undefined || !isFailure(left));
 }
 
 function isStackReady(view: View, name: string, now: number): boolean {
@@ -476,6 +491,8 @@ function dryRunWrites({ view, origin }: ProposedRevision, changes: readonly Serv
     const isRollback = origin === 'rollback' || releases.includes(change);
     const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback };
     const written = about(`service ${name}`, () => writeService(staged, { ...request, routeOwners }, context));
+    const put = { kind: 'put', table: 'service', object: written.service } as const;
+    about(`service ${name}`, () => checkFeatureLevel(view, { preconditions: [], changes: [put] }));
     const { Canary } = written.service.Internal;
     if (Canary !== undefined && !isRollback) canaries.set(name, Canary.Slots.length);
     // An affinity rule that matches nothing yet may name a service that is written later.
