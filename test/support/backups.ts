@@ -11,6 +11,7 @@ import { OPERATION_TIMEOUT_MS } from './timing.ts';
 
 export const hasRestic = existsSync('/usr/bin/restic');
 export const requiresRestic = skipUnless(hasRestic, "requires Debian's restic package");
+export const requiresBtrfs = skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-progs is not installed');
 
 /** Returns functions that run the ruche and docker commands against a host. A string is split at spaces, and an array is not. */
 export function commandsOn(socket: () => string) {

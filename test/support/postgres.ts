@@ -11,14 +11,19 @@ const SHARE = '/usr/share/postgresql/15';
 
 export const requiresPostgres = skipUnless(existsSync(`${BIN}/postgres`), "requires Debian's postgresql-15 package");
 
+/** Each transaction of pgbench adds the same amount to four tables, so a torn copy has different sums. */
+export const IS_CONSISTENT = `select count(distinct total) = 1 from (
+  select sum(abalance) total from pgbench_accounts union all select sum(tbalance) from pgbench_tellers union all
+  select sum(bbalance) from pgbench_branches union all select sum(delta) from pgbench_history) sums`;
+
 /** Like the official image, this initializes an empty volume, so a task on the wrong node starts without its data. */
 const ENTRYPOINT = `#!/bin/sh
 set -e
-[ -s "$PGDATA/PG_VERSION" ] || initdb --no-sync --no-locale --auth=trust
+[ -s "$PGDATA/PG_VERSION" ] || initdb --no-sync --no-locale --auth=trust $POSTGRES_INITDB_ARGS
 exec postgres -c unix_socket_directories=/tmp -c shared_buffers=16MB -c jit=off
 `;
 
-/** Builds an image from the host's PostgreSQL 15 and imports it at `socket`. Its data directory is below `/data`. */
+/** Builds an image from the host's PostgreSQL 15 and imports it at `socket`. Its user owns `/data` and `/wal`. */
 export async function importPostgres(socket: string, name: string, ...instructions: string[]): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-postgres-'));
   try {
@@ -49,10 +54,10 @@ async function createRootfs(root: string): Promise<void> {
     await mkdir(dirname(join(root, path)), { recursive: true });
     await cp(path, join(root, path), { recursive: true, dereference: true });
   }
-  for (const folder of ['etc', 'tmp', 'data', 'usr/share/zoneinfo'])
+  for (const folder of ['etc', 'tmp', 'data', 'wal', 'usr/share/zoneinfo'])
     await mkdir(join(root, folder), { recursive: true });
   await chmod(join(root, 'tmp'), 0o1777);
-  await succeed('chown', ['999:999', join(root, 'data')]);
+  await succeed('chown', ['999:999', join(root, 'data'), join(root, 'wal')]);
   for (const applet of ['sh', 'cat', 'sed']) await symlink('busybox', join(root, 'bin', applet));
   await writeFile(join(root, 'bin/entrypoint'), ENTRYPOINT, { mode: 0o755 });
   await writeFile(join(root, 'etc/passwd'), 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n');

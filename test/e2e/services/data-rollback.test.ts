@@ -1,44 +1,47 @@
 // Releases that rewrite the data of a service with snapshots. The tests build on each other.
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { commandsOn } from '../../support/backups.ts';
+import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
+import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
-import { skipUnless } from '../../support/skip.ts';
 
 /** Its last write comes while it stops, so only a snapshot from after the stop has it. */
 const GOOD = 'trap "echo stopped >> /log/stops; exit" TERM; touch /tmp/ready; sleep 9999 & wait';
 const MIGRATE = 'echo migrated | tee /data/db /data/extra /log/stops; rm -f /data/old';
 
-describe('rolling back data', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-progs is not installed'), () => {
+function serviceOf(image: string, script: string, volumes: readonly string[], monitor = '1s') {
+  return {
+    image,
+    command: ['sh', '-c', script],
+    healthcheck: { test: ['CMD', 'test', '-e', '/tmp/ready'], interval: '1s', retries: 30 },
+    stop_grace_period: '5s',
+    volumes,
+    deploy: { labels: { 'ruche.volume.snapshots': '1h' }, update_config: { monitor } },
+  };
+}
+
+describe('rolling back data', requiresBtrfs, () => {
   let swarm: LabSwarm;
   let root: string;
   let original: string;
-  const { ruche, docker } = commandsOn(() => swarm.socketOf('node1'));
+  const { ruche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));
 
-  const inside = async (script: string) =>
-    await docker(`exec ${await docker('ps -q --filter name=shop_app')} sh -ec`, [script]);
+  const inside = (script: string, service = 'shop_app') => ruche(`exec -n ${service} sh -ec`, [script]);
   const checksums = () => inside('sha256sum /data/*; stat -c "%n %a %u %Y" /data/*');
 
   function deploy(image: string, script: string, monitor = '1s'): Promise<string> {
-    const app = {
-      image,
-      command: ['sh', '-c', script],
-      healthcheck: { test: ['CMD', 'test', '-e', '/tmp/ready'], interval: '1s', retries: 30 },
-      stop_grace_period: '5s',
-      volumes: ['data:/data', 'log:/log'],
-      deploy: { labels: { 'ruche.volume.snapshots': '1h' }, update_config: { monitor } },
-    };
+    const app = serviceOf(image, script, ['data:/data', 'log:/log'], monitor);
     const file = join(root, 'compose.yaml');
     writeFileSync(file, JSON.stringify({ name: 'shop', services: { app }, volumes: { data: {}, log: {} } }));
     return ruche(`deploy --yes --detach --pull never -f ${file}`);
   }
 
-  async function failure(): Promise<{ State: string; Notes: string[] }> {
-    await expect(ruche('stack wait shop')).rejects.toThrow();
-    return JSON.parse(await ruche('stack history shop --json')).Latest;
+  async function failure(stack = 'shop'): Promise<{ State: string; Notes: string[] }> {
+    await expect(ruche(`stack wait ${stack}`)).rejects.toThrow();
+    return JSON.parse(await ruche(`stack history ${stack} --json`)).Latest;
   }
 
   async function exported(file: string, options = ''): Promise<string> {
@@ -49,7 +52,7 @@ describe('rolling back data', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-pr
 
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'ruche-e2e-rollback-'));
-    swarm = await LabSwarm.up('undo', { managers: 1, workers: 0, heartbeat: 'long' });
+    swarm = await LabSwarm.up('undo', { managers: 1, workers: 1, heartbeat: 'long' });
     await importImages({ socket: swarm.socketOf('node1') }, { 'app:1': ['ENV V=1'], 'app:2': ['ENV V=2'] });
     await deploy('app:1', GOOD);
     await ruche('stack wait shop');
@@ -89,5 +92,52 @@ describe('rolling back data', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-pr
     expect(await ruche('stack rollback shop --data --yes')).toContain('shop_data-before-');
     expect(await checksums()).toBe(original);
     expect(await inside('echo $V')).toBe('1');
+  });
+
+  describe('of two services, one of which has a project directory', () => {
+    const SERVE = 'trap exit TERM; touch /tmp/ready; sleep 9999 & wait';
+    const REWRITE = 'echo migrated | tee /data/entry /data/extra';
+    const BEFORE = ['1\nentry:upload\npage:app:1', '1\nentry:row'];
+    const observe = () =>
+      Promise.all(['blog_web', 'blog_db'].map((service) => inside('echo $V; cd /data; grep -H . *', service)));
+
+    /** Git tracks the file `page`, which has the name of the image. */
+    async function release(image: string, script: string): Promise<void> {
+      const project = join(root, 'blog');
+      const services = { web: serviceOf(image, script, ['./site:/data']), db: serviceOf(image, script, ['db:/data']) };
+      mkdirSync(join(project, 'site'), { recursive: true });
+      writeFileSync(join(project, 'compose.yaml'), JSON.stringify({ services, volumes: { db: {} } }));
+      writeFileSync(join(project, 'site/page'), `${image}\n`);
+      for (const command of ['init', 'add']) await succeed('git', ['-C', project, command, '.']);
+      await ruche(`deploy --yes --detach --pull never -f ${project}/compose.yaml`);
+    }
+
+    beforeAll(async () => {
+      await ruche('stack rm shop --yes');
+      await release('app:1', SERVE);
+      await ruche('stack wait blog');
+      await inside('echo upload > /data/entry', 'blog_web');
+      await inside('echo row > /data/entry', 'blog_db');
+    });
+
+    test('both return by themselves, with the files of the previous release', async () => {
+      // The delay lets both services rewrite their data before the first one fails.
+      await release('app:2', `trap exit TERM; ${REWRITE}; sleep 10 & wait; exit 1`);
+      const { State, Notes } = await failure('blog');
+      expect(State, Notes.join('\n')).toBe('rolled-back');
+      expect(Notes.filter((note) => note.includes('is back as before the release'))).toHaveLength(2);
+      expect(await observe()).toEqual(BEFORE);
+    });
+
+    test('rollback --data gets the snapshots from the old node after a move', async () => {
+      await release('app:2', `${REWRITE}; ${SERVE}`);
+      await ruche('stack wait blog');
+      const target = (await runningTask('blog_web')).node === 'node1' ? 'node2' : 'node1';
+      await ruche(`volume move blog_web ${target} --yes`);
+      expect(await inside('cat /data/entry /data/page', 'blog_web')).toBe('migrated\napp:2');
+      await ruche('stack rollback blog --data --yes');
+      expect(await observe()).toEqual(BEFORE);
+      expect((await runningTask('blog_web')).node).toBe(target);
+    });
   });
 });

@@ -9,7 +9,7 @@ import { run, waitFor } from '../../support/command.ts';
 import { hasMicromamba } from '../../support/conda.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
-import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { IS_CONSISTENT, importPostgres, requiresPostgres } from '../../support/postgres.ts';
 import { skipUnless } from '../../support/skip.ts';
 
 const PASSWORD = 'the-repository-password';
@@ -27,10 +27,6 @@ const STACK = `services:
 volumes:
   data:
 `;
-/** Each transaction of pgbench adds the same amount to four tables, so a torn copy has different sums. */
-const IS_CONSISTENT = `select count(distinct total) = 1 from (
-  select sum(abalance) total from pgbench_accounts union all select sum(tbalance) from pgbench_tellers union all
-  select sum(bbalance) from pgbench_branches union all select sum(delta) from pgbench_history) sums`;
 
 const requirements = {
   ...requiresPostgres,
