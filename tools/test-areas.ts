@@ -37,6 +37,7 @@ export const AREAS: readonly Area[] = [
       'services/volume',
       'services/deploy-data',
       'services/data-rollback',
+      'services/snapshot-databases',
       'services/dump',
       'services/postgres',
       'services/restic',
