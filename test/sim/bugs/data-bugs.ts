@@ -1,7 +1,8 @@
 import type { LeaderJob } from '../../../src/control/index.ts';
 import type { SnapshotHolder } from '../../../src/model/index.ts';
 import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
-import { backupAfterDeletion, failedRelease } from '../workload/data.ts';
+import type { Plan, ScenarioEvent } from '../plan/plan.ts';
+import { backupAfterDeletion, failedRelease, unresolvedFailure } from '../workload/data.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -21,7 +22,13 @@ function holdBug(name: string, description: string, change: (input: HoldInput) =
       };
       return { ...job, input };
     });
-  return { name, description, plan: snapshotsPlan, seams: () => ({ jobs }) };
+  return { name, description, seams: () => ({ jobs }) };
+}
+
+/** Returns a plan that continues until the holds of some events have ended. */
+function quietAfter(events: ScenarioEvent[]): Plan {
+  const workload = { everyMs: 1_000_000, services: 0 };
+  return { ...snapshotsPlan, name: 'quiet-after-release', faultPhaseMs: 300_000, workload, faults: [], events };
 }
 
 interface HoldInput {
@@ -86,20 +93,15 @@ export const dataBugs: readonly Bug[] = [
   },
   {
     ...holdBug('release-without-holds', 'the leader lists no holders', (input) => ({ ...input, holders: [] })),
+    plan: quietAfter(unresolvedFailure),
+    seed: 3,
     symptom: 'which a release needs',
   },
   {
     ...holdBug('holds-never-end', 'the leader sends no empty list of holders', (input) =>
       input.holders.length === 0 ? undefined : input,
     ),
-    plan: {
-      ...snapshotsPlan,
-      name: 'quiet-after-release',
-      faultPhaseMs: 300_000,
-      workload: { everyMs: 1_000_000, services: 0 },
-      faults: [],
-      events: failedRelease({ kind: 'crash', node: 'leader', forMs: 2_000 }, 5_000),
-    },
+    plan: quietAfter(failedRelease({ kind: 'crash', node: 'leader', forMs: 2_000 }, 5_000)),
     symptom: 'is still held',
   },
 ];

@@ -123,6 +123,13 @@ export function failedRelease(fault: NonNullable<ScenarioEvent['fault']>, faultA
   ];
 }
 
+/** A release of a database with snapshots crashes after it was ready, and nobody resolves that failure. */
+export const unresolvedFailure: ScenarioEvent[] = [params.image, imageReference('doomed', 0)].map((image, at) => {
+  const release = { params: { ...params, image, monitorMs: 5_000 }, hasSnapshots: true };
+  const services = deployment.services.map((member) => ({ ...member, ...release }));
+  return { atMs: 500 + at * 30_000, stack: { ...deployment, services } };
+});
+
 /** Generates renames, releases, scaling, rollbacks and removals of a database, and operations on its volumes. */
 export function generateDataActions(
   { workload, faultPhaseMs }: SizedPlan,
