@@ -130,15 +130,16 @@ test('a release without its snapshots continues, says so, and is not undone with
 });
 
 test('rollback --data undoes a migration, and no task of the release runs with the restored data', () => {
-  const world = new DataWorld([db('db:1'), web('web:1')]);
-  world.deploy([db('db:1'), job('migrate', 'job:1'), web('web:2'), service('added', 'added:1')]);
+  const world = new DataWorld([db('db:1'), job('migrate', 'job:1'), web('web:1')]);
+  world.deploy([db('db:1'), job('migrate', 'job:2'), web('web:2'), service('added', 'added:1')]);
   world.startDataRollback();
   const seen = new Set<string>();
-  const { State } = world.finish(() => {
+  const { State, Notes } = world.finish(() => {
     if (world.restored.length > 0) seen.add(world.startedImages.join());
     if (world.stack.Deployment.Data?.Phase === 'restoring') expect(() => world.cancel()).toThrow('is restoring');
   });
   expect(State).toBe('succeeded');
+  expect(Notes?.join()).not.toContain('does not undo');
   expect(world.restored).toEqual(['[db:1,web:1]']);
   expect([...seen].filter((images) => images !== 'db:1')).toEqual(['', 'db:1,web:1']);
 });

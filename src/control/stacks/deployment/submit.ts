@@ -280,7 +280,7 @@ interface NewRevision {
  * stored first, just before the proposed one. `runningRevision` is the number of that state in either case.
  */
 function newRevisions(
-  { view, content, origin, copyOf, source }: ProposedRevision,
+  { view, content, origin, copyOf, source, restores }: ProposedRevision,
   stored: StoredStack | undefined,
   fallback: Fallback | undefined,
   changes: readonly ServiceChange[],
@@ -301,6 +301,8 @@ function newRevisions(
   const runningRevision = adopted ?? fallback?.number;
   const revision = (adopted ?? latest) + 1;
   const jobs = changes.filter((change) => isSkippedByRollback(view, change)).map(({ name }) => name);
+  // A restore undoes their work, and its plan names the volumes that it leaves out.
+  const leavesWorkOfJobs = origin === 'rollback' && restores === undefined && jobs.length > 0;
   const record: RevisionRecord = {
     Number: revision,
     Origin: origin,
@@ -310,7 +312,7 @@ function newRevisions(
     State: 'deploying',
     ...(copyOf !== undefined && { CopyOf: copyOf }),
     ...(runningRevision !== undefined && origin !== 'rollback' && { RollbackTo: runningRevision }),
-    ...(origin === 'rollback' && jobs.length > 0 && { Notes: [describeJobs(jobs)] }),
+    ...(leavesWorkOfJobs && { Notes: [describeJobs(jobs)] }),
   };
   added.push({ record, content });
   return { added, revision, adopted, runningRevision };
