@@ -436,13 +436,13 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     this.#context.restarter.close();
     this.#context.volumes.close();
     const containers = this.#context.containers.all();
-    for (const container of containers) container.logRotator?.stop();
     await this.#execs.close();
     await this.#context.autoRemover.close();
     // A canceled commit must resume its container first.
     await Promise.all(containers.map((container) => container.commitLock.run(async () => undefined)));
     // Wait for in-flight operations, so that nothing writes to the journal afterward.
     await Promise.all(containers.map((container) => container.lock.run(async () => undefined)));
+    await Promise.all(containers.map((container) => container.stopLogRotation()));
     await this.#context.logShipping.close();
     await this.#context.files.close();
     // The launcher must exit first, because it is a member of the cgroups that are removed next.

@@ -90,6 +90,12 @@ export class Container {
     return this.#isSaved;
   }
 
+  /** Resolves when the log's files no longer change. */
+  async stopLogRotation(): Promise<void> {
+    await this.logRotator?.stop();
+    this.logRotator = undefined;
+  }
+
   /** Persists the phase and then applies it in memory. `announce` runs before any watcher is notified. */
   async transition(state: ContainerPhase, announce?: () => void): Promise<void> {
     const next = { ...this.#record, state };

@@ -27,17 +27,11 @@ function emitExitEvents(context: EngineContext, container: Container, phase: Exi
   context.events.emit(container.record, 'die', { exitCode: String(phase.exitCode) }, atNs);
 }
 
-function stopLogRotation(container: Container): void {
-  container.logRotator?.retainCurrent();
-  container.logRotator?.stop();
-  container.logRotator = undefined;
-}
-
 async function finishRun(context: EngineContext, container: Container, exit: ExitRecord): Promise<void> {
   const { state, id } = container.record;
   if (state.kind !== 'running') return;
   const phase = exitedPhase(state.startedAt, exit, await wasOomKilled(context, container));
-  stopLogRotation(container);
+  await container.stopLogRotation();
   await recordExit(context, container, phase, () => emitExitEvents(context, container, phase));
   context.restarter.restartIfDue(context, container);
   // Waiters have already been notified. A following start or removal waits for the lock until this cleanup is done.
@@ -122,7 +116,7 @@ async function handleLostMonitor(context: EngineContext, container: Container): 
   const exit = await context.exits.readWithFallback(id);
   if (exit !== undefined) return await finishRun(context, container, exit);
   context.log.warn({ container: id, monitor: state.monitor?.pid }, 'container monitor lost');
-  stopLogRotation(container);
+  await container.stopLogRotation();
   await cleanUpRun(context, container, false);
   const phase: ExitedPhase = {
     kind: 'exited',

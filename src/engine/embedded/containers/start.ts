@@ -59,8 +59,7 @@ export async function removeRunFiles(context: EngineContext, container: Containe
 /** Starts to rotate a running container's log, and to ship it if its driver has a collector. */
 export async function startLogRotation(context: EngineContext, container: Container): Promise<void> {
   const { log, id } = container.record;
-  container.logRotator?.stop();
-  container.logRotator = undefined;
+  await container.stopLogRotation();
   if (log.driver === 'none') return;
   // The shipper must know its position before a file expires.
   if (log.shipping !== undefined) await context.logShipping.start(container);
@@ -223,8 +222,7 @@ async function rollBackStart(
   const { record } = container;
   const failure = cause instanceof RuncStartError ? startFailure(cause.message, record.args[0] ?? '') : undefined;
   const error = failure?.error ?? cause;
-  container.logRotator?.stop();
-  container.logRotator = undefined;
+  await container.stopLogRotation();
   container.hasFailedToStart = true;
   context.startProbe.recordFailure();
   try {

@@ -1,8 +1,9 @@
-import { mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import fs, { mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { eachRecord } from '../../../../test/support/engine/log-records.ts';
 import { findLogEnd, type LogFile } from './files.ts';
 import { readLog, readOutput } from './reader.ts';
@@ -44,9 +45,9 @@ function createFollowedLog(maxFiles: number, options: { readonly compress?: true
     rotator,
     source,
     rotate,
-    write: (line: number) => {
+    write: async (line: number) => {
       rotate(line);
-      rotator.retainCurrent();
+      await rotator.retainCurrent();
     },
     end: () => ended.abort(),
     next: async () => parseNumber((await records.next()).value?.bytes),
@@ -60,7 +61,7 @@ test('a follower reads every file exactly once, whenever a rotation happens', as
   const read = readRemaining();
   for (const line of lines) {
     // Run the rotator at the last possible moment.
-    rotator.retainCurrent();
+    await rotator.retainCurrent();
     rotate(line);
     await nextTick();
   }
@@ -71,56 +72,74 @@ test('a follower reads every file exactly once, whenever a rotation happens', as
 test('a follower that read a file which was never linked continues with the next file, not the first', async () => {
   const { rotator, rotate, end, next, readRemaining } = createFollowedLog(5);
   rotate(0);
-  rotator.retainCurrent();
+  await rotator.retainCurrent();
   rotate(1);
   expect([await next(), await next()]).toEqual([0, 1]);
   rotate(2);
-  rotator.retainCurrent();
+  await rotator.retainCurrent();
   end();
   expect(await readRemaining()).toEqual([2]);
 });
 
 test('a follower that falls behind file deletion says so and continues with the oldest remaining file', async () => {
   const { write, end, next, readRemaining } = createFollowedLog(2);
-  write(0);
-  write(1);
+  await write(0);
+  await write(1);
   expect(await next()).toBe(0);
-  for (const line of [2, 3, 4]) write(line);
+  for (const line of [2, 3, 4]) await write(line);
   end();
   expect(await readRemaining()).toEqual(['skipped', 3, 4]);
 });
 
 test('a follower reports files that were replaced before the rotator saw them', async () => {
   const { write, rotate, end, next, readRemaining } = createFollowedLog(1);
-  write(0);
+  await write(0);
   expect(await next()).toBe(0);
   rotate(1);
   // File times advance in ticks, and the gap is visible only if one has passed.
   const replacedAt = statSync(join(directory, 'log.1'), { bigint: true }).ctimeNs;
   while (statSync(join(directory, 'log'), { bigint: true }).birthtimeNs <= replacedAt) rotate(1);
-  write(2);
+  await write(2);
   end();
   expect(await readRemaining()).toEqual(['skipped', 2]);
 });
 
 test('a follower reports files that were removed with their container', async () => {
   const { write, end, next, readRemaining } = createFollowedLog(5);
-  write(0);
-  write(1);
+  await write(0);
+  await write(1);
   expect(await next()).toBe(0);
   for (const name of readdirSync(directory)) rmSync(join(directory, name));
   end();
   expect(await readRemaining()).toEqual(['skipped']);
 });
 
+test('a rotation changes no file on the calling thread, and is complete when the rotator has stopped', async () => {
+  const { rotator, write, rotate } = createFollowedLog(1);
+  await write(0);
+  rotate(1);
+  const synchronous = (['linkSync', 'renameSync', 'rmSync', 'unlinkSync', 'writeFileSync'] as const).map((name) =>
+    vi.spyOn(fs, name),
+  );
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+  syncBuiltinESMExports();
+  void rotator.retainCurrent();
+  await rotator.stop();
+  expect(readdirSync(directory)).toEqual(['log', 'log.2']);
+  for (const call of synchronous) expect(call).not.toHaveBeenCalled();
+});
+
 // File systems reuse the inode of a deleted file.
 test.each([2, 3, 4, 5, 6, 7])('raw output fails if %i later files have displaced its end', async (later) => {
   const { source, write } = createFollowedLog(2);
-  write(0);
-  write(1);
+  await write(0);
+  await write(1);
   const frames = readOutput(source, await findLogEnd(directory), new AbortController().signal);
   expect(parseNumber((await frames.next()).value?.bytes)).toBe(0);
-  for (let line = 2; line < 2 + later; line++) write(line);
+  for (let line = 2; line < 2 + later; line++) await write(line);
   await expect(frames.next()).rejects.toThrow('the output is incomplete');
 });
 
@@ -137,16 +156,16 @@ test('compresses rotated files, and readers still get every retained line once',
   try {
     const followed = readRemaining();
     for (const line of lines) {
-      write(line);
+      await write(line);
       expect(await read(-1)).toEqual(lines.slice(0, line + 1));
     }
     await expect.poll(compressed, { timeout: 20_000 }).toBe(29);
     end();
     expect([await followed, await read(3)]).toEqual([lines, [27, 28, 29]]);
-    write(30);
+    await write(30);
     expect((await read(-1)).at(0)).toBe(1);
     await expect.poll(() => readdirSync(directory).length, { timeout: 20_000 }).toBe(31);
   } finally {
-    rotator.stop();
+    await rotator.stop();
   }
 });

@@ -110,7 +110,7 @@ test.for([
   for (const text of ['lost too', 'older', 'newer']) {
     writeFileSync(`${directory}/next`, line(text));
     renameSync(`${directory}/next`, `${directory}/log`);
-    rotator.retainCurrent();
+    await rotator.retainCurrent();
     await expect.poll(async () => (await listLogFiles(directory))[0]?.isCompressed, POLL).toBe(retention.compress);
   }
   await shipper.ship();

@@ -59,6 +59,8 @@ export class Shipper {
   #hasWarnedOfUnconfirmed = false;
   /** The sequence number of the file after the last gap that was counted. */
   #countedGap = 0;
+  /** The sequence number of the newest expired file. It has been counted as lost, although it may still exist. */
+  #expiredSequence = 0;
 
   constructor(options: ShipperOptions, source: LogSource, position: ShippedPosition) {
     this.#options = options;
@@ -99,6 +101,7 @@ export class Shipper {
 
   /** Counts what has not been shipped of a file that is about to be deleted. */
   expire(file: LogFile): void {
+    this.#expiredSequence = file.sequence;
     if (this.#reading?.file.sequence === file.sequence) this.#reading.expiredSize = contentSize(file);
     else this.#countLoss(file, contentSize(file));
   }
@@ -164,7 +167,9 @@ export class Shipper {
       const hasEnded = source.hasEnded();
       const files = await listLogFiles(source.directory);
       if (source !== this.#source) return 'more';
-      const file = files.find(({ sequence }) => sequence >= this.#position.sequence);
+      const file = files.find(
+        ({ sequence }) => sequence >= this.#position.sequence && sequence > this.#expiredSequence,
+      );
       if (file !== undefined) {
         const atEnd = file !== files.at(-1) ? 'next' : hasEnded ? 'finish' : notifier;
         return (await this.#deliverFile(delivery, file, atEnd)) && atEnd === 'finish' ? 'ended' : 'more';
