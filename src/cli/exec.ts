@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { RucheError } from '../base/index.ts';
 import { callApi, fetchApi, responseError, upgradeApi } from '../client/index.ts';
-import { connectStandardStreams } from './attach.ts';
+import { connectStandardStreams, printFailureHint } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
@@ -41,7 +41,7 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
   };
   const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
   const socket = await upgradeApi(daemon, `/exec/${Id}/start`, terminal);
-  await connectStandardStreams(daemon, socket, {
+  const output = await connectStandardStreams(daemon, socket, {
     hasTerminal: tty,
     hasInput: interactive,
     path: `/exec/${Id}`,
@@ -55,5 +55,6 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
   if (!inspected.ok) throw inspected.status === 404 ? cliError('exec-result-lost') : responseError(inspected);
   const { ExitCode, Running } = inspected.body as { ExitCode: number; Running: boolean };
   if (Running) throw cliError('exec-session-ended');
+  if (ExitCode !== 0) printFailureHint(output);
   process.exitCode = ExitCode;
 }

@@ -13,7 +13,7 @@ import {
 } from '../client/index.ts';
 import { type RunRequestBody, type RunStatus, v1 } from '../contract/index.ts';
 import { RUN_LEASE_MS } from '../model/index.ts';
-import { connectStandardStreams, resizeTerminal } from './attach.ts';
+import { connectStandardStreams, printFailureHint, resizeTerminal } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
@@ -163,6 +163,7 @@ class Run {
     // Only the task shows whether the command ended on its own. It may have exited with 0 after a stop signal.
     const { ExitCode = NO_RESULT_STATUS, OutOfMemory } = await this.#poll(({ State }) => State === 'exited');
     if (OutOfMemory) writeError('The command ran out of memory.\n');
+    else if (ExitCode !== 0) printFailureHint(await output);
     return ExitCode;
   }
 

@@ -95,8 +95,13 @@ export function optOutTargets({ Mounts = [] }: ContainerSpec): string[] {
 /** What programs print when they lack a capability that has no effect in a user namespace. */
 const CAPABILITY_ERRORS = [
   {
+    pattern: /ping6?: permission denied \(are you root\?\)/,
+    action: 'open the raw socket that this ping needs (those of Alpine and iputils need none)',
+    capability: 'NET_RAW',
+  },
+  {
     pattern: /permission denied \(are you root\?\)|socket.*operation not permitted/i,
-    action: 'open raw sockets, which some versions of ping need',
+    action: 'open raw sockets',
     capability: 'NET_RAW',
   },
   { pattern: /mknod.*operation not permitted/i, action: 'create device files', capability: 'MKNOD' },
