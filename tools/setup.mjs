@@ -65,6 +65,7 @@ const packages = {
     ['rclone', 'runs as a volume plugin in tests', ['/usr/bin/rclone']],
     ['restic', 'stores the backups of volumes', ['/usr/bin/restic']],
     ['attr', 'sets extended attributes in tests', ['/usr/bin/setfattr']],
+    ['iputils-ping', 'runs without raw sockets in tests', ['/usr/bin/ping', '/bin/ping']],
     ['fuse3', 'mounts the volumes of rclone', ['/usr/bin/fusermount3', '/bin/fusermount3']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
     ['gpg', 'signs a release in tests', ['/usr/bin/gpg']],

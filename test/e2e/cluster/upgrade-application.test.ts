@@ -114,6 +114,8 @@ describe('an application that version 0.4.0 has deployed', withRelease('0.4.0'),
     const [snapshot] = await snapshots('shop_db');
     await ruche(`volume restore shop_db --yes --snapshot ${snapshot?.ID}`);
     await expect.poll(() => inside('db', 'cat /data/row')).toBe('saved');
+    // Even a new task of an existing service has no user namespace.
+    expect(await inside('db', 'xargs </proc/self/uid_map')).toBe('0 0 4294967295');
   });
 
   test(

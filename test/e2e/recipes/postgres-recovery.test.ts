@@ -1,8 +1,9 @@
 // The tests follow one database through the procedures of docs/guides/postgres.md, so they run in order.
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { ID_MAPPING } from '../../../src/os/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { run, succeed } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
@@ -43,6 +44,14 @@ describe('the PostgreSQL recipe', requiresRestic, () => {
     await database.waitForCopies();
     for (const host of swarm.hosts)
       await expect.poll(() => database.query(host, 'SELECT count(*) FROM orders')).toBe(String(count));
+    for (const host of swarm.hosts) await expectOwners(host);
+  }
+
+  /** A member runs in a user namespace, and yet its files have the owner of the image on the disk. */
+  async function expectOwners(host: string): Promise<void> {
+    expect(await database.exec(host, 'cat /proc/1/uid_map')).toContain(String(ID_MAPPING.hostID));
+    const path = await database.on(host).docker('volume inspect shop_db-member --format {{.Mountpoint}}');
+    expect(await stat(`${path}/postgres/global/pg_control`)).toMatchObject({ uid: 999, gid: 999 });
   }
 
   async function lose(...hosts: string[]): Promise<void> {

@@ -14,6 +14,12 @@ const CREATE = 'service create -qd --no-resolve-image --stop-signal KILL --resta
 const UNPROTECTED = '--container-label ruche.container.security-opt=systempaths=unconfined';
 const WRITE_MARKER = 'echo 777 >/proc/sys/net/core/somaxconn; cat /proc/sys/net/core/somaxconn';
 const NGINX = '/usr/sbin/nginx';
+const PING = '/usr/bin/ping';
+/** Gives a task the programs of this machine. */
+const PROGRAMS = ['/usr', '/lib', '/lib64']
+  .filter(existsSync)
+  .map((path) => `--mount type=bind,ro,src=${path},dst=${path}`)
+  .join(' ');
 
 let fixture: DaemonFixture;
 let directory: string;
@@ -69,6 +75,25 @@ test('root in a task is not root on the node, and a command joins all namespaces
   expect(await readdir('/run/ruche-stage', { recursive: true })).toEqual(['root']);
 });
 
+test('no process of a task has a user or a group of the node', async () => {
+  for (const user of ['0', '70:71']) await docker(`exec -d -u ${user} ${app} sleep 999`);
+  const namespace = await readlink(`/proc/${await pidOf(app)}/ns/pid`);
+  const listProcesses = async () => {
+    const rows = await succeed('ps', [
+      '-e',
+      '-o',
+      'pidns=,ruid=,euid=,suid=,fsuid=,rgid=,egid=,sgid=,fsgid=,supgid:200=',
+    ]);
+    const fields = rows.split('\n').map((row) => row.match(/\d+/g) ?? []);
+    return fields.filter(([inode]) => namespace === `pid:[${inode}]`).map((row) => row.slice(1).map(Number));
+  };
+  // These are the init, its child, and the two commands.
+  await expect.poll(listProcesses).toHaveLength(4);
+  const ids = (await listProcesses()).flat();
+  expect(ids).toContain(ID_MAPPING.hostID + 70);
+  expect(ids.filter((id) => id < ID_MAPPING.hostID)).toEqual([]);
+});
+
 test('a task can write to an unprotected /proc/sys only if it has opted out', async () => {
   expect(await shell(app, WRITE_MARKER)).toBe('555');
   const exposed = await start('exposed', `${UNPROTECTED} --container-label ruche.container.userns=host`);
@@ -110,15 +135,25 @@ test(
     const script = `echo www:x:33:33::/: >>/etc/passwd; echo www:x:33: >>/etc/group; mkdir -p /var/lib/nginx
     echo hello >/site/page; chown www /site/page; chmod 600 /site/page; ln -s /dev/stdout /tmp/access.log
     echo '${config}' >/tmp/config; exec ${NGINX} -e /dev/stderr -c /tmp/config`;
-    const programs = ['/usr', '/lib', '/lib64']
-      .filter(existsSync)
-      .map((path) => `--mount type=bind,ro,src=${path},dst=${path}`);
-    const nginx = await start('nginx', `${programs.join(' ')} --mount src=site,dst=/site`, script);
+    const nginx = await start('nginx', `${PROGRAMS} --mount src=site,dst=/site`, script);
     await expect.poll(() => shell(nginx, '/bin/wget -qO- 127.0.0.1/page')).toBe('hello');
     await expect.poll(() => docker(`logs ${nginx}`)).toContain('GET /page');
     expect(await ownerOf(`/proc/${await pidOf(nginx)}`)).not.toBe('0:0');
   },
 );
+
+test('the ping of iputils works for every user', skipUnless(existsSync(PING), `requires ${PING}`), async () => {
+  const task = await start('iputils', PROGRAMS);
+  const gateway = /via (\S+)/.exec(await shell(task, '/bin/busybox ip route'))?.[1];
+  for (const user of ['0', '70:71'])
+    expect(await docker(`exec -u ${user} ${task} ${PING} -c1 -W60 ${gateway}`)).toContain('1 received');
+});
+
+test.each(['exec', 'run'])('ruche %s gives a hint for the ping of BusyBox', async (command) => {
+  await expect(ruche(`${command} -n app ping 127.0.0.1`)).rejects.toThrow(
+    /those of Alpine.*add the capability NET_RAW/,
+  );
+});
 
 test('explain names the option that opts out, and gives a hint for a raw socket', async () => {
   await docker(`${CREATE} --name pinger busybox ping 127.0.0.1`);
