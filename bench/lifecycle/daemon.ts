@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { engineRunDirectory } from '../../src/node/runtime/embedded/embedded.ts';
+import { nodeOf } from '../../test/support/previous-release.ts';
 import { cleanUpBundles } from './bundles.ts';
 import { Client } from './client.ts';
 
@@ -28,6 +29,8 @@ interface StartOptions {
   readonly prefix?: readonly string[];
   /** Defaults to true. The measurement wakes the daemon 200 times per second, which adds to its CPU time. */
   readonly shouldMeasureLoopDelay?: boolean;
+  /** The bundle of another release, from `buildPreviousRelease`. */
+  readonly release?: string | undefined;
 }
 
 /** A Ruche daemon in a temporary directory. It runs from the built bundle if one exists, and otherwise from source. */
@@ -49,7 +52,7 @@ export class Daemon {
   static async start(
     engine: 'embedded' | 'docker',
     dockerSocket?: string,
-    { prefix = [], shouldMeasureLoopDelay = true }: StartOptions = {},
+    { prefix = [], shouldMeasureLoopDelay = true, release }: StartOptions = {},
   ): Promise<Daemon> {
     const directory = await mkdtemp(join(tmpdir(), `ruche-bench-${engine}-`));
     const pathTo = (name: string) => join(directory, name);
@@ -62,10 +65,10 @@ export class Daemon {
       ...(dockerSocket !== undefined && { dockerSocket }),
     };
     await writeFile(pathTo('ruche.json'), JSON.stringify(configuration));
-    const bundle = join(REPOSITORY, 'dist/ruche.mjs');
+    const bundle = release ?? join(REPOSITORY, 'dist/ruche.mjs');
     const program = existsSync(bundle) ? bundle : join(REPOSITORY, 'src/cli/main.ts');
     const preload = ['--import', join(import.meta.dirname, 'loop-delay.mjs')];
-    const [file = '', ...args] = [...prefix, process.execPath, ...preload, program];
+    const [file = '', ...args] = [...prefix, nodeOf(program), ...preload, program];
     // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then cleans up.
     const child = spawn(file, [...args, 'daemon', '--config', pathTo('ruche.json')], {
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -1,11 +1,14 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifExists } from '../../src/os/index.ts';
 import { removeCgroup } from '../lifecycle/bundles.ts';
 
 const CGROUP_ROOT = '/sys/fs/cgroup';
 const IS_V2 = existsSync(join(CGROUP_ROOT, 'cgroup.controllers'));
 const HIERARCHY = IS_V2 ? CGROUP_ROOT : join(CGROUP_ROOT, 'cpuacct');
+
+let meterCount = 0;
 
 /**
  * Measures the CPU time of a daemon and all of its descendants, including those that have exited.
@@ -21,7 +24,7 @@ export class CpuMeter {
   }
 
   static async create(): Promise<CpuMeter> {
-    const daemonGroup = join(HIERARCHY, `ruche-sweep-${process.pid}`);
+    const daemonGroup = join(HIERARCHY, `ruche-sweep-${process.pid}-${meterCount++}`);
     await mkdir(daemonGroup, { recursive: true });
     return new CpuMeter(daemonGroup);
   }
@@ -37,9 +40,22 @@ export class CpuMeter {
     return groups.filter((group) => existsSync(group)).reduce((sum, group) => sum + usageMs(group), 0);
   }
 
+  /** Returns the anonymous memory of the daemon, its helpers and its monitors, in bytes. Pages of files depend on other processes. */
+  readMemory(engineGroup: string): number {
+    const groups = [this.#daemonGroup, join(HIERARCHY, `${engineGroup}-monitors`)].filter((group) => existsSync(group));
+    const pids = groups.flatMap((group) => readFileSync(join(group, 'cgroup.procs'), 'utf8').match(/\d+/g) ?? []);
+    return pids.reduce((sum, pid) => sum + anonymousBytes(pid), 0);
+  }
+
   dispose(): Promise<void> {
     return removeCgroup(this.#daemonGroup);
   }
+}
+
+/** A process that has just exited has none. */
+function anonymousBytes(pid: string): number {
+  const status = ifExists(() => readFileSync(`/proc/${pid}/status`, 'utf8'));
+  return 1024 * Number(/^RssAnon:\s+(\d+) kB/m.exec(status ?? '')?.[1] ?? 0);
 }
 
 function usageMs(group: string): number {

@@ -24,18 +24,24 @@ const SUBNET_SIZE = 18;
 export class SweepNode {
   readonly client: Client;
   readonly daemon: Pick<Daemon, 'socket' | 'directory' | 'bundles'>;
-  readonly #readCpuMs: () => number;
+  readonly #meter: CpuMeter;
+  readonly #engineGroup: string;
   readonly #signal: AbortSignal;
 
-  private constructor(daemon: Daemon, readCpuMs: () => number, signal: AbortSignal) {
+  private constructor(daemon: Daemon, meter: CpuMeter, signal: AbortSignal) {
     this.client = new Client(daemon.socket, signal);
     this.daemon = daemon;
-    this.#readCpuMs = readCpuMs;
+    this.#meter = meter;
+    this.#engineGroup = ownerName(join(daemon.directory, 'state'));
     this.#signal = signal;
   }
 
-  /** Starts a node and registers its removal with `cleanup`. Aborting `signal` ends all waits. */
-  static async start(cleanup: AsyncDisposableStack, signal: AbortSignal): Promise<SweepNode> {
+  /**
+   * Starts a node and registers its removal with `cleanup`. Aborting `signal` ends all waits.
+   *
+   * @param release The bundle of another release to run.
+   */
+  static async start(cleanup: AsyncDisposableStack, signal: AbortSignal, release?: string): Promise<SweepNode> {
     const meter = cleanup.adopt(await CpuMeter.create(), (created) => created.dispose());
     const namespaces = await NetworkNamespace.createBridged(1);
     for (const namespace of namespaces) cleanup.defer(() => namespace.dispose());
@@ -44,10 +50,10 @@ export class SweepNode {
     const daemon = await Daemon.start('embedded', undefined, {
       prefix: [...meter.prefix, ...network.nsenterPrefix],
       shouldMeasureLoopDelay: false,
+      release,
     });
     cleanup.defer(() => daemon.dispose());
-    const engineGroup = ownerName(join(daemon.directory, 'state'));
-    const node = new SweepNode(daemon, () => meter.read(engineGroup), signal);
+    const node = new SweepNode(daemon, meter, signal);
     cleanup.defer(() => node.client.close());
     await node.client.call('POST', '/swarm/init', {
       ListenAddr: '0.0.0.0:2377',
@@ -63,23 +69,28 @@ export class SweepNode {
 
   /** Returns the CPU time of `work` in milliseconds, including the background work that follows it. */
   async measure(work: () => Promise<unknown>): Promise<number> {
-    const before = this.#readCpuMs();
+    const before = this.cpuMs;
     await work();
     return (await this.waitUntilIdle()) - before;
   }
 
   /** The CPU time that the node has used so far, in milliseconds. */
   get cpuMs(): number {
-    return this.#readCpuMs();
+    return this.#meter.read(this.#engineGroup);
+  }
+
+  /** The anonymous memory of all processes except the tasks, in bytes. */
+  get memoryBytes(): number {
+    return this.#meter.readMemory(this.#engineGroup);
   }
 
   /** Waits until the node is idle. Returns its total CPU time at the start of the idle period. */
   async waitUntilIdle(): Promise<number> {
     const deadline = performance.now() + IDLE_TIMEOUT_MS;
     for (;;) {
-      const before = this.#readCpuMs();
+      const before = this.cpuMs;
       await sleep(IDLE_WINDOW_MS, undefined, { signal: this.#signal });
-      if (this.#readCpuMs() - before < IDLE_CPU_MS || performance.now() > deadline) return before;
+      if (this.cpuMs - before < IDLE_CPU_MS || performance.now() > deadline) return before;
     }
   }
 
