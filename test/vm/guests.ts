@@ -1,17 +1,18 @@
 // Debian servers in QEMU. They use fixed names and addresses, so they need the network namespace of the test runner.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { succeed, succeedOnline, waitFor } from '../support/command.ts';
+import { run, succeed, succeedOnline, waitFor } from '../support/command.ts';
 import { buildPackages } from '../support/machines/machines.ts';
 
 /** Emulated guests are about twenty times slower than their host. */
 export const STEP_TIMEOUT_MS = 10 * 60_000;
 const CACHE = resolve('node_modules/.cache/ruche-vm');
 const GATEWAY = 254;
-const guests: ChildProcess[] = [];
+const guests = new Map<number, ChildProcess>();
 
 /** Returns the address of the guest `vm1`, `vm2` and so on. */
 export const address = (index: number) => `198.18.0.${index}`;
@@ -73,10 +74,20 @@ export async function writePackageDisk(directory: string, versions: readonly str
   await succeed('mke2fs', ['-q', '-t', 'ext4', '-d', files, join(directory, 'packages.img')], options);
 }
 
-/** Starts a guest. Its changes to the image are discarded. */
-export async function boot(directory: string, image: string, index: number): Promise<void> {
+/** Creates a guest with its own copy of the image, and starts it. */
+export async function createGuest(directory: string, image: string, index: number): Promise<void> {
   const name = `vm${index}`;
   await succeed('ip', ['-batch', '-'], { input: `tuntap add ${name} mode tap\nlink set ${name} up master lan\n` });
+  await succeed('cp', ['--sparse=always', `${image}/disk.img`, `${directory}/${name}.img`], {
+    timeoutMs: STEP_TIMEOUT_MS,
+  });
+  await writeFile(`${CACHE}/${name}.log`, '');
+  await boot(directory, image, index);
+}
+
+/** Starts a guest that is off, and waits until it accepts SSH. */
+export async function boot(directory: string, image: string, index: number): Promise<void> {
+  const name = `vm${index}`;
   const key = (await readFile(join(directory, 'key.pub'), 'utf8')).trim();
   const kernelArguments = [
     'root=/dev/vda rw console=ttyS0 net.ifnames=0 systemd.condition-needs-update=0',
@@ -93,14 +104,14 @@ export async function boot(directory: string, image: string, index: number): Pro
       // A busy guest's clock counts instructions, so that a loaded host does not cause timeouts inside the guest.
       ...['-icount', 'shift=1'],
       ...['-kernel', `${image}/vmlinuz`, '-initrd', `${image}/initrd.img`, '-append', kernelArguments.join(' ')],
-      ...['-drive', `file=${image}/disk.img,format=raw,if=virtio,snapshot=on`],
+      ...['-drive', `file=${directory}/${name}.img,format=raw,if=virtio,cache=unsafe`],
       ...['-drive', `file=${directory}/packages.img,format=raw,if=virtio,readonly=on`],
       ...['-nic', `tap,ifname=${name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0${index}`],
-      ...['-serial', `file:${CACHE}/${name}.log`],
+      ...['-chardev', `file,id=console,path=${CACHE}/${name}.log,append=on`, '-serial', 'chardev:console'],
     ],
     { stdio: ['ignore', 'ignore', 'inherit'] },
   );
-  guests.push(qemu);
+  guests.set(index, qemu);
   await waitFor(
     `${name} accepts SSH (its console is in ${CACHE}/${name}.log)`,
     () => {
@@ -111,9 +122,17 @@ export async function boot(directory: string, image: string, index: number): Pro
   );
 }
 
+/** Kills a guest, so that its disk lacks everything that was only in its page cache. */
+export async function cutPower(index: number): Promise<void> {
+  const qemu = guests.get(index);
+  if (!qemu?.kill('SIGKILL')) throw new Error(`vm${index} is not running`);
+  await once(qemu, 'exit');
+  await run('ssh', ['-O', 'exit', address(index)]);
+}
+
 /** Ends all guests. They share this process's error output, so vitest cannot exit while they run. */
 export function powerOff(): void {
-  for (const qemu of guests) qemu.kill('SIGKILL');
+  for (const qemu of guests.values()) qemu.kill('SIGKILL');
 }
 
 /** Runs a script as root on a guest, and returns its output. The wrapper of `prepareHost` must be on the PATH. */

@@ -1,6 +1,6 @@
 // The tests follow one cluster through its life, so they run in order. See docs/decisions/53-vm-tests.md.
 
-import { mkdtemp } from 'node:fs/promises';
+import { mkdtemp, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
@@ -10,7 +10,18 @@ import { commandsOn } from '../support/backups.ts';
 import { importBusybox } from '../support/busybox.ts';
 import { run, succeed } from '../support/command.ts';
 import { requiresMicromamba } from '../support/conda.ts';
-import { address, boot, buildImage, on, powerOff, prepareHost, STEP_TIMEOUT_MS, writePackageDisk } from './guests.ts';
+import {
+  address,
+  boot,
+  buildImage,
+  createGuest,
+  cutPower,
+  on,
+  powerOff,
+  prepareHost,
+  STEP_TIMEOUT_MS,
+  writePackageDisk,
+} from './guests.ts';
 
 const NEXT_VERSION = `${Number.parseInt(version, 10) + 1}.0.0`;
 const MANAGER = 1;
@@ -18,9 +29,13 @@ const WORKER = 2;
 const GUESTS = [MANAGER, WORKER];
 const SECRET = 'bonjour';
 const RUNNING = 'app_store=1/1\napp_web=1/1';
+/** The magic number of btrfs, as `stat -f` prints it. */
+const BTRFS = '9123683e';
 
 const directory = await mkdtemp(join(tmpdir(), 'vm-'));
 process.env.PATH = `${directory}:${process.env.PATH}`;
+let image: string;
+let snapshotBeforeReboot: string;
 
 const socket = (index: number) => join(directory, `${index}.sock`);
 const forwardSocket = (index: number) =>
@@ -31,8 +46,15 @@ const dockerOn = (index: number, args: readonly string[], input = '') =>
   succeed('docker', ['-H', `unix://${socket(index)}`, ...args], { input, timeoutMs: STEP_TIMEOUT_MS });
 const docker = (args: string, ...rest: string[]) => dockerOn(MANAGER, [...args.split(' '), ...rest]);
 const onBoth = (script: string) => Promise.all(GUESTS.map((index) => on(index, script)));
-const replicas = () => docker('service ls --format {{.Name}}={{.Replicas}}');
-const inStore = async (script: string) => docker(`exec ${await docker('ps -qf name=app_store')} sh -c`, script);
+const { ruche } = commandsOn(() => socket(MANAGER));
+const replicas = () => docker('service ls -f name=app --format {{.Name}}={{.Replicas}}');
+const inTask = async (service: string, script: string) =>
+  docker(`exec ${await docker(`ps -qf name=${service}`)} sh -c`, script);
+const inStore = (script: string) => inTask('app_store', script);
+const writeNote = (text: string) => inTask('notes', `echo ${text} | dd conv=fsync of=/data/note`);
+/** Returns the note, and then the file system that the volume had at each start of the task. */
+const readNotes = async () => (await inTask('notes', 'cat /data/note /data/starts')).split('\n');
+const takeSnapshot = () => ruche('volume snapshot create -q notes');
 const taskPids = () => onBoth('pgrep -of "^(httpd|sh -c trap)"');
 const storeLog = () => on(WORKER, 'cat /srv/log');
 
@@ -50,10 +72,10 @@ async function expectConfinement(): Promise<void> {
 }
 
 beforeAll(async () => {
-  const image = await buildImage(process.env.DEBIAN_SUITE ?? 'bookworm');
+  image = await buildImage(process.env.DEBIAN_SUITE ?? 'bookworm');
   await prepareHost(directory);
   await Promise.all([
-    ...GUESTS.map((index) => boot(directory, image, index)),
+    ...GUESTS.map((index) => createGuest(directory, image, index)),
     writePackageDisk(directory, [version, NEXT_VERSION]),
   ]);
   const versions = 'cat /etc/debian_version; uname -r; dpkg-query -W systemd apparmor runc conmon nftables';
@@ -113,6 +135,19 @@ stat -c %u /run/secrets/greeting; cat /proc/sys/kernel/shmmni /proc/1/attr/curre
   await expect.poll(() => dockerOn(WORKER, ['diff', web])).toContain('/etc/passwd');
 });
 
+test('keeps a volume with snapshots in a btrfs pool, for a task in a user namespace', async () => {
+  const options = '--label ruche.volume.snapshots=24h --constraint node.role==manager --mount src=notes,dst=/data';
+  await docker(
+    `service create -d --no-resolve-image --name notes --stop-signal KILL ${options} busybox sh -c`,
+    'stat -f -c %t /data | dd conv=fsync >>/data/starts; exec sleep 86400',
+  );
+  await expect.poll(() => inTask('notes', 'cat /data/starts')).toBe(BTRFS);
+  expect(await inTask('notes', 'xargs </proc/self/uid_map')).toBe(`0 ${2 ** 30} ${2 ** 30}`);
+  await writeNote('before-reboot');
+  snapshotBeforeReboot = await takeSnapshot();
+  await writeNote('current');
+});
+
 test('encrypts traffic with kernel WireGuard', async () => {
   const received = async () => {
     const output = await on(WORKER, 'ip -n ruche-net-tunnels -s link show type wireguard');
@@ -141,15 +176,15 @@ test('stops tasks gracefully for a reboot, and starts them again', async () => {
   await forwardSocket(MANAGER);
   await expect.poll(replicas).toBe(RUNNING);
   await expectTraffic();
+  await expect.poll(readNotes).toEqual(['current', BTRFS, BTRFS]);
 });
 
-test('keeps its state and its volume records in a power failure', async () => {
-  const { ruche } = commandsOn(() => socket(MANAGER));
+test('keeps its state, its volume records, synced data and snapshots in a power failure', async () => {
   const readRecords = async () => {
     const records: VolumeRecordInfo[] = JSON.parse(await ruche('volume inspect orders'));
     return records.map(({ ID, Generation, Problem }) => ({ ID, Generation, Problem }));
   };
-  const readStarts = async () => docker(`exec ${await docker('ps -qf name=orders')} cat /data/starts`);
+  const readStarts = () => inTask('orders', 'cat /data/starts');
   await on(MANAGER, 'sysctl vm.dirty_writeback_centisecs=0; mount -o remount,commit=3600 /');
   const options = '--label ruche.volume.affinity=require --constraint node.role==manager --mount src=orders,dst=/data';
   await docker(
@@ -159,11 +194,15 @@ test('keeps its state and its volume records in a power failure', async () => {
   await expect.poll(readStarts).toBe('started');
   await expect.poll(readRecords).toMatchObject([{ Problem: undefined }]);
   const records = await readRecords();
+  await writeNote('before-failure');
+  const snapshotBeforeFailure = await takeSnapshot();
+  await writeNote('synced');
   await dockerOn(MANAGER, ['secret', 'create', 'last-write', '-'], SECRET);
 
-  // This resets the machine without writing the page cache, which the lost file proves.
-  await on(MANAGER, 'echo lost >/unsynced; (sleep 1; echo b >/proc/sysrq-trigger) >/dev/null 2>&1 &');
-  await run('ssh', ['-O', 'exit', address(MANAGER)]);
+  // The loss of this file proves that the page cache was not written.
+  await on(MANAGER, 'echo lost >/unsynced');
+  await cutPower(MANAGER);
+  await boot(directory, image, MANAGER);
   await expect.poll(storeLog).toContain('started\nstarted');
   expect(await on(MANAGER, 'cat /unsynced || true')).toBe('');
   await forwardSocket(MANAGER);
@@ -171,11 +210,17 @@ test('keeps its state and its volume records in a power failure', async () => {
   expect(await readRecords()).toEqual(records);
   expect(await docker('secret ls')).toContain('last-write');
   await expectTraffic();
+
+  await expect.poll(readNotes).toEqual(['synced', BTRFS, BTRFS, BTRFS]);
+  await ruche(`volume export notes ${directory}/notes --snapshot ${snapshotBeforeReboot}`);
+  expect(await readFile(`${directory}/notes/note`, 'utf8')).toBe('before-reboot\n');
+  await ruche(`volume restore notes --yes --snapshot ${snapshotBeforeFailure}`);
+  await expect.poll(() => inTask('notes', 'cat /data/note')).toBe('before-failure');
 });
 
 test('a purge leaves nothing behind, and keeps the data on the NFS server', async () => {
   await onBoth('dpkg --purge ruche');
-  const state = `ps -eo args; ip link; ip netns; nft list tables; cat /proc/mounts /etc/group
+  const state = `ps -eo args; ip link; ip netns; losetup; nft list tables; cat /proc/mounts /etc/group
 ls /etc /run /usr/bin /usr/lib /var/lib /var/cache /sys/fs/cgroup /etc/systemd/system/*.wants`;
   await expect.poll(async () => (await onBoth(state)).join('\n').match(/.*(ruche|docker|httpd|sleep 8).*/g)).toBeNull();
   expect(await storeLog()).toContain('started');
