@@ -145,7 +145,7 @@ describe('an application that version 0.4.0 has deployed', withRelease('0.4.0'),
       await ruche('volume backup restored');
       await inside('restored', 'echo later > /data/row');
       const Snapshots = (await snapshots('restored')).map(({ ID }) => ID);
-      await expect(ruche('volume move moved node2')).rejects.toThrow('0.5');
+      await expect(ruche('volume move moved node2')).rejects.toThrow('too old for this command');
       await apiCall(socket, 'POST', '/ruche/v1/moves', { Service: 'moved', Node: 'node2', Confirmed: true });
       await apiCall(socket, 'POST', '/ruche/v1/restores', { Snapshots, Confirmed: true });
       await expect.poll(() => docker('service ps --no-trunc moved')).toContain('waiting for move');
