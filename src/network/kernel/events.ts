@@ -75,8 +75,9 @@ const LINES: ReadonlyArray<readonly [RegExp, (groups: MatchGroups) => KernelChan
     /^(?<address>\S+) dev \S+ lladdr (?<mac>\S+) PERMANENT/,
     ({ address, mac = '' }) => ({ subject: `neighbor ${address}`, state: mac }),
   ],
-  // Any other state means that the kernel learned the entry dynamically.
-  [/^(?<address>\S+) dev \S+ (lladdr \S+ )?[A-Z]+ *$/, ({ address }) => ({ subject: `neighbor ${address}` })],
+  // An entry fails just before it is deleted. The other states belong to entries that the kernel has learned, which a
+  // bridge keeps for the same addresses as the plan does on the tunnel.
+  [/^(?<address>\S+) dev \S+ (lladdr \S+ )?FAILED *$/, ({ address }) => ({ subject: `neighbor ${address}` })],
   [
     /^(?<to>default|[\da-f][\da-f:./]*)( via (?<via>\S+))? dev \S+(?!.* table )/,
     ({ to = '', via = '' }) => ({ subject: routeSubject(to, via), state: via }),

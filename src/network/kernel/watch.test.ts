@@ -88,6 +88,15 @@ test('ignores changes that end in the planned state or concern unplanned objects
   expect(reports).toEqual([]);
 });
 
+test('ignores the life cycle of a learned neighbor whose address also has a planned entry', async () => {
+  const { clock, emit, reports } = await setUp();
+  const entry = '10.0.1.4 dev br0 lladdr 02:42:0a:00:01:04';
+  for (const state of ['REACHABLE', 'STALE', 'DELAY', 'PROBE']) emit(`[nsid 0]${entry} ${state} `);
+  emit(`[nsid 0]Deleted ${entry} STALE `);
+  clock.advance(10_000);
+  expect(reports).toEqual([]);
+});
+
 test('ignores an object that leaves the plan just after it was removed', async () => {
   const { clock, emit, reports, watch } = await setUp();
   emit('[nsid 0]Deleted 4: tweb1@if2: <BROADCAST,UP> mtu 1450 qdisc noqueue state UP group default \\    link/ether');

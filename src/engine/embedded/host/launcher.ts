@@ -66,7 +66,8 @@ export class Launcher {
   readonly #helper: HelperSupervisor<LaunchRequest, ExecResult | CheckResult>;
   /** Preparing a stage changes the namespaces of a thread and waits for the disk, so it has a process of its own. */
   readonly #stagingHelper: HelperSupervisor<LaunchRequest, ExecResult | CheckResult>;
-  #starts = 0;
+  /** Counts the starts of containers and the failed health checks. Both can be the first sign of a broken program. */
+  #reasonsToRecheck = 0;
 
   /** `owner` is passed as a process argument, so that `killStale` can find the launchers of a previous daemon. */
   constructor(owner: string, placement = INHERITED_PLACEMENT) {
@@ -108,23 +109,32 @@ export class Launcher {
    * @param what Names the operation in errors.
    */
   async supervise(program: SupervisedProgram, timeoutMs: number, what = program.file): Promise<string> {
+    this.#reasonsToRecheck++;
     return (await this.#call(what, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
   }
 
   /**
-   * Returns a text that changes with each of the files, and with each start of a container or a health check. It also shows that the
-   * launcher responds. Rejects like `run`.
+   * Returns a text that changes with each of the files, with each start of a container and with each failed health
+   * check. It also shows that the launcher responds. Rejects like `run`.
    */
   async fingerprint(files: readonly string[], timeoutMs: number): Promise<string> {
     const { stdout } = await this.#call('the launcher', timeoutMs, { kind: 'fingerprint', files });
-    return `${this.#starts} ${stdout}`;
+    return `${this.#reasonsToRecheck} ${stdout}`;
   }
 
   /** Runs a health check command in a container. Rejects with a retryable `RucheError` if the launcher fails. */
-  check(request: CheckRequest): Promise<CheckResult> {
+  async check(request: CheckRequest): Promise<CheckResult> {
     const check = { ...request, timeoutMs: Math.min(request.timeoutMs, MAX_CHECK_TIMEOUT_MS) };
     // A command that times out can be killed only after runc has started it.
-    return this.#call<CheckResult>('runc exec', check.timeoutMs + START_TIMEOUT_MS, { kind: 'check', check });
+    const timeoutMs = check.timeoutMs + START_TIMEOUT_MS;
+    let hasPassed = false;
+    try {
+      const result = await this.#call<CheckResult>('runc exec', timeoutMs, { kind: 'check', check });
+      hasPassed = result.exitCode === 0;
+      return result;
+    } finally {
+      if (!hasPassed) this.#reasonsToRecheck++;
+    }
   }
 
   /** Kills the launcher and resolves when it has exited. Programs that are still running are left to finish. */
@@ -137,7 +147,6 @@ export class Launcher {
     timeoutMs: number,
     request: LaunchRequest,
   ): Promise<Result> {
-    if (request.kind === 'supervise' || request.kind === 'check') this.#starts++;
     const helper = request.kind === 'supervise' && request.program.stage ? this.#stagingHelper : this.#helper;
     try {
       // The kind of the request determines the type of the result.

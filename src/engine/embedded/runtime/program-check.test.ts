@@ -29,3 +29,29 @@ test('runs a program again only after two minutes, a start, a change or a failur
   rmSync(program);
   await expect(runsAfterCheck()).rejects.toThrow('ENOENT');
 });
+
+test('a failed health check changes the fingerprint, and one that passed does not', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'ruche-program-check-'));
+  const launcher = new Launcher(directory);
+  onTestFinished(async () => {
+    await launcher.close();
+    rmSync(directory, { recursive: true });
+  });
+  // This stands in for `runc exec`. The container's ID, which is the last argument, is the exit code of the check.
+  const runcPath = join(directory, 'runc');
+  const script = [
+    '#!/bin/sh',
+    'for argument; do [ "$previous" = --pid-file ] && echo $$ > "$argument"; previous=$argument; done',
+    'exit "$argument"',
+  ];
+  writeFileSync(runcPath, script.join('\n'), { mode: 0o755 });
+  const fingerprintAfterCheck = async (exitCode: number) => {
+    const target = { directory: join(directory, 'exec'), runcPath, runcRoot: directory, containerId: `${exitCode}` };
+    expect(await launcher.check({ ...target, processSpec: '{}', timeoutMs: 60_000 })).toMatchObject({ exitCode });
+    return launcher.fingerprint([runcPath], 60_000);
+  };
+
+  const initial = await launcher.fingerprint([runcPath], 60_000);
+  expect(await fingerprintAfterCheck(0)).toBe(initial);
+  expect(await fingerprintAfterCheck(1)).not.toBe(initial);
+});
