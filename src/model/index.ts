@@ -702,6 +702,7 @@ export {
   hasUserNamespace,
   MAX_UNMAPPED_SERVICES,
   optOutTargets,
+  predatesUserNamespaces,
   userNamespaceHint,
 } from './service/user-namespace.ts';
 export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';

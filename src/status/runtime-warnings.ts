@@ -1,10 +1,14 @@
 import { formatList } from '../base/index.ts';
+import { visibleView } from '../control/index.ts';
 import {
   findHostUserOption,
+  hasFeatureLevel,
   hasUserNamespace,
+  LEVEL_0_5,
   type Node,
   nameOf,
   type Permissions,
+  predatesUserNamespaces,
   runcWarning,
   type Service,
   type Task,
@@ -14,10 +18,32 @@ import type { View } from '../store/index.ts';
 
 const UNMAPPED_MOUNT = 'a mount is on a file system that cannot be idmapped, such as NFS';
 
-/** Tells administrators on which nodes the runtime does not isolate stacks or operators. Scans all users and nodes. */
+/**
+ * Tells administrators where the runtime does not isolate stacks or operators. Other users learn only which of their own
+ * tasks lack the user namespaces that they should have. Scans all users, nodes and services.
+ */
 export function runtimeWarnings(view: View, permissions: Permissions | undefined): Array<{ Message: string }> {
-  if (permissions?.isAdmin === false) return [];
   const ready = [...view.list('node')].filter(({ Status }) => Status.State === 'ready');
+  const messages =
+    permissions?.isAdmin === false
+      ? stackWarnings(visibleView(view, permissions), ready)
+      : clusterWarnings(view, ready);
+  return messages.map((Message) => ({ Message }));
+}
+
+function stackWarnings(visible: View, ready: readonly Node[]): string[] {
+  const runsUnprotectedTask = (node: Node) =>
+    node.Description?.Internal?.UserNamespaceObstacle !== undefined &&
+    [...visible.tasksOfNode(node.ID)].some((task) => isLiveWithUserNamespace(visible, task));
+  return [...gapWarnings(ready.filter(runsUnprotectedTask)), ...unmappedMountWarnings(visible, ready)];
+}
+
+function isLiveWithUserNamespace(view: View, { ServiceID, Status }: Task): boolean {
+  const service = view.get('service', ServiceID);
+  return Status.State === 'running' && service !== undefined && hasUserNamespace(service.Spec);
+}
+
+function clusterWarnings(view: View, ready: readonly Node[]): string[] {
   const hasOperators = [...view.list('user')].some(mayBeOperator);
   const withOldRunc = ready.filter(({ Description }) => hasOperators && runcWarning(Description?.Internal?.Runc));
   const unfiltered = ready.filter(({ Description }) => Description?.Internal?.BridgeUnfiltered);
@@ -32,9 +58,26 @@ export function runtimeWarnings(view: View, permissions: Permissions | undefined
     );
   // A Docker Engine never has them, which matters only if there are users who must not become root.
   const relevant = ready.filter((node) => hasOperators || !hasDockerEngine(node));
-  for (const gap of describeUserNamespaceGaps(relevant)) messages.push(`tasks run without user namespaces ${gap}`);
-  messages.push(...unmappedMountWarnings(view, ready));
-  return messages.map((Message) => ({ Message }));
+  messages.push(...gapWarnings(relevant), ...unmappedMountWarnings(view, ready));
+  if (hasOperators) messages.push(...olderServiceWarnings(view));
+  return messages;
+}
+
+function gapWarnings(nodes: readonly Node[]): string[] {
+  return describeUserNamespaceGaps(nodes).map((gap) => `tasks run without user namespaces ${gap}`);
+}
+
+/** An operator can run any code in these services, and none of their options shows that it runs as the node's root. */
+function olderServiceWarnings(view: View): string[] {
+  if (!hasFeatureLevel(view, LEVEL_0_5)) return [];
+  const older = [...view.list('service')].filter(
+    ({ Spec }) => predatesUserNamespaces(Spec) && findHostUserOption(Spec) === undefined,
+  );
+  if (older.length === 0) return [];
+  const names = formatList(older.map((service) => nameOf('service', service)).sort());
+  return [
+    `services from before version 0.5 run without user namespaces (${names}): set "userns_mode: auto", or the container label ruche.container.userns=auto`,
+  ];
 }
 
 function unmappedMountWarnings(view: View, nodes: readonly Node[]): string[] {

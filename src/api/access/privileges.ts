@@ -15,8 +15,10 @@ import {
   DOCKER_SOCKETS,
   type Grant,
   grantableNames,
+  hasFeatureLevel,
   isClusterWide,
   isPredefinedNetwork,
+  LEVEL_0_5,
   LOG_ATTRIBUTE_OPTIONS,
   labelPrivileges,
   type Mount,
@@ -26,6 +28,7 @@ import {
   Permissions,
   type Privilege,
   payloadPath,
+  predatesUserNamespaces,
   routeSecretNames,
   type Secret,
   type SecretSpec,
@@ -118,6 +121,17 @@ function* containerNameRequirements({ view, permissions }: Views, spec: ServiceS
   if (nameOf(spec) === undefined || nameOf(spec) === nameOf(live?.Spec)) return;
   const mayMountSocket = DOCKER_SOCKETS.some((path) => permissions?.allowsIn(stackOf({ Spec: spec }), `bind:${path}`));
   if (!mayMountSocket) yield `label:${CONTAINER_NAME_LABEL}`;
+}
+
+/**
+ * Yields what it requires to replace a service with an earlier spec. A spec from before version 0.5 runs without a user
+ * namespace although no option says so. Only a service that still runs like that may continue to.
+ *
+ * @param current Absent if the service does not exist.
+ */
+export function* olderSpecRequirements(view: View, spec: ServiceSpec, current?: ServiceSpec): Generator<Requirement> {
+  if (!hasFeatureLevel(view, LEVEL_0_5) || !predatesUserNamespaces(spec)) return;
+  if (current === undefined || !predatesUserNamespaces(current)) yield 'host-namespace:user';
 }
 
 /** Returns the privileges, and the fields that require the admin role, that a stored spec needs beyond some grants. */

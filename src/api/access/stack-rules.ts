@@ -28,7 +28,7 @@ import { checkStackLimits } from '../manager/stack-limits.ts';
 import { checkAuthors } from './author-rules.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
-import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
+import { networkRequirements, olderSpecRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule, V1Rule } from './rule-context.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 
@@ -102,8 +102,12 @@ function checkOperator(
   const authority = authorityOf(proposed.view, permissions);
   for (const { Spec } of content.Services) {
     // The spec is in its stored form, so it says itself which of its container labels take effect.
-    const requirements = serviceRequirements(authority, Spec, false, Spec);
-    (live.has(Spec.Name ?? '') ? check : checkNew)(authority, `service ${Spec.Name}`, Spec, requirements);
+    const current = live.get(Spec.Name ?? '')?.Spec;
+    const requirements = [
+      ...serviceRequirements(authority, Spec, false, Spec),
+      ...olderSpecRequirements(view, Spec, current),
+    ];
+    (current ? check : checkNew)(authority, `service ${Spec.Name}`, Spec, requirements);
   }
   for (const { Kind, ID, Name } of content.Payloads) {
     const created = view.get(Kind, ID) === undefined ? proposed.view.get(Kind, ID) : undefined;

@@ -24,7 +24,13 @@ import { findNetwork } from '../lookup/networks.ts';
 import { findObject } from '../lookup/objects.ts';
 import { hidden } from './filters.ts';
 import { principalOf } from './identity.ts';
-import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
+import {
+  networkRequirements,
+  olderSpecRequirements,
+  payloadRequirements,
+  type Requirement,
+  serviceRequirements,
+} from './privileges.ts';
 import { locateVisible, pin } from './read-rules.ts';
 import { MAX_REQUEST_BYTES, readServiceSpec, registryCredentials } from './requests.ts';
 import type { Guard, RuleContext } from './rule-context.ts';
@@ -114,9 +120,12 @@ export const updateService: Guard = async (context) => {
   const stored = findStored(context, 'service');
   checkService(context, 'the current spec of the service', stored.Spec);
   check(context, 'the service', submitted, serviceRequirements(context, submitted, false, stored.Spec));
-  if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
-    checkService(context, 'the previous spec of the service', stored.PreviousSpec);
-  else {
+  const { PreviousSpec: previous } = stored;
+  if (context.exchange.query.get('rollback') === 'previous' && previous !== undefined) {
+    const what = 'the previous spec of the service';
+    checkService(context, what, previous);
+    check(context, what, previous, olderSpecRequirements(context.view(), previous, stored.Spec));
+  } else {
     checkRegistry(context, stored, submitted);
     checkAutomaticRollback(context, stored, submitted);
   }

@@ -142,6 +142,7 @@ function summarizeService(change: ServiceChange): string[] {
   const details = change.Fields.flatMap(({ Field, After }) => {
     if (After === undefined) return [];
     if (Field === 'image') return shortenDigests(After);
+    if (Field === 'userns_mode') return `${Field} ${After}`;
     if (/labels\.ruche\.http\.([^.]+\.)?(host|redirect-from)$/.test(Field)) return `host ${After}`;
     if (Field.startsWith('volumes.') && /^(volume|bind) /.test(After)) return After;
     if (Field.startsWith('volumes.') && After.startsWith('.')) return After.replace(/, files \w+/, '');

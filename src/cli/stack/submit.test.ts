@@ -87,13 +87,16 @@ test('a new service takes two lines, which still show its access to the host', (
     'environment.MODE': 'fast',
     'volumes./host': 'bind /',
     ports: '80:80/tcp',
+    userns_mode: 'host (because of the bind mount of /)',
     'deploy.labels.ruche.http.host': 'shop.test',
   };
   const Fields = Object.entries(values).map(([Field, After]) => ({ Field, After, Action: 'add' as const }));
   const plan = { ...routine, Changes: [{ ...web, Action: 'create' as const, Fields }] };
   const summary = formatPlan(plan, { cluster: 'production' });
   expect(summary[0]).toBe('Cluster: production');
-  expect(summary).toContain('    nginx:1; bind /; ports 80:80/tcp; host shop.test');
+  expect(summary).toContain(
+    '    nginx:1; bind /; ports 80:80/tcp; userns_mode host (because of the bind mount of /); host shop.test',
+  );
   expect(summary.join()).not.toContain('MODE');
   expect(formatPlan(plan, { cluster: 'production', isVerbose: true }).join()).toContain('environment.MODE');
 });

@@ -33,6 +33,11 @@ export function hasUserNamespace(spec: ServiceSpec): boolean {
   return spec.TaskTemplate?.ContainerSpec?.UserNamespace === 'private';
 }
 
+/** Reports whether a stored spec is from before version 0.5, so that its tasks have no user namespaces without an opt-out. */
+export function predatesUserNamespaces(spec: ServiceSpec): boolean {
+  return spec.TaskTemplate?.ContainerSpec?.UserNamespace === undefined;
+}
+
 /**
  * Names an option that needs the node's user namespace, such as `the capability NET_ADMIN`.
  *

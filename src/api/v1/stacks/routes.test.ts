@@ -2,7 +2,7 @@ import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
-import { isInProgress } from '../../../model/index.ts';
+import { isInProgress, LEVEL_0_4, LEVEL_0_5 } from '../../../model/index.ts';
 
 const SHOP = '/ruche/v1/stacks/shop';
 const Labels = inStack('shop');
@@ -34,6 +34,36 @@ async function deployAsRoot(body: object) {
   await api.root('POST', `${SHOP}/deploy`, body);
   expect(await finish()).toMatchObject({ State: 'succeeded' });
 }
+
+async function setFeatureLevel(FeatureLevel: number) {
+  const manager = api.swarm.manager() ?? expect.unreachable('no manager');
+  const cluster = manager.view().cluster() ?? expect.unreachable('no cluster');
+  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel } };
+  const changes = [{ kind: 'put', table: 'cluster', object, newVersion: false }] as const;
+  await manager.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+}
+
+test('an operator cannot leave the user namespace by a rollback to a spec from before version 0.5', async () => {
+  const revision = (container = {}) => ({ Services: [{ Spec: stackService('shop_older', container) }] });
+  await setFeatureLevel(LEVEL_0_4);
+  await deployAsRoot(revision());
+  await deployAsRoot(revision({ User: 'nobody' }));
+  await setFeatureLevel(LEVEL_0_5);
+  const rollBackStack = (client: RequestOptions) => api.send(client, 'POST', `${SHOP}/rollback?dry-run=true`, {});
+  const rollBackService = async (client: RequestOptions) => {
+    const { Version } = await api.root('GET', '/services/shop_older');
+    const path = `/services/shop_older/update?version=${Version.Index}&rollback=previous`;
+    return api.send(client, 'POST', path, stackService('shop_older'));
+  };
+  expect((await rollBackStack(operator)).status).toBe(200);
+
+  await deployAsRoot(revision({ Labels: { 'ruche.container.userns': 'auto' } }));
+  const trusted = await api.user('tina', { Role: 'operator', Stack: 'shop', Allow: ['host-namespace:user'] });
+  for (const rollBack of [rollBackStack, rollBackService]) {
+    expect((await rollBack(operator)).body.message).toContain('(host-namespace:user)');
+    expect((await rollBack(trusted)).status).toBe(200);
+  }
+});
 
 test('an operator deploys, follows and rolls back a stack, and the audit log has each step', async () => {
   const body = { ...web({ User: 'nobody' }), Secrets: [{ Name: 'shop_key', Labels, Data: btoa('hunter2') }] };

@@ -2,11 +2,13 @@ import { formatList } from '../../../base/index.ts';
 import {
   chooseUserNamespace,
   containerLabelValue,
+  equalCanonical,
   findHostUserOption,
   hasFeatureLevel,
   hasUserNamespace,
   LEVEL_0_5,
   nameOf,
+  predatesUserNamespaces,
   type ServiceSpec,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -18,24 +20,29 @@ import type { View } from '../../../store/index.ts';
  */
 export function withUserNamespace(view: View, spec: ServiceSpec, origin?: ServiceSpec): ServiceSpec {
   const hasLabel = containerLabelValue(spec.TaskTemplate?.ContainerSpec, 'ruche.container.userns') !== undefined;
-  const isOlder = origin !== undefined && origin.TaskTemplate?.ContainerSpec?.UserNamespace === undefined;
+  const isOlder = origin !== undefined && predatesUserNamespaces(origin);
   if (!hasFeatureLevel(view, LEVEL_0_5) || (isOlder && !hasLabel)) return spec;
   return chooseUserNamespace(spec);
 }
 
-/** Warns when a service enters or leaves its user namespace, and about the nodes that cannot provide one. */
+/** Warns when a service enters or leaves its user namespace, or asks for one in vain. */
 export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: ServiceSpec): string[] {
   const hadNamespace = before !== undefined && hasUserNamespace(before);
-  if (hasUserNamespace(spec) === hadNamespace) return [];
-  if (hadNamespace) {
+  if (!hasUserNamespace(spec)) {
     const cause = findHostUserOption(spec) ?? 'a spec from before version 0.5';
-    return [`its tasks no longer run in user namespaces, because of ${cause}`];
+    if (hadNamespace) return [`its tasks no longer run in user namespaces, because of ${cause}`];
+    const isRequested = containerLabelValue(spec.TaskTemplate?.ContainerSpec, 'ruche.container.userns') === 'auto';
+    return isRequested && !predatesUserNamespaces(spec)
+      ? [`"userns_mode: auto" has no effect, because of ${cause}`]
+      : [];
   }
   const warnings: string[] = [];
-  if (before !== undefined)
+  if (before !== undefined && !hadNamespace)
     warnings.push(
       'on the embedded engine, its tasks now run in user namespaces: if they need raw sockets or create device files, set "userns_mode: host"',
     );
+  const keepsNodes = hadNamespace && equalCanonical(before.TaskTemplate?.Placement, spec.TaskTemplate?.Placement);
+  if (keepsNodes) return warnings;
   const unable = [...view.list('node')].filter(({ Description }) => Description?.Internal?.UserNamespaceObstacle);
   if (unable.length > 0) {
     const names = formatList(unable.map((node) => nameOf('node', node)).sort());

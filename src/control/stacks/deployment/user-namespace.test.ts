@@ -1,7 +1,15 @@
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { type ContainerSpec, hasUserNamespace, LEVEL_0_4, LEVEL_0_5 } from '../../../model/index.ts';
+import { cluster } from '../../../../test/support/store/fixtures.ts';
+import {
+  type ContainerSpec,
+  chooseUserNamespace,
+  hasUserNamespace,
+  LEVEL_0_4,
+  LEVEL_0_5,
+} from '../../../model/index.ts';
 import { serviceUpdate } from '../../services/writes/index.ts';
+import { userNamespaceWarnings } from '../../services/writes/user-namespace.ts';
 import { runCreation } from '../run/index.ts';
 
 const isPrivate = (world: StackWorld, key = 'web') => hasUserNamespace(world.named(key).Spec);
@@ -61,6 +69,23 @@ test('a new service lacks its user namespace only while an option rules it out',
   expect(isPrivate(world)).toBe(false);
   update(world, {});
   expect(isPrivate(world)).toBe(true);
+});
+
+test('a request for a user namespace that an option rules out gets a warning', () => {
+  const world = deployedAt(LEVEL_0_5);
+  const CapabilityAdd = ['NET_ADMIN'];
+  update(world, { CapabilityAdd });
+  expect(update(world, { CapabilityAdd, Image: 'web:2' })).not.toContain('user-namespace');
+  expect(update(world, { CapabilityAdd, Labels: { 'ruche.container.userns': 'auto' } })).toContain('user-namespace');
+});
+
+test('a change of the placement repeats the warning about nodes without user namespaces', () => {
+  const description = { Hostname: 'edge', Internal: { UserNamespaceObstacle: 'Linux 5.15 is older than 5.19' } };
+  const view = cluster({ nodes: [{ description }] });
+  const before = chooseUserNamespace({});
+  const moved = chooseUserNamespace({ TaskTemplate: { Placement: { Constraints: ['node.hostname==edge'] } } });
+  expect(userNamespaceWarnings(view, before, before)).toEqual([]);
+  expect(userNamespaceWarnings(view, moved, before)).toEqual([expect.stringContaining('no user namespaces on edge')]);
 });
 
 test.each([LEVEL_0_4, LEVEL_0_5])('a one-off task runs like its service from level %i', (level) => {
