@@ -26,7 +26,7 @@ const OPERATOR: User = {
   Version: { Index: 0 },
   CreatedAt: '1970-01-01T00:00:00Z',
   UpdatedAt: '1970-01-01T00:00:00Z',
-  Spec: { Name: 'olga', Grants: [{ Role: 'operator' }] },
+  Spec: { Name: 'olga', Disabled: false, Grants: [{ Role: 'operator' }] },
   Internal: { Revision: 0 },
 };
 const inShop = { Labels: { [STACK_LABEL]: 'shop' } };

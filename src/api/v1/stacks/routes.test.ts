@@ -39,7 +39,7 @@ async function setFeatureLevel(FeatureLevel: number) {
   const manager = api.swarm.manager() ?? expect.unreachable('no manager');
   const cluster = manager.view().cluster() ?? expect.unreachable('no cluster');
   const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel } };
-  const changes = [{ kind: 'put', table: 'cluster', object, newVersion: false }] as const;
+  const changes = [{ kind: 'put', table: 'cluster', object, newVersion: true }] as const;
   await manager.update(() => ({ preconditions: [], changes }), new AbortController().signal);
 }
 
