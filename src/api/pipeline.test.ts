@@ -70,7 +70,8 @@ function recording(name: string): never {
 }
 
 const backends = {
-  embedded: () => createEmbeddedBackend(recording('engine'), recording('images'), recording('networks')),
+  embedded: () =>
+    createEmbeddedBackend(recording('engine'), recording('images'), recording('networks'), recording('aliases')),
   docker: () => createDockerProxy(dockerEngine.connection()),
 };
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ContainerInspect } from '../../engine/index.ts';
 import { SERVICE_NAME_LABEL } from '../../model/index.ts';
-import { findByAlias } from './container-alias.ts';
+import { findByAlias, withoutAliases } from './container-alias.ts';
 
 function container(name: string, Running: boolean, year = 2020): ContainerInspect {
   const Config = { Labels: { [SERVICE_NAME_LABEL]: name.split('.')[0] } };
@@ -31,4 +31,16 @@ test('refuses a name that two services have, even while one of them is stopped',
   await expect(find('db', [container('shop_db.1', false), container('evil_db.1', true)])).rejects.toThrow(
     'several services',
   );
+});
+
+test('resolves the names in a request to create a container, and keeps all others', async () => {
+  const listByAlias = async (alias: string) => (alias === 'db' ? [container('shop_db.1', true)] : []);
+  const config = { VolumesFrom: ['db:ro', 'other'], NetworkMode: 'container:db', IpcMode: 'db' };
+  expect(
+    await withoutAliases({ inspect: async () => undefined, listByAlias }, config, new AbortController().signal),
+  ).toEqual({
+    VolumesFrom: ['shop_db.1:ro', 'other'],
+    NetworkMode: 'container:shop_db.1',
+    IpcMode: 'db',
+  });
 });

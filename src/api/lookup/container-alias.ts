@@ -2,6 +2,8 @@ import { compareTimestamps, isContainerAlias, SERVICE_NAME_LABEL } from '../../m
 import { apiError } from '../errors.ts';
 import type { ContainersPort } from '../ports.ts';
 
+export type AliasSource = Pick<ContainersPort, 'inspect' | 'listByAlias'>;
+
 /**
  * Finds a task's container on this node by the `container_name` of its service. The newest running container wins.
  *
@@ -10,7 +12,7 @@ import type { ContainersPort } from '../ports.ts';
  *   reach another stack while the intended task restarts.
  */
 export async function findByAlias(
-  containers: Pick<ContainersPort, 'inspect' | 'listByAlias'>,
+  containers: AliasSource,
   reference: string,
   signal: AbortSignal,
 ): Promise<{ readonly id: string; readonly name: string } | undefined> {
@@ -26,4 +28,36 @@ export async function findByAlias(
     (a, b) => Number(b.State.Running) - Number(a.State.Running) || compareTimestamps(b.Created, a.Created),
   );
   return best && { id: best.Id, name: best.Name.slice(1) };
+}
+
+/** The fields of a `HostConfig` that can name another container. */
+interface ContainerReferences {
+  readonly VolumesFrom?: readonly string[];
+  readonly NetworkMode?: string;
+  readonly IpcMode?: string;
+  readonly PidMode?: string;
+}
+
+/**
+ * Replaces each `container_name` in the `HostConfig` of a new container with the ID of its task's container.
+ *
+ * @throws {RucheError} The error of `findByAlias`.
+ */
+export async function withoutAliases<Config extends ContainerReferences>(
+  containers: AliasSource,
+  config: Config,
+  signal: AbortSignal,
+): Promise<Config> {
+  const resolve = async (name: string) => (await findByAlias(containers, name, signal))?.id ?? name;
+  let resolved = config;
+  for (const field of ['NetworkMode', 'IpcMode', 'PidMode'] as const) {
+    const name = /^container:(.+)$/.exec(config[field] ?? '')?.[1];
+    if (name !== undefined) resolved = { ...resolved, [field]: `container:${await resolve(name)}` };
+  }
+  if (!config.VolumesFrom?.length) return resolved;
+  const VolumesFrom = await Array.fromAsync(config.VolumesFrom, async (entry) => {
+    const [name = '', ...options] = entry.split(':');
+    return [await resolve(name), ...options].join(':');
+  });
+  return { ...resolved, VolumesFrom };
 }

@@ -70,6 +70,7 @@ async function serve(overrides: { containers?: Partial<LocalEngine>; images?: Pa
     engine(overrides.containers ?? {}),
     (overrides.images ?? {}) as LocalImages,
     {} as NetworkStores,
+    { inspect: async () => undefined, listByAlias: async () => [] },
   );
   const options: HttpOptions = {
     router: new Router(engineRoutes(backend)),

@@ -2,6 +2,7 @@ import type { LocalEngine } from '../../../engine/index.ts';
 import type { EngineBackend, EngineEndpoint, EngineHandlers } from '../../engine-routes.ts';
 import { apiError } from '../../errors.ts';
 import { failWith, type RouteHandlers } from '../../http/route.ts';
+import type { AliasSource } from '../../lookup/container-alias.ts';
 import { archiveHandlers } from './archive.ts';
 import { attachStreaming, attachUpgraded } from './attach.ts';
 import { refuseBuildKitCalls } from './buildkit.ts';
@@ -31,10 +32,11 @@ export function createEmbeddedBackend(
   engine: LocalEngine,
   images: LocalImages,
   networks: NetworkStores,
+  aliases: AliasSource,
 ): EngineBackend {
   const handlers: EngineHandlers = {
     ...diskUsageHandlers(engine, images),
-    ...containerHandlers(engine, images),
+    ...containerHandlers(engine, images, aliases),
     ...archiveHandlers(engine),
     'POST /containers/{id}/attach': (exchange) => attachStreaming(engine, exchange),
     ...execHandlers(engine),

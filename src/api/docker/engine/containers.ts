@@ -16,6 +16,7 @@ import { parseFilters } from '../../http/filters.ts';
 import { flag } from '../../http/query.ts';
 import { encodeLines, streamContentType } from '../../http/raw-stream.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
+import { type AliasSource, withoutAliases } from '../../lookup/container-alias.ts';
 import { fixedNanoseconds } from '../swarm/logs/log-frames.ts';
 import { parseContainerLogRequest } from '../swarm/logs/log-options.ts';
 import { ContainerSizes } from './container-sizes.ts';
@@ -31,14 +32,14 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 const UNLIMITED_GRACE_MS = 365 * 24 * 3_600_000;
 
 /** Handlers for the container endpoints of the embedded engine, except attach and exec. */
-export function containerHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
+export function containerHandlers(engine: LocalEngine, images: LocalImages, aliases: AliasSource): EngineHandlers {
   const sizes = new ContainerSizes(engine, images);
   return {
     'GET /containers/json': async (exchange) => json(await listContainers(engine, images, sizes, exchange)),
     'GET /containers/{id}/json': async (exchange) => json(await inspectWithSize(engine, sizes, exchange)),
     'GET /containers/{id}/top': async (exchange) =>
       json(await engine.containerTop(resolveId(engine, exchange), exchange.query.get('ps_args') ?? '')),
-    'POST /containers/create': (exchange) => create(engine, images, exchange),
+    'POST /containers/create': (exchange) => create(engine, images, aliases, exchange),
     'POST /containers/{id}/start': (exchange) => start(engine, exchange),
     'POST /containers/{id}/stop': async (exchange) => ((await stop(engine, exchange)) ? empty(204) : empty(304)),
     'POST /containers/{id}/restart': (exchange) => restart(engine, exchange),
@@ -108,14 +109,25 @@ async function inspect(engine: LocalEngine, exchange: Exchange): Promise<Contain
 async function create(
   engine: LocalEngine,
   images: Pick<LocalImages, 'requirePlatform'>,
+  aliases: AliasSource,
   exchange: Exchange,
 ): Promise<ApiResponse> {
   const { Image = '', StopTimeout, ...body } = await readDocument(exchange, containerCreateSchema, MAX_SPEC_BYTES);
   if (Image === '') throw apiError('container-without-image');
   const platform = exchange.query.get('platform') ?? '';
   if (platform !== '') images.requirePlatform(Image, platform);
+  // As in the path of a request, a `container_name` counts only on the node's own socket.
+  const HostConfig =
+    body.HostConfig && exchange.identity === undefined
+      ? await withoutAliases(aliases, body.HostConfig, exchange.signal)
+      : undefined;
   // The engine rejects unsupported fields with an error that names them.
-  const request = { ...body, Image, ...(StopTimeout !== undefined && { StopTimeout: Number(StopTimeout) }) };
+  const request = {
+    ...body,
+    Image,
+    ...(HostConfig && { HostConfig }),
+    ...(StopTimeout !== undefined && { StopTimeout: Number(StopTimeout) }),
+  };
   const name = exchange.query.get('name') ?? '';
   const Id = await engine.createContainer(name, request, { signal: exchange.signal });
   const { NetworkMode, PortBindings = {} } = request.HostConfig ?? {};

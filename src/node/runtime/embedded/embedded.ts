@@ -12,6 +12,7 @@ import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../.
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import { buildLimits } from '../build-limits.ts';
+import { localContainers } from '../container-ports.ts';
 import { openAccessLogs, openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { ownerName } from '../owner-name.ts';
@@ -90,10 +91,15 @@ export async function openEmbedded(
       removeBuiltImage: async (reference) => void (await images.remove(reference)),
       pruneBuildCache: async () => (await builder.prune(new Map(), 0)).SpaceReclaimed,
     },
-    apiBackend: createEmbeddedBackend(engine, localImages(images, builder, engine), {
-      configNetworks,
-      bridges: containers,
-    }),
+    apiBackend: createEmbeddedBackend(
+      engine,
+      localImages(images, builder, engine),
+      {
+        configNetworks,
+        bridges: containers,
+      },
+      localContainers(engine),
+    ),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: wallTime(clock) }),
       watchEvents: (listener) => {
