@@ -18,7 +18,7 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { servicesRunningWith } from '../../placement/affinity/index.ts';
+import { isActive, servicesRunningWith } from '../../placement/affinity/index.ts';
 import { findRejection } from '../../placement/scheduler/index.ts';
 import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
@@ -164,6 +164,8 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
       );
   }
 
+  warnings.push(...companionWarnings(view, group, target));
+
   const involved = [...group.replicas, ...globalUsers, ...occupants];
   const services = [...new Map(involved.map((replica) => [replica.service.ID, replica.service])).values()];
   const Stack = service.Spec.Labels?.[STACK_LABEL];
@@ -192,6 +194,19 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     (previous === undefined ? sourceRejection(source) : undefined);
   const distinct = new Map(warnings.map((each) => [each.message, each]));
   return { spec, node: target, replicas: group.replicas, services, warnings: [...distinct.values()], rejection };
+}
+
+/** Names the services without data that must run on one node with the group. The move does not hold them or wait for them. */
+function companionWarnings(view: View, { replicas }: Group, target: Node): Warning[] {
+  const moved = new Set(replicas.map(({ service }) => service.ID));
+  const companions = replicas
+    .flatMap(({ service }) => servicesRunningWith(view, service))
+    .filter(({ ID }) => !moved.has(ID) && [...view.tasksOfService(ID)].some(isActive));
+  return companions.map((companion) => {
+    const name = nameOf('service', companion);
+    const message = `${name} is kept with the data, so it also stops, and starts on ${nameOf('node', target)} with any ports of its host; the move does not wait for it`;
+    return warning('outage', name, message);
+  });
 }
 
 /**

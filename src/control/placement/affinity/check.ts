@@ -17,6 +17,8 @@ export interface Unmet {
   readonly rule: string;
   /** The reason why this node does not meet it. */
   readonly reason: string;
+  /** What the user can do, if waiting may not help. */
+  readonly advice?: string;
 }
 
 /**
@@ -138,10 +140,17 @@ export class AffinityCheck {
       this.unplacedGroups.push(group);
       return;
     }
-    const hostname = this.#view.get('node', home)?.Description?.Hostname ?? 'a node that is not in the cluster';
+    const homeNode = this.#view.get('node', home);
+    const hostname = homeNode?.Description?.Hostname ?? 'a node that is not in the cluster';
+    // A group with data stays with it, whatever the label says.
+    const isStranded =
+      pinned !== undefined &&
+      (homeNode === undefined || !keepsTasks(homeNode)) &&
+      group.members.every((member) => dataLocations(this.#view, member).length === 0);
     const unmet = {
       rule,
       reason: `the group is ${topology === undefined ? `on ${hostname}` : `in ${topology}=${home}`}`,
+      ...(isStranded && { advice: STRANDED_ADVICE }),
     };
     this.#requirements.push((node) => (domainOf(node, topology) === home ? undefined : unmet));
   }
@@ -203,6 +212,8 @@ export class AffinityCheck {
     return counts;
   }
 }
+
+const STRANDED_ADVICE = 'to move the tasks, set that service label to another hostname, and deploy again';
 
 /** A named node outweighs any number of tasks, data outweighs both, and data that must not be left outweighs data that may be. */
 const PINNED_WEIGHT = 2 ** 20;

@@ -3,7 +3,7 @@
  * evaluates them for the scheduler, and replaces the tasks that violate them. See docs/design/scheduler.md.
  */
 export { AffinityCheck, describeGroup } from './check.ts';
-export { domainOf, type Locate, locateInStore } from './locate.ts';
+export { domainOf, isActive, type Locate, locateInStore, type Presence } from './locate.ts';
 export { affinityLoop } from './loop.ts';
 export {
   type AffinityGroup,

@@ -131,8 +131,11 @@ export const filters: readonly Filter[] = [
     dependsOnTasks: true,
     passes: ({ node }, { affinity }) => affinity?.blocking(node) === undefined,
     explain: (nodes, rejected, { affinity }) => {
-      const rules = new Set(rejected.flatMap(({ node }) => affinity?.blocking(node)?.rule ?? []));
-      return onNodes(`${[...rules].sort().join(' or ')} not satisfied`)(nodes);
+      const unmet = rejected.flatMap(({ node }) => affinity?.blocking(node) ?? []);
+      const rules = new Set(unmet.map(({ rule }) => rule));
+      const [advice] = unmet.flatMap((each) => each.advice ?? []);
+      const cause = onNodes(`${[...rules].sort().join(' or ')} not satisfied`)(nodes);
+      return advice === undefined ? cause : `${cause}: ${advice}`;
     },
   },
 ];

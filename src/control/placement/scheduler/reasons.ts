@@ -72,6 +72,6 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     `the node has ${service.activeOn(candidate)} of at most ${maxReplicas} tasks of the service`,
   affinity: ({ node }, { affinity }) => {
     const unmet = affinity?.blocking(node);
-    return `${unmet?.rule} is not satisfied: ${unmet?.reason}`;
+    return `${unmet?.rule} is not satisfied: ${unmet?.reason}${unmet?.advice === undefined ? '' : `; ${unmet.advice}`}`;
   },
 };
