@@ -95,7 +95,11 @@ export async function readStack(
   });
   compareVariables(checkout, project.variableUsage, request.variables);
   const files = checkoutFiles(checkout, request.files);
-  const paths = { hostPaths: checkout.deployed.HostPaths, link: workingDirectoryLink() };
+  const paths = {
+    hostPaths: checkout.deployed.HostPaths,
+    projectPaths: checkout.deployed.Record?.AbsolutePaths,
+    link: workingDirectoryLink(),
+  };
   const fresh = translateProject(project, files, new Set(), paths);
   const hasDirectories = fresh.services.some(({ directories }) => directories !== undefined);
   const existingVolumes = hasDirectories ? await cluster.listVolumes() : new Set<string>();

@@ -1,3 +1,4 @@
+import { readdirSync, statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
@@ -93,9 +94,14 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const { directories, existingVolumes, outsideFiles, checkout } = project;
   const { choosePullOrBuild } = await import('./build/pull-or-build.ts');
   const { noteDigests, notesForPlan } = await import('./stack/file-notes.ts');
-  const { Builds, Notes: knownNotes = [] } = checkout.deployed.Record ?? {};
-  const { stack, questions } =
-    flags.build === undefined ? choosePullOrBuild(project.stack, Builds) : { stack: project.stack, questions: [] };
+  const { Notes: knownNotes = [] } = checkout.deployed.Record ?? {};
+  const {
+    stack,
+    questions,
+    notes: imageNotes,
+  } = flags.build === undefined
+    ? choosePullOrBuild(project.stack, checkout.deployed, flags.pull)
+    : { stack: project.stack, questions: [], notes: [] };
   await checkout.readSource();
   if (!flags.yes) await confirmOutsideFiles(outsideFiles);
   const daemon = await resolveDaemon(flags);
@@ -106,9 +112,18 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   await uploadDirectories(daemon, project);
 
   const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);
+  const absolutePaths = stack.services.flatMap((service) => service.absolutePaths ?? []);
+  const NewAbsolutePaths = absolutePaths
+    .filter(({ volume }) => !existingVolumes.has(volume) && !localData.copied.some((each) => each.volume === volume))
+    .map(({ path }) => ({ Path: path, HasFiles: hasFiles(path) }));
   const request = {
     ...stackRequestOf(built.stack, flags.pull),
-    ...checkout.requestFields(stack.isPartial === true, noteDigests(stack.notes)),
+    ...checkout.requestFields(
+      stack.isPartial === true,
+      noteDigests(stack.notes),
+      absolutePaths.map(({ path }) => path),
+    ),
+    ...(NewAbsolutePaths.length > 0 && { NewAbsolutePaths }),
     ...timeout,
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
@@ -122,7 +137,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     const { notes, warnings, omittedWarnings } = notesForPlan(stack.notes, known, isVerbose(flags));
     const untracked = checkout.describe(plan);
     return {
-      notes: [...notes, ...untracked.notes],
+      notes: [...imageNotes, ...notes, ...untracked.notes],
       risks: untracked.risks,
       questions: [...questions, ...untracked.questions],
       omittedWarnings,
@@ -137,6 +152,12 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
   await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, beforeApply }, flags);
   if (!flags.dryRun && !process.exitCode) await built.nameImages?.();
+}
+
+/** Reports whether a path is a file, or a directory that is not empty. */
+function hasFiles(path: string): boolean {
+  const info = statSync(path, { throwIfNoEntry: false });
+  return info !== undefined && (!info.isDirectory() || readdirSync(path).length > 0);
 }
 
 async function readDeployed(daemon: DaemonAddress, name: string): Promise<DeployedCheckout | undefined> {

@@ -88,6 +88,7 @@ const serviceProgress = named('ServiceProgress', {
   TaskID: optional(text('The task that the message is about.')),
   Routine: optional(flag('The message is about a task that is starting without an error.')),
   AwaitsCheck: optional(flag('That task runs, but it has yet to pass its health check or its probes.')),
+  StartPeriodSeconds: optional(integer('For how long the checks of a new task are expected to fail.')),
   AwaitsPromotion: optional(flag('The canary of the service runs, and it waits to be promoted.')),
   Ready: integer('The number of tasks that have run or completed so far.'),
   Desired: integer(),
@@ -99,6 +100,12 @@ const deploymentStatusSchema = named('DeploymentStatus', {
   Services: list(serviceProgress, 'Only the newest revision has them. They stop changing when a rollback starts.'),
   Rollback: list(serviceProgress, 'The services that the automatic rollback restores or removes.'),
   Suspended: flag('Whether the deadline is suspended.'),
+  Advice: optional(
+    Type.Object({
+      Message: text('What to change if the services do not become ready. A failed revision has it among its notes.'),
+      StartPeriodSeconds: integer('For how long the services may just be starting.'),
+    }),
+  ),
   FailureLog: optional(list(text(), 'The last lines of the task that failed the newest revision.')),
   FailureLogError: optional(text('Why those lines could not be read.')),
   URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),

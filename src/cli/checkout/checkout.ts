@@ -159,7 +159,11 @@ export class Checkout {
    * @param isPartial Whether services stay that this deployment has not examined. Their records stay too.
    * @param notes The result of `noteDigests`.
    */
-  requestFields(isPartial: boolean, notes: readonly string[] = []): StackRequest {
+  requestFields(
+    isPartial: boolean,
+    notes: readonly string[] = [],
+    absolutePaths: readonly string[] = [],
+  ): StackRequest {
     const earlier = isPartial ? this.deployed.Record : undefined;
     const parts: CheckoutRecord = {
       VariableFiles: Object.fromEntries(this.variableFiles),
@@ -169,6 +173,7 @@ export class Checkout {
       Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
       Builds: { ...earlier?.Builds, ...Object.fromEntries(this.builds) },
       Notes: notes,
+      AbsolutePaths: [...new Set([...(earlier?.AbsolutePaths ?? []), ...absolutePaths])].sort(),
     };
     const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
     return {

@@ -146,6 +146,10 @@ function summarizeService(change: ServiceChange): string[] {
     if (/labels\.ruche\.http\.([^.]+\.)?(host|redirect-from)$/.test(Field)) return `host ${After}`;
     if (Field.startsWith('volumes.') && /^(volume|bind) /.test(After)) return After;
     if (Field.startsWith('volumes.') && After.startsWith('.')) return After.replace(/, files \w+/, '');
+    if (Field === 'networks.host') return 'network_mode host';
+    if (Field.endsWith('ruche.container.publish-addresses')) return `only on ${After}`;
+    // The secrets below /.ruche are the private files of a directory that is already listed.
+    if (/^(configs|secrets)\.\/(?!\.ruche\/)/.test(Field)) return `file ${Field.slice(Field.indexOf('/'))}`;
     const setting = /^(?:(?:deploy\.)?labels\.ruche\.(?:container\.)?)?(ports|cap_add|privileged|devices|pid)$/.exec(
       Field,
     )?.[1];

@@ -91,14 +91,18 @@ test.each([{}, { isTTY: true }])('a deployment without progress says once how to
 });
 
 test.each([
-  [['one', 'two'], true],
-  [['one'], false],
-])('names the label for members only if several wait for their checks: %j', (names, isNamed) => {
+  [0, true],
+  [60, false],
+])('a start period of %i seconds decides whether a start of 45 seconds gets advice and errors', (StartPeriodSeconds, isShown) => {
   const { writes, display } = open();
-  display.update(status(names.map((name) => entry(name, { Desired: 1, AwaitsCheck: true }))));
-  vi.advanceTimersByTime(30_000);
+  const web = entry('web', { Routine: true, AwaitsCheck: true, Message: 'connection refused', StartPeriodSeconds });
+  for (let seconds = 0; seconds < 45; seconds++) {
+    display.update({ ...status([web]), Advice: { Message: 'set the label', StartPeriodSeconds } });
+    vi.advanceTimersByTime(1_000);
+  }
   display.close();
-  expect(writes.join('').includes('ruche.dns.publish-unhealthy')).toBe(isNamed);
+  for (const text of ['set the label', 'connection refused', 'may only be slow'])
+    expect(writes.join('').includes(text), text).toBe(isShown);
 });
 
 test.each([{}, { isTTY: true }])('a failing check is shown only once the start is slow (%j)', (terminal) => {

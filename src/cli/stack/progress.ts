@@ -1,5 +1,4 @@
 /** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
-import { formatList } from '../../base/index.ts';
 import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { paint, printable, type Style, terminalText } from '../output.ts';
@@ -12,9 +11,9 @@ const SPINNER = '⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏';
 const HEARTBEAT_MS = 30_000;
 /** A log gets the message about a starting task once it has been the same for this long. */
 const ROUTINE_MS = 4_000;
-/** After this long without progress, the user learns how to end the wait. */
-const STALL_MS = 40_000;
-/** A check that fails for less time than this is part of a normal start. */
+/** This long after the time of a normal start, the user learns how to end the wait. */
+const STALL_MARGIN_MS = 10_000;
+/** A check that fails for less time than this is part of a normal start, even without a start period. */
 const NORMAL_START_MS = 30_000;
 /** The length of the longest state. */
 const STATE_WIDTH = 'interrupted'.length;
@@ -50,15 +49,17 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
   let renderer: Renderer = open();
   let isRollback = false;
   const announce = (line: string) => renderer.announce(line);
-  const stall = new DelayedNotice(STALL_MS, announce);
-  const deadlock = new DelayedNotice(NORMAL_START_MS, announce);
+  const stall = new DelayedNotice(announce);
+  const advice = new DelayedNotice(announce);
   const quiet = normalStartFilter();
   return {
     update(status) {
       const unready = unreadyServices(status);
-      stall.update(stallNotice(stack, unready), unready.map(({ Name, Ready }) => `${Name} ${Ready}`).join());
-      deadlock.update(deadlockNotice(unready));
-      const { Revision, Services, Rollback } = status;
+      const { Revision, Services, Rollback, Advice } = status;
+      const [firstDue] = unready.toSorted((a, b) => normalStartMs(a) - normalStartMs(b));
+      const progress = unready.map(({ Name, Ready }) => `${Name} ${Ready}`).join();
+      stall.update(stallNotice(stack, firstDue), normalStartMs(firstDue) + STALL_MARGIN_MS, progress);
+      advice.update(Advice === undefined ? [] : [printable(Advice.Message)], normalStartMs(Advice));
       const hasRollback = Rollback.length > 0;
       const hasEnded = !isInProgress(Revision.State);
       if (!isRollback) {
@@ -84,10 +85,14 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
     announce,
     close() {
       stall.close();
-      deadlock.close();
+      advice.close();
       renderer.close();
     },
   };
+}
+
+function normalStartMs({ StartPeriodSeconds = 0 }: Pick<Entry, 'StartPeriodSeconds'> = {}): number {
+  return Math.max(NORMAL_START_MS, StartPeriodSeconds * 1_000);
 }
 
 /** Returns a function that hides the output of a failing check, such as "connection refused", while a start is still normal. */
@@ -98,30 +103,28 @@ function normalStartFilter(): (entry: Entry) => Entry {
     const task = entry.TaskID ?? entry.Name;
     const since = firstSeenAt.get(task) ?? performance.now();
     firstSeenAt.set(task, since);
-    const isNormal = performance.now() - since < NORMAL_START_MS;
+    const isNormal = performance.now() - since < normalStartMs(entry);
     return isNormal ? { ...entry, Message: 'waiting for the task to become ready' } : entry;
   };
 }
 
 /** Prints a notice at most once, when it has applied for some time without any progress. */
 class DelayedNotice {
-  readonly #delayMs: number;
   readonly #announce: (line: string) => void;
   #progress = '';
   #timer: NodeJS.Timeout | undefined;
   #wasPrinted = false;
 
-  constructor(delayMs: number, announce: (line: string) => void) {
-    this.#delayMs = delayMs;
+  constructor(announce: (line: string) => void) {
     this.#announce = announce;
   }
 
   /** @param progress A change of this text starts the delay again. */
-  update(lines: readonly string[], progress = lines.join()): void {
+  update(lines: readonly string[], delayMs: number, progress = lines.join()): void {
     if (this.#wasPrinted || progress === this.#progress) return;
     this.#progress = progress;
     clearTimeout(this.#timer);
-    if (lines.length > 0) this.#timer = setTimeout(() => this.#show(lines), this.#delayMs).unref();
+    if (lines.length > 0) this.#timer = setTimeout(() => this.#show(lines), delayMs).unref();
   }
 
   close(): void {
@@ -140,25 +143,13 @@ function unreadyServices({ Revision, Services, Suspended }: DeploymentStatus): E
 }
 
 /** A task that never becomes healthy cannot be distinguished from one that initializes a database. */
-function stallNotice(stack: string, [first]: readonly Entry[]): string[] {
+function stallNotice(stack: string, first: Entry | undefined): string[] {
   if (first === undefined) return [];
   const service = printable(first.Name);
   return [
     `${service} may only be slow, so the deployment waits until its --timeout (10 minutes by default).`,
     `  To see its output:  ruche logs ${service}`,
     `  To stop waiting:    ruche stack cancel ${stack}`,
-  ];
-}
-
-/** The members of a cluster such as etcd become healthy only after they have reached each other. */
-function deadlockNotice(unready: readonly Entry[]): string[] {
-  const members = unready.filter(({ AwaitsCheck, Ready }) => AwaitsCheck && Ready === 0);
-  const hasNewReplicas = members.some(({ Action, Desired }) => Action === 'create' && Desired > 1);
-  if (members.length < 2 && !hasNewReplicas) return [];
-  const names = printable(formatList(members.map(({ Name }) => Name)));
-  return [
-    `By default, the tasks of ${names} can be reached by name only once they are healthy. If they need each other for that, set:`,
-    '  deploy: {endpoint_mode: dnsrr, labels: {ruche.dns.publish-unhealthy: "true"}}',
   ];
 }
 

@@ -88,6 +88,9 @@ test('a new service takes two lines, which still show its access to the host', (
     'volumes./host': 'bind /',
     ports: '80:80/tcp',
     userns_mode: 'host (because of the bind mount of /)',
+    'labels.ruche.container.publish-addresses': '127.0.0.1:80/tcp',
+    'networks.host': 'attached',
+    'configs./etc/site.conf': 'shop_site',
     'deploy.labels.ruche.http.host': 'shop.test',
   };
   const Fields = Object.entries(values).map(([Field, After]) => ({ Field, After, Action: 'add' as const }));
@@ -95,7 +98,7 @@ test('a new service takes two lines, which still show its access to the host', (
   const summary = formatPlan(plan, { cluster: 'production' });
   expect(summary[0]).toBe('Cluster: production');
   expect(summary).toContain(
-    '    nginx:1; bind /; ports 80:80/tcp; userns_mode host (because of the bind mount of /); host shop.test',
+    '    nginx:1; bind /; ports 80:80/tcp; userns_mode host (because of the bind mount of /); only on 127.0.0.1:80/tcp; network_mode host; file /etc/site.conf; host shop.test',
   );
   expect(summary.join()).not.toContain('MODE');
   expect(formatPlan(plan, { cluster: 'production', isVerbose: true }).join()).toContain('environment.MODE');

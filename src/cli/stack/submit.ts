@@ -141,7 +141,9 @@ async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: P
 
 async function send(daemon: DaemonAddress, change: StackChange, query: PlanQuery): Promise<Plan> {
   const isDeploy = change.action === 'deploy';
-  const waiting = isDeploy ? 'Waiting for the manager, which is resolving the image tags.' : 'Waiting for the manager.';
+  const waiting = isDeploy
+    ? 'Waiting for the manager, which is checking the images and the nodes.'
+    : 'Waiting for the manager.';
   const notice = setTimeout(() => writeError(`${waiting}\n`), SLOW_REQUEST_MS);
   const isRepeatable = query['dry-run'] === true;
   const options = { isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS };

@@ -14,6 +14,8 @@ const MAX_PROBLEMS = 200;
 export interface PathOptions {
   /** The host paths that the stack already uses. They remain host paths. */
   readonly hostPaths?: readonly string[] | undefined;
+  /** The absolute paths that were inside the project when the running revision was deployed. Their data is in volumes. */
+  readonly projectPaths?: readonly string[] | undefined;
   /** The working directory as `$PWD` names it, and without symbolic links. */
   readonly link?: { readonly path: string; readonly target: string } | undefined;
 }

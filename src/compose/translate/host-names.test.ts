@@ -28,6 +28,7 @@ test.each([
   'environment: [DB_HOST=db], extra_hosts: ["db:192.0.2.1"]',
   'environment: {DRIVER: db, URL: "redis://db:1234@redis", API: "https://example.com"}',
   'env_file: all.env',
+  'environment: {VIRTUAL_HOST: db, IMG: "db:16"}',
 ])('does not warn about %s', (keys) => {
   expect(unresolved(keys)).toEqual([]);
 });

@@ -6,6 +6,8 @@ import type { StackService } from './stack.ts';
 
 /** A variable whose whole value can be a host name. */
 const HOST_VARIABLE = /(HOST|HOSTNAME|SERVER|ADDR|ADDRESS)$/i;
+/** The names under which a proxy serves the service, and references to images, which look like `host:port`. */
+const OTHER_VARIABLE = /^(VIRTUAL|LETSENCRYPT)_HOST$|(^|_)(IMAGE|IMG)$/i;
 /** Matches `scheme://user@host` and `host:port`. */
 const ADDRESS = /:\/\/(?:[^\s/@]{0,256}@)?([\w.-]+)|(?:^|[\s,=])([\w.-]+):\d{2,5}(?=$|[\s,/])/g;
 const DESKTOP_HOST = 'host.docker.internal';
@@ -15,7 +17,7 @@ export function checkHostNames(services: readonly StackService[], list: Place): 
   const byName = new Map(services.flatMap((service) => namesOf(service).map((name) => [name, service] as const)));
   for (const client of services) {
     for (const [host, place] of mentionedHosts(client, list.key(client.key))) {
-      const advice = adviceFor(host, byName, list.translation.model.name);
+      const advice = adviceFor(client, host, byName, list.translation.model.name);
       if (advice === undefined) continue;
       place.spend('values', services.length);
       if (!canResolve(client, host, services)) place.warn(`The service cannot resolve ${host}. ${advice}`);
@@ -36,7 +38,7 @@ function mentionedHosts({ spec }: StackService, place: Place): ReadonlyMap<strin
   for (const [name, value = ''] of Env.map((entry) => cut(entry, '='))) {
     const at = place.key('environment', name);
     // Services often share an `env_file`, and each uses only a part of it.
-    if (at.written === undefined) continue;
+    if (at.written === undefined || OTHER_VARIABLE.test(name)) continue;
     if (HOST_VARIABLE.test(name)) hosts.set(value, at);
     scan(value, at);
   }
@@ -46,9 +48,16 @@ function mentionedHosts({ spec }: StackService, place: Place): ReadonlyMap<strin
 }
 
 /** Returns `undefined` for a name that may exist outside the project. */
-function adviceFor(host: string, services: ReadonlyMap<string, StackService>, project: string): string | undefined {
+function adviceFor(
+  { spec }: StackService,
+  host: string,
+  services: ReadonlyMap<string, StackService>,
+  project: string,
+): string | undefined {
   if (host === DESKTOP_HOST) return `To reach its node, add extra_hosts: ["${DESKTOP_HOST}:host-gateway"].`;
   const owner = services.get(host);
+  if (owner !== undefined && taskNetworks(spec).some(({ Target }) => Target === 'host'))
+    return `On the host's network, use 127.0.0.1 and a port that ${owner.key} publishes there.`;
   if (owner !== undefined) return `It needs a network of the project on which ${owner.key} has that name.`;
   const key = host.startsWith(project) ? /^[-_](.+)[-_]\d+$/.exec(host.slice(project.length))?.[1] : undefined;
   return key !== undefined && services.has(key) ? `Only Compose gives a container that name. Use ${key}.` : undefined;

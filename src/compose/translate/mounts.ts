@@ -5,9 +5,15 @@ import { textOf } from '../load/tree.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
 import type { Place } from './context.ts';
 import type { PayloadUse } from './payloads.ts';
-import { pathInProject, projectSourceOf, warnAboutKeptHostPath } from './project-paths.ts';
-import type { RelativeMounts } from './relative-mounts.ts';
-import type { StackDirectory } from './stack.ts';
+import {
+  noteAbsoluteSource,
+  pathInProject,
+  projectSourceOf,
+  rejectFormerProjectPath,
+  warnAboutKeptHostPath,
+} from './project-paths.ts';
+import type { DirectoryMount, RelativeMounts } from './relative-mounts.ts';
+import type { AbsoluteDataPath, StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';
 
 type BindOptions = NonNullable<Mount['BindOptions']>;
@@ -37,6 +43,8 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
   const { volumes = [], tmpfs = [], secrets = [], configs = [] } = service;
   const mounts: PlacedMount[] = [];
   const files: PayloadUse[] = [];
+  const hasUser = !/^(0|root)(:|$)/.test(String(service.user ?? 0));
+  const absolutePaths: AbsoluteDataPath[] = [];
   const targets = new Set([
     ...[...volumes, ...secrets, ...configs].flatMap(({ target }) => target ?? []),
     ...tmpfs.map((entry) => cut(entry, ':')[0]),
@@ -50,13 +58,16 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
     else if (type === 'tmpfs') mounts.push({ place, mount: translateTmpfsVolume(volume, place) });
     else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
     else if (source !== undefined) {
-      for (const part of relativeMounts.translate({ ...volume, source }, targets, place)) {
+      const parts = relativeMounts.translate({ ...volume, source }, targets, hasUser, place);
+      absolutePaths.push(...absoluteDataPath(volume, parts[0], place));
+      for (const part of parts) {
         if ('file' in part) files.push(part);
         else mounts.push({ ...part, place, ...(part.directory.kind === 'data' && { volumeKind: 'managed' }) });
       }
     } else {
       warnAboutHomeDirectory(volume, place);
       warnAboutKeptHostPath(volume, place);
+      rejectFormerProjectPath(volume, place);
       mounts.push({ place, mount: translateBind(volume, service, place) });
     }
   }
@@ -64,7 +75,18 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
     const place = servicePlace.key('tmpfs', index);
     mounts.push({ place, mount: translateTmpfs(entry, place) });
   }
-  return { mounts, files };
+  return { mounts, files, absolutePaths };
+}
+
+/** @param translated What the mount has become, without the mounts of the volumes below it. */
+function absoluteDataPath(
+  mount: ComposeMount,
+  translated: DirectoryMount | PayloadUse | undefined,
+  place: Place,
+): AbsoluteDataPath[] {
+  if (translated === undefined || 'file' in translated || translated.directory.kind !== 'data') return [];
+  const path = noteAbsoluteSource(mount, place);
+  return path === undefined ? [] : [{ path, volume: translated.directory.volume }];
 }
 
 function warnAboutHomeDirectory(volume: ComposeMount, place: Place): void {

@@ -9,10 +9,33 @@ const SYSTEM_DIRECTORIES = ['/', '/etc', '/home', '/mnt', '/opt', '/run', '/srv'
 
 /** Returns the absolute path on the client whose files a mount gets, or `undefined` if it is not a bind mount of the project. */
 export function projectSourceOf(mount: ComposeMount, place: Place): string | undefined {
-  const { written } = place.key('source');
   if (mount.type !== 'bind') return undefined;
-  if (written?.kind === 'scalar' && written.relativeTo === 'project') return mount.source;
+  if (isRelative(place)) return mount.source;
   return isDeployedHostPath(mount, place.translation) ? undefined : absoluteProjectSource(mount, place.translation);
+}
+
+function isRelative(place: Place): boolean {
+  const { written } = place.key('source');
+  return written?.kind === 'scalar' && written.relativeTo === 'project';
+}
+
+/** Returns the source of a mount that becomes a volume, if the file has an absolute path for it, and explains that in the plan. */
+export function noteAbsoluteSource({ source = '' }: ComposeMount, place: Place): string | undefined {
+  if (isRelative(place)) return undefined;
+  place.notice(
+    'This path is inside the project, so it becomes a volume. To use the path on the nodes instead, add the option "rprivate".',
+  );
+  return cleanPath(source);
+}
+
+/** Rejects a host path that was a volume in the checkout of the running revision, because the service would start without its data. */
+export function rejectFormerProjectPath({ source = '', bind }: ComposeMount, place: Place): void {
+  const { projectPaths = [] } = place.translation.paths;
+  if (bind?.propagation !== undefined || !projectPaths.includes(cleanPath(source))) return;
+  place.reject(
+    'relative-bind-mount',
+    `${quote(source)} was inside the project in the last deployment, so its data is in a volume; write it as a relative path, or add the option "rprivate" to use the path on the nodes without that data`,
+  );
 }
 
 /** Warns about a host path that a new stack would take from the project. */

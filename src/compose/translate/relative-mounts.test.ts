@@ -93,3 +93,21 @@ test.each([
   const [service] = translateProject(loadProject(request), request.files, new Set(), paths).services;
   expect(service?.spec.TaskTemplate?.ContainerSpec?.Mounts).toMatchObject([{ Type }]);
 });
+
+test('an absolute data path is recorded, and does not become a host path in another checkout', () => {
+  const translate = (directory: string, mount: string, projectPaths: string[] = []) => {
+    const request = requestOf(
+      { files: { 'compose.yaml': `services: {app: {image: a, volumes: ["${mount}"]}}` } },
+      directory,
+    );
+    return translateProject(loadProject(request), request.files, new Set(), { projectPaths });
+  };
+  const first = translate('/shop', '/shop/data:/a');
+  expect(first.services[0]?.absolutePaths).toMatchObject([{ path: '/shop/data' }]);
+  expect(first.notes).toContainEqual(
+    expect.objectContaining({ level: 'notice', message: expect.stringContaining('becomes a volume') }),
+  );
+  expect(translate('/shop', './data:/a').services[0]?.absolutePaths).toBeUndefined();
+  expect(() => translate('/ci/shop', '/shop/data:/a', ['/shop/data'])).toThrow('write it as a relative path');
+  expect(() => translate('/ci/shop', '/shop/data:/a:rprivate', ['/shop/data'])).not.toThrow();
+});

@@ -47,8 +47,16 @@ export class RelativeMounts {
     this.#roots = new Set([...roots, ...kept]);
   }
 
-  /** @param otherTargets The paths at which the service mounts something. */
-  translate(bind: ComposeMount, otherTargets: ReadonlySet<string>, place: Place): Array<DirectoryMount | PayloadUse> {
+  /**
+   * @param otherTargets The paths at which the service mounts something.
+   * @param hasUser Whether the service names a user other than root.
+   */
+  translate(
+    bind: ComposeMount,
+    otherTargets: ReadonlySet<string>,
+    hasUser: boolean,
+    place: Place,
+  ): Array<DirectoryMount | PayloadUse> {
     const { source = '', target, read_only } = bind;
     place.spend('values', this.#roots.size + otherTargets.size);
     const displayed = this.#displayPath(source);
@@ -93,7 +101,9 @@ export class RelativeMounts {
     place.note(`${travels}.`);
     if (!read_only)
       place.notice('A mounted file is read-only. If the service writes to it, mount its directory instead.');
-    return [fitsPayload ? this.#mountPayload(bind, info, place) : this.#mountContent(bind, baseName(source), place)];
+    return [
+      fitsPayload ? this.#mountPayload(bind, info, hasUser, place) : this.#mountContent(bind, baseName(source), place),
+    ];
   }
 
   #mountData(bind: ComposeMount, root: string, place: Place): DirectoryMount {
@@ -109,7 +119,7 @@ export class RelativeMounts {
     return { directory, mount: volumeMount({ ...bind, read_only: true }, directory, subpath, place) };
   }
 
-  #mountPayload({ source = '', target }: ComposeMount, info: FileInfo, place: Place): PayloadUse {
+  #mountPayload({ source = '', target }: ComposeMount, info: FileInfo, hasUser: boolean, place: Place): PayloadUse {
     const translation = this.#translation;
     const kind = kindOf(info);
     const name = mountedFileName(translation.model.name, relativePath(translation.directory, source));
@@ -122,9 +132,11 @@ export class RelativeMounts {
     if (kind === 'secret') {
       // SSH and PostgreSQL refuse a key that others can read. The node gives it to the task's user if that one needs it.
       if (owner !== undefined) {
-        place.notice(
-          `${target} stays private. If the program switches to another user, list the file under "secrets" with that uid.`,
-        );
+        // A program that does not start as root cannot switch its user.
+        if (!hasUser)
+          place.notice(
+            'A private file stays private. If the program switches to another user, list the file under "secrets" with that uid.',
+          );
         return { kind, name, file: { Name: target, UID: `${owner.uid}`, GID: `${owner.gid}`, Mode: mode } };
       }
       place.notice(

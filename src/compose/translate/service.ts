@@ -76,7 +76,7 @@ export function translateService(
   const image = service.image ?? `${stackName}-${key}`.toLowerCase();
   reportUntranslatedKeys(service, place);
 
-  const { mounts, files } = translateMounts(service, relativeMounts, place);
+  const { mounts, files, absolutePaths } = translateMounts(service, relativeMounts, place);
   const Mounts = mounts.map(({ mount }) => mount);
   const Networks = translateAttachments(key, service, linkAliases, place);
   const options = new ContainerOptions(service.labels);
@@ -152,6 +152,7 @@ export function translateService(
       dependsOn: translateDependencies(service, place.key('depends_on')),
       build: build && translateBuild(build, withDefaultTag(image), place.key('build')),
       directories: unlessEmpty([...directories.values()]),
+      absolutePaths: unlessEmpty(absolutePaths),
       hasImageKey: build && service.image !== undefined,
       pullPolicy: service.pull_policy,
     }),

@@ -35,10 +35,17 @@ export interface StackService {
   readonly build?: StackBuild;
   /** The directories of the project that it mounts. The client adds their files to the spec. */
   readonly directories?: readonly StackDirectory[];
+  readonly absolutePaths?: readonly AbsoluteDataPath[];
   /** Whether a service with a build also names its image, which a registry may then have. */
   readonly hasImageKey?: boolean;
   /** The key `pull_policy`, such as `always`, `missing` or `build`. */
   readonly pullPolicy?: string;
+}
+
+/** The source of a bind mount that becomes a volume only because the project is in this directory. */
+export interface AbsoluteDataPath {
+  readonly path: string;
+  readonly volume: string;
 }
 
 /** The source of relative bind mounts. A single file that does not fit into a config is also sent in this way. */

@@ -47,6 +47,8 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   Builds: map(buildRecordSchema),
   /** Digests of the notes about the Compose files, which the next plan does not repeat. */
   Notes: list(string()),
+  /** The absolute sources of bind mounts that were inside the project, and have therefore become volumes. */
+  AbsolutePaths: list(string()),
 });
 export type CheckoutRecord = Static<typeof checkoutRecordSchema>;
 

@@ -51,7 +51,15 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   FileConflicts: stringEnum('string', ...conflictResolutions),
   /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
   UnversionedVolumes: list(string()),
-  /** Whether those directories are in a Git checkout. Deleting files that another checkout may have sent is then a conflict. */
+  /** The absolute paths inside the project that become new volumes. The plan reports the nodes that have files there. */
+  NewAbsolutePaths: list(
+    struct('ruche.AbsolutePath', {
+      Path: string(),
+      /** Whether the client has files there. Otherwise, the files of a node are a conflict. */
+      HasFiles: bool(),
+    }),
+  ),
+  /** Whether the directories of `UnversionedVolumes` are in a Git checkout. Deleting files that another checkout may have sent is then a conflict. */
   IsCheckout: bool(),
   /** The volumes in which only tracked files differ from `BaseRevision`. Their changes need no confirmation. */
   VerifiedVolumes: list(string()),

@@ -1,4 +1,4 @@
-import { withTimeout } from '../../../base/index.ts';
+import { formatList, withTimeout } from '../../../base/index.ts';
 import {
   type AcceptedRequest,
   type AnonymousData,
@@ -6,12 +6,13 @@ import {
   nameImplicitVolumes,
   type VolumeInventory,
 } from '../../../control/index.ts';
+import { cleanPath, isHostPath, nameOf, type StackRequest } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import { lookUpVolumes } from '../volumes/inventory.ts';
+import { findVolumes, lookUpVolumes, mayProbe } from '../volumes/inventory.ts';
 import { readImageVolumes } from './image-volumes.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
@@ -60,5 +61,38 @@ export async function prepareData(
       for (const data of existing)
         if (!(await adoptOn(data, false))) throw apiError('stack-plan-outdated', { name: request.stack });
     },
+  };
+}
+
+/**
+ * Finds the files that nodes have at the absolute paths which the client has turned into new volumes. The user may have put the data
+ * there, and the service would start without it.
+ *
+ * @returns A conflict if the client has no files of its own at such a path, and otherwise a warning.
+ */
+export async function findIgnoredHostData(
+  ports: ApiPorts,
+  stack: string,
+  { NewAbsolutePaths = [] }: StackRequest,
+  { signal, identity }: Exchange,
+): Promise<{ readonly conflict?: string | undefined; readonly warnings: readonly string[] }> {
+  const permitted = NewAbsolutePaths.filter(
+    ({ Path = '' }) => isHostPath(Path) && Path === cleanPath(Path) && mayProbe(identity?.permissions, stack, Path),
+  );
+  if (permitted.length === 0) return { warnings: [] };
+  const view = await consistentView(ports.swarm, signal);
+  const { volumes } = await findVolumes(ports, view, new Set(permitted.map(({ Path = '' }) => Path)), signal);
+  const findings = permitted.flatMap(({ Path, HasFiles }) => {
+    const nodes = volumes.flatMap(
+      ({ Name, IsEmpty, NodeID }) => (Name === Path && !IsEmpty && view.get('node', NodeID)) || [],
+    );
+    if (nodes.length === 0) return [];
+    const hostnames = formatList(nodes.map((node) => nameOf('node', node)).sort());
+    const message = `${Path} is inside the project, so it becomes a new volume that does not use the files at that path on ${hostnames}; to use them, add the mount option "rprivate", and otherwise write a relative path`;
+    return { message, HasFiles };
+  });
+  return {
+    conflict: findings.find(({ HasFiles }) => !HasFiles)?.message,
+    warnings: findings.map(({ message }) => message),
   };
 }

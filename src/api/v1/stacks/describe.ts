@@ -7,6 +7,8 @@ import type {
   StackSummary,
 } from '../../../contract/index.ts';
 import {
+  adviseMembers,
+  awaitsCheck,
   contentOf,
   latestRecord,
   matchesRevision,
@@ -16,8 +18,6 @@ import {
 } from '../../../control/index.ts';
 import {
   type Deployment,
-  failsReadiness,
-  isHealthReason,
   isJob,
   isTerminal,
   pinDigest,
@@ -26,6 +26,7 @@ import {
   type ServiceProgress,
   type StoredStack,
   stackId,
+  taskStartPeriodMs,
 } from '../../../model/index.ts';
 import { urlStatuses } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -103,12 +104,14 @@ export function describeRevisionChanges(
 
 export function describeDeployment(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
   const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
+  const advice = deployment?.Phase === 'rollout' ? adviseMembers(view, stack) : undefined;
   return {
     Index: stack.Internal.Revision,
     Revision: describeRecord(record),
     Services: (deployment?.Services ?? []).map((entry) => describeProgress(view, entry)),
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
+    ...(advice && { Advice: { Message: advice.message, StartPeriodSeconds: Math.ceil(advice.startPeriodMs / 1_000) } }),
     ...describeFailureLog(deployment),
     ...(deployment !== undefined && record.State === 'succeeded'
       ? urlStatuses(view, servicesOfStack(view, stack.Spec.Name).values(), ingressEnvironment())
@@ -135,7 +138,7 @@ function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus[
   const status = view.get('task', TaskID ?? '')?.Status;
   const isRoutine =
     State === 'rolling' && status !== undefined && status.Err === undefined && !isTerminal(status.State);
-  const awaitsCheck = isRoutine && (isHealthReason(status.Reason) || failsReadiness(status));
+  const startPeriodMs = State === 'rolling' ? taskStartPeriodMs(live?.Spec ?? {}) : 0;
   return {
     Name,
     Action,
@@ -145,7 +148,8 @@ function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus[
     ...(Message && { Message }),
     ...(TaskID && { TaskID }),
     ...(isRoutine && { Routine: true }),
-    ...(awaitsCheck && { AwaitsCheck: true }),
+    ...(isRoutine && awaitsCheck(view, entry) && { AwaitsCheck: true }),
+    ...(startPeriodMs > 0 && { StartPeriodSeconds: Math.ceil(startPeriodMs / 1_000) }),
     ...(State === 'rolling' && live?.Internal.Canary?.IsWaiting && { AwaitsPromotion: true }),
     Ready,
     Desired,

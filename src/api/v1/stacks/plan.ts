@@ -7,6 +7,7 @@ import {
   dataLeftBehind,
   describePlannedData,
   manualChanges,
+  onlyMoves,
   type ProposedRevision,
   type ServiceChange,
   type Submission,
@@ -140,6 +141,7 @@ function describeChange(
     WaitsFor: submission.waits?.get(name) ?? [],
     Tasks: { Started: started, Replaced: replaced, Stopped: stopped },
     ...(replaced > 0 &&
+      !onlyMoves(change) &&
       !isJob(spec) && { Rollout: { Order: order, Parallelism: parallelism, ...(Canary && { Canary }) } }),
     Fields: fields.map((field) => (changedManually.has(field.Field) ? { ...field, OverwritesManual: true } : field)),
   };

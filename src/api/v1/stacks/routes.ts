@@ -40,7 +40,7 @@ import type { ApiPorts } from '../../ports.ts';
 import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { checkBaseRevision, describeCheckout, withKeptPayloads } from './checkout.ts';
-import { prepareData } from './data.ts';
+import { findIgnoredHostData, prepareData } from './data.ts';
 import {
   describeDeployment,
   describeRevision,
@@ -49,6 +49,7 @@ import {
   listStacks,
 } from './describe.ts';
 import { resolveTags } from './resolve-tags.ts';
+import { readHostsForColocation } from './start-checks.ts';
 import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
 import { listVariables, updateVariables } from './variables.ts';
 
@@ -105,11 +106,21 @@ async function deploy(
   const { request, warnings } = isCheckOnly
     ? { request: accepted, warnings: [] }
     : await resolveTags(ports, accepted, exchange.signal);
-  const data = isCheckOnly ? undefined : await prepareData(ports, request, exchange);
+  const [data, hosts, ignored] = isCheckOnly
+    ? []
+    : await Promise.all([
+        prepareData(ports, request, exchange),
+        readHostsForColocation(ports, request, exchange),
+        findIgnoredHostData(ports, name, body, exchange),
+      ]);
   const membership = ports.swarm.membership();
   const localNode = membership.kind === 'active' ? membership.nodeId : undefined;
   return submit(exchange, {
-    warnings: warningsAbout(exchange.param('name'), { image: warnings, volume: data?.warnings ?? [] }),
+    warnings: warningsAbout(exchange.param('name'), {
+      image: warnings,
+      volume: data?.warnings ?? [],
+      'data-at-risk': ignored?.warnings ?? [],
+    }),
     dataWarnings: warningsAbout(exchange.param('name'), { 'data-at-risk': data?.questions ?? [] }),
     beforeWrites: data?.adopt,
     filePolicy: isCheckOnly
@@ -127,7 +138,8 @@ async function deploy(
       authorizeNetworks(view, context.permissions, request.networks);
       const proposed = proposeRequest(view, data?.request ?? request, context);
       const withData = data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context);
-      return withAuthors(withComposeStartup(withColocation(withData, localNode)), body, authorOf(exchange));
+      const checked = { ...withData, conflict: withData.conflict ?? ignored?.conflict };
+      return withAuthors(withComposeStartup(withColocation(checked, localNode, hosts)), body, authorOf(exchange));
     },
   });
 }

@@ -63,11 +63,34 @@ test('the fit is unknown if a node cannot be checked', async () => {
   });
 });
 
-test('one of several nodes cannot block a deployment', () => {
-  const nodes = ['a', 'b'].map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID } }) as unknown as Node);
-  const hosts = new Map(nodes.map(({ ID }) => [ID, { missingPaths: new Set([`/${ID}`]), ulimitCeilings: {} }]));
-  const check = { service: 'web', paths: ['/b'], ulimits: [], nanoCpus: 0, nodes };
-  const Reason = expect.stringContaining('on b, the host path /b');
-  expect(checkStarts([{ ...check, needsAllNodes: false }], hosts)).toEqual({ unplaced: [], doubts: [Reason] });
-  expect(checkStarts([{ ...check, needsAllNodes: true }], hosts).unplaced).toEqual([{ Service: 'web', Reason }]);
+const nodes = ['a', 'b'].map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID } }) as unknown as Node);
+const hosts = new Map(nodes.map(({ ID }) => [ID, { missingPaths: new Set([`/${ID}`]), ulimitCeilings: {} }]));
+const check = { service: 'web', paths: ['/b'], ulimits: [], nanoCpus: 0, nodes, needsAllNodes: false };
+
+test('a service that only some nodes can start does not fit, and the plan names those nodes', () => {
+  const Reason = expect.stringMatching(/^on b, the host path .*only a can start it.*ruche.placement.node=a$/);
+  expect(checkStarts([check], hosts)).toEqual({ unplaced: [{ Service: 'web', Reason }], doubts: [] });
+  expect(checkStarts([{ ...check, needsAllNodes: true }], hosts).unplaced).toEqual([
+    { Service: 'web', Reason: expect.not.stringContaining('only a') },
+  ]);
+});
+
+test('a group is rejected if no node can start all its members', () => {
+  const members = [check, { ...check, service: 'db', paths: ['/a'] }].map((each) => ({ ...each, group: 'db' }));
+  expect(checkStarts(members, hosts).unplaced).toMatchObject([
+    { Service: 'web', Rejected: true, Reason: expect.stringContaining('on one node with db') },
+    { Service: 'db', Rejected: true },
+  ]);
+});
+
+test("a new volume for an absolute path does not silently ignore a node's files there", async () => {
+  const plan = (Path: string, HasFiles: boolean) =>
+    api.root('POST', '/ruche/v1/stacks/app/deploy?dry-run=true', {
+      Services: [{ Spec: stackService('app_web') }],
+      NewAbsolutePaths: [{ Path, HasFiles }],
+    });
+  const message = 'does not use the files at that path on vm';
+  await expect(plan('/present', false)).rejects.toThrow(message);
+  expect((await plan('/present', true)).Warnings.join()).toContain(message);
+  expect((await plan('/absent', false)).Warnings.join()).not.toContain(message);
 });

@@ -1,9 +1,19 @@
 import { formatList, Semaphore, withTimeout } from '../../../base/index.ts';
 import type { Plan } from '../../../contract/index.ts';
-import { type HostState, hasVolumeHost, type StartCheck, startObstacles } from '../../../control/index.ts';
+import {
+  type AcceptedRequest,
+  checksBeforeColocation,
+  type HostState,
+  hasVolumeHost,
+  type StartCheck,
+  startObstacles,
+} from '../../../control/index.ts';
 import { hasFeatureLevel, LEVEL_0_5, type Node, type NodeId, nameOf } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { mayProbe } from '../volumes/inventory.ts';
 
 const MAX_CONCURRENT_NODES = 32;
 /** How long a plan waits for all nodes together, in milliseconds. */
@@ -49,29 +59,62 @@ export async function readHostState(
   return hosts;
 }
 
-/** Decides which services cannot start. A service is rejected only if every node that it may get has said so. */
+/** Queries the nodes for what `withColocation` needs to choose one that can start a group. */
+export async function readHostsForColocation(
+  ports: ApiPorts,
+  { stack, services }: AcceptedRequest,
+  { signal, identity }: Exchange,
+): Promise<ReadonlyMap<NodeId, HostState>> {
+  const view = await consistentView(ports.swarm, signal);
+  const specs = services.map(({ Spec }) => Spec);
+  const checks = checksBeforeColocation(view, specs).map((check) => ({
+    ...check,
+    paths: check.paths.filter((path) => mayProbe(identity?.permissions, stack, path)),
+  }));
+  return readHostState(ports, view, checks, signal);
+}
+
+/** Decides which services cannot start. A service is rejected only if every node that it may get has refused it or its group. */
 export function checkStarts(checks: readonly StartCheck[], hosts: ReadonlyMap<NodeId, HostState>): StartFindings {
   const findings: StartFindings = { unplaced: [], doubts: [] };
-  for (const check of checks) {
-    const { service, nodes, needsAllNodes } = check;
-    const obstacles = nodes.flatMap((node) => {
+  const obstaclesOf = (check: StartCheck) =>
+    check.nodes.flatMap((node) => {
       const known = hosts.get(node.ID);
       return known === undefined ? [] : startObstacles(check, node, known).map((text) => ({ node, text }));
     });
-    if (obstacles.length === 0) continue;
-    const causes = Array.from(
-      Map.groupBy(obstacles, ({ text }) => text),
-      ([text, group]) => `on ${listNodes(group.map(({ node }) => node))}, ${text}`,
-    );
-    const unplaced = { Service: service, Reason: causes.join('; ') };
-    const failsEverywhere = new Set(obstacles.map(({ node }) => node.ID)).size === nodes.length;
-    if (failsEverywhere) findings.unplaced.push({ ...unplaced, Rejected: true });
-    else if (needsAllNodes) findings.unplaced.push(unplaced);
-    else findings.doubts.push(`${service} may need a placement constraint, because ${unplaced.Reason}`);
+  for (const members of Map.groupBy(checks, ({ group, service }) => group ?? service).values()) {
+    const refusing = new Set(members.flatMap(obstaclesOf).map(({ node }) => node.ID));
+    for (const check of members) {
+      const causes = Array.from(
+        Map.groupBy(obstaclesOf(check), ({ text }) => text),
+        ([text, group]) => `on ${listNodes(group.map(({ node }) => node))}, ${text}`,
+      );
+      if (causes.length === 0) continue;
+      const remaining = check.nodes.filter(({ ID }) => !refusing.has(ID));
+      const Reason = [...causes, ...describeWayOut(check, members, remaining, hosts)].join('; ');
+      findings.unplaced.push({ Service: check.service, Reason, ...(remaining.length === 0 && { Rejected: true }) });
+    }
   }
   const silent = checks.flatMap(({ nodes }) => nodes).filter(({ ID }) => !hosts.has(ID));
   if (silent.length > 0) findings.doubts.push(`the host paths and limits of ${listNodes(silent)} could not be checked`);
   return findings;
+}
+
+/** @param remaining The nodes that have refused no member of the group. */
+function describeWayOut(
+  check: StartCheck,
+  members: readonly StartCheck[],
+  remaining: readonly Node[],
+  hosts: ReadonlyMap<NodeId, HostState>,
+): string[] {
+  const companions = members.filter((other) => other !== check).map(({ service }) => service);
+  if (remaining.length === 0)
+    return companions.length === 0 ? [] : [`it must run on one node with ${formatList(companions)}`];
+  const prepared = remaining.filter(({ ID }) => hosts.has(ID));
+  const [first] = prepared;
+  if (first === undefined || check.needsAllNodes) return [];
+  const label = `ruche.placement.node=${nameOf('node', first)}`;
+  return [`only ${listNodes(prepared)} can start it, so add a constraint or the service label ${label}`];
 }
 
 function listNodes(nodes: readonly Node[]): string {

@@ -6,7 +6,7 @@ import {
   type VolumeInventory,
   volumesToLookUp,
 } from '../../../control/index.ts';
-import { isHostPath, type Node, nameOf } from '../../../model/index.ts';
+import { isHostPath, type Node, nameOf, type Permissions } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -39,6 +39,11 @@ export async function findVolumes(ports: ApiPorts, view: View, names: ReadonlySe
   };
 }
 
+/** A node must not touch a path for a user who may not mount it, and a plan asks the nodes before its request is authorized. */
+export function mayProbe(permissions: Permissions | undefined, stack: string, path: string): boolean {
+  return permissions === undefined || permissions.isAdmin || permissions.allowsIn(stack, `bind:${path}`);
+}
+
 /** Finds the existing data of a deployment. It queries no node if the records already say all that it needs. */
 export async function lookUpVolumes(
   ports: ApiPorts,
@@ -51,11 +56,7 @@ export async function lookUpVolumes(
     stack,
     services.map(({ Spec }) => Spec),
   ).map(({ mount }) => mount.name);
-  // The request is not authorized yet, and a node must not touch a path for a user who may not mount it.
-  const permissions = identity?.permissions;
-  const mayProbe = (path: string) =>
-    permissions === undefined || permissions.isAdmin || permissions.allowsIn(stack, `bind:${path}`);
-  const names = new Set(candidates.filter((name) => !isHostPath(name) || mayProbe(name)));
+  const names = new Set(candidates.filter((name) => !isHostPath(name) || mayProbe(identity?.permissions, stack, name)));
   if (names.size === 0) return { volumes: [], unreachable: [] };
   const { volumes, unreachable } = await findVolumes(ports, view, names, signal);
   return { volumes: volumes.filter(({ IsSuperseded }) => !IsSuperseded), unreachable };

@@ -2,12 +2,19 @@ import { beforeEach, expect, test } from 'vitest';
 import { stackOf } from '../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { stackRequestOf } from '../../../compose/index.ts';
+import type { NodeId } from '../../../model/index.ts';
+import { planMove } from '../../data/operations/index.ts';
 import { servicesRunningWith } from '../../placement/affinity/index.ts';
 import { requireAttachable } from '../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
 import { withColocation } from './colocation.ts';
+import { compareStack } from './compare.ts';
+import { taskEffects } from './effects.ts';
 import { proposeRequest } from './proposed-revision.ts';
+import { planRegrouping } from './regrouping.ts';
 import { acceptStackRequest } from './request.ts';
+import type { HostState } from './start-requirements.ts';
+import type { Submission } from './submit.ts';
 
 const app = { image: 'app:1', restart: 'always' };
 const reader = { ...app, volumes: ['/var/run/docker.sock:/var/run/docker.sock:ro'] };
@@ -29,14 +36,17 @@ function requestOf(services: object) {
   return stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
 }
 
-function plan(services: object) {
+function plan(services: object, hosts?: ReadonlyMap<NodeId, HostState>) {
   const request = runToCompletion(acceptStackRequest('shop', requestOf(services)));
   const proposed = proposeRequest(world.view, request, {
     ...world.context,
     permissions: undefined,
     visible: (view) => view,
   });
-  const { notes = [], warnings = [] } = withColocation(proposed).placement ?? {};
+  const { content, placement } = withColocation(proposed, undefined, hosts);
+  const changes = compareStack(world.view, 'shop', content, { now: world.clock.now(), runsJobs: true });
+  const notes = placement?.notes ?? [];
+  const warnings = [...(placement?.warnings ?? []), ...planRegrouping(world.view, 'shop', changes).warnings];
   return {
     groups: notes.map((note) => note.replace(/, because.*/, '').replaceAll('shop_', '')),
     warnings: warnings.map(({ message }) => message).join('\n'),
@@ -65,6 +75,11 @@ test.each([
   ['nginx-proxy', { proxy, app: { ...app, environment: ['VIRTUAL_HOST=a'] }, db }, ['app, proxy: kept on one node']],
   ['Caddy', { proxy, app: { ...app, labels: { caddy_0: 'a' } }, db }, ['app, proxy: kept on one node']],
   ['a shared volume', { proxy, web: { ...web, ...db }, db, app }, ['db, proxy, web: kept on one node']],
+  [
+    'Swarm mode turned off',
+    { proxy: { ...proxy, environment: ['TRAEFIK_PROVIDERS_SWARM=false'] }, web },
+    ['proxy, web: kept on one node'],
+  ],
   ['a log reader', { reader, web, db }, ['db, reader, web: kept on one node']],
   ['loopback ports', { a: loopback(1), b: loopback(2), db }, ['a, b: kept on host1']],
   ['a chosen node', { a: loopback(1), b: { ...loopback(2), ...withNode('host3') } }, ['a, b: kept on host3']],
@@ -93,6 +108,14 @@ test.each([
   ['replicas that need the same port', { a: { ...loopback(1), scale: 2 } }],
   ['serves the Swarm API', { proxy: { ...proxy, command: '--providers.swarm' }, app }],
   ['serves the Swarm API', { proxy, app: { ...app, deploy: { labels: web.labels } } }],
+  [
+    'serves the Swarm API',
+    { reader, proxy: { ...app, command: '--providers.swarm.endpoint=tcp://reader:2375' }, app: { ...app, scale: 6 } },
+  ],
+  [
+    'serves the Swarm API',
+    { socket: reader, proxy: { ...app, image: 'traefik:3' }, app: { ...app, deploy: { labels: web.labels } } },
+  ],
   ['ruche.http.host', { web }],
   ['make it global', { reader }],
 ])('warns instead of grouping: %s', (text, services) => {
@@ -119,7 +142,7 @@ test('loopback ports wait for their node, until the user names another one', () 
   world.setAvailability(nodeOf('a'), 'drain');
   world.run(60);
   expect(world.live(world.named('a').ID)).toMatchObject([
-    { Status: { Err: expect.stringContaining('ruche.placement.node=host1') } },
+    { Status: { Err: expect.stringMatching(/ruche.placement.node=host1.*another hostname/) } },
   ]);
   expect(plan(services).groups).toEqual(['a, b: kept on host1']);
   deploy({ a: { ...services.a, ...withNode('host2') }, b: { ...services.b, depends_on: ['a'] } });
@@ -196,4 +219,92 @@ test('the labels for the API socket replace a task only for its container_name o
   deploy({ db: { ...db, image: 'app:2' }, named, proxy, web: { ...web, expose: [81] } });
   expect(labelsOf('db')).toMatchObject({ 'com.docker.compose.service': 'db' });
   expect(labelsOf('web')).toMatchObject({ 'ruche-exposed-ports': '81/tcp' });
+});
+
+test('warns once that replicas lose their redundancy, and names the service that causes it', () => {
+  const services = { reader, app: { ...app, scale: 3 } };
+  expect(plan(services).warnings).toMatch(/^shop_app: all replicas run on one node.*=any on shop_reader$/);
+  deploy(services);
+  expect(plan(services).warnings).toBe('');
+});
+
+test('loopback ports get the node that has the host paths of all members', () => {
+  const hosts = new Map(
+    Array.from(world.view.list('node'), ({ ID, Description }) => {
+      const missingPaths = new Set(Description?.Hostname === 'host2' ? [] : ['/srv/certs']);
+      return [ID, { missingPaths, ulimitCeilings: {} }];
+    }),
+  );
+  const services = { a: loopback(1), b: { ...loopback(2), volumes: ['/srv/certs:/certs:ro'] } };
+  expect(plan(services, hosts).groups).toEqual(['a, b: kept on host2']);
+});
+
+function start(services: object): Submission {
+  const { Services = [], ...rest } = requestOf(services);
+  return world.start(Services, rest);
+}
+
+const messagesOf = ({ warnings }: Submission, code: string) =>
+  warnings.filter((warning) => warning.code === code).map(({ message }) => message);
+
+test('a rollback that regroups a running stack needs confirmation', () => {
+  const spread = { ...app, scale: 3 };
+  deploy({ reader, app: spread });
+  deploy({ reader: { ...reader, ...withNode('any') }, app: { ...spread, image: 'app:2' } });
+  expect(hostsOf('app').length).toBeGreaterThan(1);
+  expect(messagesOf(world.startRollback(), 'regrouped')).toEqual([
+    expect.stringContaining('from now on kept on one node'),
+  ]);
+});
+
+test('a rollback says that a group stays with its moved data', () => {
+  deploy({ db: { ...loopback(1), ...db } });
+  world.startMove('db');
+  world.work(60);
+  deploy({ db: { ...loopback(1), ...db, environment: ['A=b'] } });
+  expect(messagesOf(world.startRollback(1), 'placement')).toEqual([
+    expect.stringContaining('stays with the data on host4'),
+  ]);
+});
+
+test('the plan of a regrouping counts the tasks that move, and starts no completed service', () => {
+  const before = { db, app: { ...app, scale: 3 }, seed: { image: 'seed:1' } };
+  world.agents.setBehavior('seed:1', { exitsAfterMs: 1_000, completes: true });
+  deploy(before);
+  const away = world.running(world.named('app').ID).filter(({ NodeID }) => NodeID !== nodeOf('db'));
+  expect(away.length).toBeGreaterThan(0);
+  const { view } = world;
+  const submission = start({ ...before, reader });
+  const effects = Object.fromEntries(submission.changes.map((change) => [change.name, taskEffects(view, change)]));
+  expect(effects).toMatchObject({
+    shop_db: { replaced: 0 },
+    shop_app: { replaced: away.length },
+    shop_seed: { started: 0, replaced: 0 },
+  });
+  expect(messagesOf(submission, 'regrouped').join()).toContain('; tasks of shop_app stop');
+});
+
+test('the plan says that a loopback port leaves its node', () => {
+  deploy({ web: loopback(1), db: { ...db, ...on('host2') } });
+  expect(messagesOf(start({ web: loopback(1), db: { ...db, ...loopback(2) } }), 'outage')).toEqual(
+    expect.arrayContaining([
+      'shop_web: its ports on the loopback address or the host network of host1 stop answering',
+      'shop_web: expect an outage for its published ports, because it moves to host2',
+    ]),
+  );
+});
+
+test.each([
+  ['a new image with a volume', { db: { ...db, image: 'app:2' }, app }, 1],
+  ['a new variable with a volume', { db: { ...db, environment: ['A=b'] }, app }, 0],
+  ['a new image without a volume', { db, app: { ...app, image: 'app:2' } }, 0],
+])('the plan announces whether a release cannot roll back: %s', (_title, services, count) => {
+  deploy({ db, app });
+  expect(messagesOf(start(services), 'no-rollback')).toHaveLength(count);
+});
+
+test('the plan of a move names the members without data that follow', () => {
+  deploy({ reader, db });
+  const { warnings } = planMove(world.view, { service: world.named('db'), slot: undefined, target: world.addNode() });
+  expect(warnings).toMatchObject([{ subject: 'shop_reader', message: expect.stringContaining('starts on host4') }]);
 });

@@ -4,8 +4,11 @@
  */
 import { compareText } from '../../../base/index.ts';
 import {
+  desiredReplicas,
   hasFeatureLevel,
+  hasGroupNode,
   hasRequiredData,
+  isJob,
   LEVEL_0_5,
   mountsApiSocket,
   type Node,
@@ -17,11 +20,18 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { fitsTogether } from '../../placement/scheduler/index.ts';
-import { type Warning, warningsAbout } from '../../runtime/write-context.ts';
+import { warningsAbout } from '../../runtime/write-context.ts';
 import { nameOfSpec } from './find.ts';
 import { type NodeGroup, NodeGroups } from './node-groups.ts';
 import { findNeeds, isProxyBackend, listNames, type Need, usesSwarmApi } from './one-machine.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
+import {
+  type HostState,
+  hasStartRequirements,
+  requirementsOf,
+  type StartCheck,
+  startObstacles,
+} from './start-requirements.ts';
 
 const WITH_LABEL = 'ruche.placement.with';
 const NODE_LABEL = 'ruche.placement.node';
@@ -31,6 +41,7 @@ interface Context {
   readonly proposed: ProposedRevision;
   readonly groups: NodeGroups;
   readonly localNode: NodeId | undefined;
+  readonly hosts: ReadonlyMap<NodeId, HostState>;
 }
 
 /** A group that the deployment forms. Without a hostname, the scheduler chooses its node, and replaces a node that fails. */
@@ -44,8 +55,13 @@ interface PlannedGroup {
  * Adds the placement labels to a proposed revision, and the lines that its plan shows about them.
  *
  * @param localNode The node that has received the request. It is the first choice for services that meet on the host.
+ * @param hosts What the nodes have reported for `checksBeforeColocation`.
  */
-export function withColocation(proposed: ProposedRevision, localNode?: NodeId): ProposedRevision {
+export function withColocation(
+  proposed: ProposedRevision,
+  localNode?: NodeId,
+  hosts: ReadonlyMap<NodeId, HostState> = new Map(),
+): ProposedRevision {
   const { view, stack, content, kept } = proposed;
   if (!hasFeatureLevel(view, LEVEL_0_5)) return proposed;
   const specs = content.Services.map(({ Spec }) => Spec);
@@ -53,22 +69,35 @@ export function withColocation(proposed: ProposedRevision, localNode?: NodeId): 
   const isCluster = view.count('node') > 1;
   const unmet = [...describeOutsideProxy(specs, needs), ...describeSwarmClients(view, specs)];
   const warningsOf = (placement: readonly string[]) => (isCluster ? warningsAbout(stack, { placement }) : []);
-  if (needs.length === 0 && !specs.some(pinnedHostname))
-    return { ...proposed, placement: { notes: [], warnings: warningsOf(unmet) } };
+  if (needs.length === 0) return { ...proposed, placement: { notes: [], warnings: warningsOf(unmet) } };
 
   const groups = new NodeGroups(view, stack, specs);
-  const context = { proposed, groups, localNode };
-  unmet.push(...needs.flatMap((need) => meetNeed(groups, need)), ...describeOverriddenPins(groups, specs));
+  const context = { proposed, groups, localNode, hosts };
+  unmet.push(...needs.flatMap((need) => meetNeed(groups, need)));
   const planned = planGroups(context, needs);
-  unmet.push(...planned.flatMap((group) => describeKeptMembers(context, group)));
+  unmet.push(
+    ...planned.flatMap((group) => [...describeKeptMembers(context, group), ...describeLostRedundancy(context, group)]),
+  );
   const Services = content.Services.map((service) => {
     const group = planned.find(({ members }) => members.includes(service.Spec));
     if (group === undefined || kept?.has(nameOfSpec(service.Spec))) return service;
     return { ...service, Spec: withGroupLabels(stack, service.Spec, group) };
   });
-  const regrouped = isCluster ? planned.flatMap((group) => describeRegrouping(context, group)) : [];
-  const placement = { notes: planned.map(describeGroup), warnings: [...warningsOf(unmet), ...regrouped] };
+  const placement = { notes: planned.map(describeGroup), warnings: warningsOf(unmet) };
   return { ...proposed, content: { ...content, Services }, placement };
+}
+
+/** Returns what the nodes must report before `withColocation` can name one of them. It is empty for most stacks. */
+export function checksBeforeColocation(view: View, specs: readonly ServiceSpec[]): StartCheck[] {
+  const namesNode = findNeeds(specs).some(({ kind }) => kind === 'host');
+  if (!namesNode || !hasStartRequirements(specs)) return [];
+  const nodes = [...view.list('node')].filter(({ Status }) => Status.State !== 'down');
+  return specs.map((spec) => ({
+    ...requirementsOf(spec, specs),
+    service: nameOfSpec(spec),
+    nodes,
+    needsAllNodes: false,
+  }));
 }
 
 /** Returns the service that the others of a need join. */
@@ -152,7 +181,7 @@ function chooseHost(context: Context, members: NodeGroup, needs: readonly Need[]
 }
 
 /** The order does not depend on the load, so that a deployment chooses the node that its plan has named. */
-function bestHost({ groups, proposed, localNode }: Context, members: NodeGroup, need: Need): string | undefined {
+function bestHost({ groups, proposed, localNode, hosts }: Context, members: NodeGroup, need: Need): string | undefined {
   const { view, content } = proposed;
   const inUse = need.specs.flatMap((spec) => groups.nodesOf(spec));
   const servicesOn = ({ ID }: Node) => inUse.filter((node) => node === ID).length;
@@ -163,8 +192,15 @@ function bestHost({ groups, proposed, localNode }: Context, members: NodeGroup, 
       compareText(nameOf('node', a), nameOf('node', b)),
   );
   const services = content.Services.filter(({ Spec }) => members.includes(Spec));
+  const specs = content.Services.map(({ Spec }) => Spec);
+  const requirements = members.map((spec) => requirementsOf(spec, specs));
+  const prepared = ranked.filter((node) => {
+    const host = hosts.get(node.ID);
+    return host !== undefined && requirements.every((each) => startObstacles(each, node, host).length === 0);
+  });
+  const candidates = prepared.length > 0 ? prepared : ranked;
   // If the group fits nowhere, the plan's forecast gives the scheduler's reason.
-  const best = ranked.find((node) => fitsTogether(view, node, services)) ?? ranked[0];
+  const best = candidates.find((node) => fitsTogether(view, node, services)) ?? candidates[0];
   return best?.Description?.Hostname;
 }
 
@@ -183,29 +219,35 @@ function withGroupLabels(stack: string, spec: ServiceSpec, { members, hostname }
   return { ...spec, Labels };
 }
 
-function describeGroup({ members, needs, hostname }: PlannedGroup): string {
-  const reasons = needs.map(({ reason }) => reason).join(', and ');
+function reasonsOf({ needs }: PlannedGroup): string {
+  return needs.map(({ reason }) => reason).join(', and ');
+}
+
+/** Returns the services without which there would be no group. */
+function causesOf({ needs }: PlannedGroup): ServiceSpec[] {
+  return [...new Set(needs.flatMap(({ kind, specs }) => (kind === 'socket' ? specs.slice(0, 1) : specs)))];
+}
+
+function describeGroup(group: PlannedGroup): string {
+  const { members, needs, hostname } = group;
+  const reasons = reasonsOf(group);
+  const causes = causesOf(group);
+  const subject = causes.length === members.length ? '' : ` of ${listNames(causes)}`;
   const hasProxy = needs.some(({ kind, specs }) => kind === 'socket' && specs.some(isProxyBackend));
-  const advice = `to change that, set the service label ${NODE_LABEL} to a hostname or to "any"`;
+  const advice = `to change that, set the service label ${NODE_LABEL}${subject} to a hostname or to "any"`;
   const routes = hasProxy ? `; ${ROUTES_ADVICE}` : '';
   return `${listNames(members)}: kept on ${hostname ?? 'one node'}, because ${reasons}; ${advice}${routes}`;
 }
 
-/** Returns a warning, which needs confirmation, if running services get new ties to each other or to a node. */
-function describeRegrouping({ groups, proposed }: Context, { members, hostname }: PlannedGroup): Warning[] {
-  const running = members.filter((spec) => groups.nodesOf(spec).length > 0);
-  const hasDataThere = hostname !== undefined && groups.dataHostsOf(running).includes(hostname);
-  const changed = running.filter((spec) => {
-    if (proposed.kept?.has(nameOfSpec(spec))) return false;
-    const live = groups.liveSpec(spec) ?? {};
-    const companions = groups.targetsOf(live, 'with');
-    const isSpread = groups.nodesOf(spec).length > 1;
-    const gainsCompanion = running.some((other) => (other !== spec || isSpread) && !companions.includes(other));
-    return gainsCompanion || (hostname !== undefined && hostname !== pinnedHostname(live) && !hasDataThere);
-  });
-  if (changed.length === 0) return [];
-  const message = `${listNames(changed)}: from now on kept on ${hostname ?? 'one node'}, so any task on another node stops and starts again there`;
-  return warningsAbout(proposed.stack, { regrouped: [message] });
+/** Warns when a service with several replicas joins a group. */
+function describeLostRedundancy({ groups }: Context, group: PlannedGroup): string[] {
+  const replicated = group.members.filter(
+    (spec) => !isJob(spec) && desiredReplicas(spec) > 1 && !hasGroupNode(groups.liveSpec(spec) ?? {}),
+  );
+  if (replicated.length === 0) return [];
+  return [
+    `${listNames(replicated)}: all replicas run on one node and fail with it, because ${reasonsOf(group)}; to spread them, set the service label ${NODE_LABEL}=any on ${listNames(causesOf(group))}`,
+  ];
 }
 
 /** A partial deployment cannot label the services that it leaves out. */
@@ -215,15 +257,6 @@ function describeKeptMembers({ groups, proposed }: Context, { members }: Planned
   return outdated.length === 0
     ? []
     : [`${listNames(outdated)}: not kept with the whole group until you deploy all services`];
-}
-
-function describeOverriddenPins(groups: NodeGroups, specs: readonly ServiceSpec[]): string[] {
-  return specs.flatMap((spec) => {
-    const written = pinnedHostname(spec);
-    const [dataHost] = groups.dataHostsOf(groups.of(spec));
-    if (written === undefined || dataHost === undefined || dataHost === written) return [];
-    return `${spec.Name} stays with the data on ${dataHost}, although ${NODE_LABEL} names ${written}; move the data with "ruche volume move"`;
-  });
 }
 
 /** A rule reaches only its own stack, so nothing keeps these services with a proxy in another one. */

@@ -35,10 +35,20 @@ export interface ServiceChange {
   readonly reason?: string;
   /** Another service has put a different version of the project's files into a volume that they share. */
   readonly hasOtherFiles?: true;
+  /** The tasks that leave their nodes to join their group. `planRegrouping` adds this. */
+  readonly move?: GroupMove;
   /** It is absent if the service is created. */
   readonly live: Service | undefined;
   /** It is absent if the service is removed. */
   readonly desired: RevisionService | undefined;
+}
+
+export interface GroupMove {
+  readonly tasks: number;
+  /** The hostnames of the nodes that the tasks leave. */
+  readonly from: readonly string[];
+  /** It is absent if the scheduler chooses the node. */
+  readonly to: string | undefined;
 }
 
 export interface CompareOptions {

@@ -29,6 +29,7 @@ import {
   withAutoscaledReplicas,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { staysCompleted } from '../../replicas/state/index.ts';
 import { isLive, mayRunGlobal, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { implicitMounts, locateReplica, servicesOfRecord, targetOf } from '../../volumes/records/index.ts';
@@ -45,7 +46,7 @@ export interface TaskEffects {
   readonly stopped: number;
 }
 
-export function taskEffects(view: View, { action, startsTasks, live, desired }: ServiceChange): TaskEffects {
+export function taskEffects(view: View, { action, startsTasks, live, desired, move }: ServiceChange): TaskEffects {
   if (action === 'none') return { started: 0, replaced: 0, stopped: 0 };
   const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)].filter(isLive);
   const replicas = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
@@ -59,8 +60,15 @@ export function taskEffects(view: View, { action, startsTasks, live, desired }: 
   const kept = Math.min(replicas.length, target);
   // A global task cannot move, so a node that is no longer eligible only loses its task.
   const misplaced = desired.Spec.Mode?.Global ? 0 : countMisplaced(view, replicas, desired.Spec);
-  const replaced = startsTasks ? kept : Math.min(kept, misplaced);
-  return { started: target - kept, replaced, stopped: replicas.length - kept };
+  const replaced = startsTasks ? kept : Math.min(kept, misplaced + (move?.tasks ?? 0));
+  const hasCompleted = !startsTasks && live !== undefined && staysCompleted(view, live, desired);
+  const present = hasCompleted ? Math.min(target, Math.max(kept, desiredReplicas(live.Spec))) : kept;
+  return { started: target - present, replaced, stopped: replicas.length - kept };
+}
+
+/** Reports whether tasks are replaced only to join their group. They then stop first, whatever the update policy says. */
+export function onlyMoves({ move, startsTasks }: ServiceChange): boolean {
+  return move !== undefined && !startsTasks;
 }
 
 /** Returns the number of replicas that a service has after its deployment. */
@@ -174,7 +182,7 @@ function secondWriters(view: View, stack: string, change: ServiceChange): string
 }
 
 /** Returns the existing data that the replicas of a service will get. */
-function plannedRecords(view: View, { action, live, desired }: ServiceChange): VolumeRecord[] {
+export function plannedRecords(view: View, { action, live, desired }: ServiceChange): VolumeRecord[] {
   if (desired === undefined) return [];
   const service = { ID: action === 'replace' ? undefined : live?.ID, Spec: desired.Spec };
   const located = checkedSlots(desired.Spec).map((slot) => locateReplica(view, service, slot));
@@ -225,7 +233,9 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
 
 /** Returns one line for the mounts of a service that are backed up, and one for the others. */
 function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof plannedRecords>): string[] {
-  const isScheduled = spec.Labels?.['ruche.backup.schedule'] !== undefined && view.count('backupRepository') > 0;
+  const hasSchedule = spec.Labels?.['ruche.backup.schedule'] !== undefined;
+  const isScheduled = hasSchedule && view.count('backupRepository') > 0;
+  const cause = hasSchedule && !isScheduled ? ' until the cluster has a backup repository' : '';
   const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
   const describeMount = (mount: Mount) => {
     const copies = records.filter(
@@ -240,7 +250,7 @@ function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof 
     !implicitMounts(spec).includes(mount);
   const byBackup = Map.groupBy(dataMounts(spec), ({ Type }) => isScheduled && (Type === 'volume' || hasDump));
   return Array.from(byBackup, ([isBackedUp, mounts]) => {
-    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${isBackedUp ? 'with' : 'without'} scheduled backups`;
+    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${isBackedUp ? 'with' : 'without'} scheduled backups${cause}`;
     if (mounts.every(isDeclaredVolume)) return line;
     return `${line}; a mount ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
   });

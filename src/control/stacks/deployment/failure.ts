@@ -1,27 +1,36 @@
 import { formatList, type Instant } from '../../../base/index.ts';
 import {
+  type Checkpoint,
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
+  desiredReplicas,
   isJob,
   isScheduled,
+  type RevisionContent,
   type StoredStack,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { staysCompleted } from '../../replicas/state/index.ts';
+import { type Warning, warning } from '../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { describeUnusable, observeCheckpoints } from './checkpoints.ts';
-import { compareStack, matches } from './compare.ts';
+import { compareStack, matches, type ServiceChange } from './compare.ts';
 import { contentOf, latestRecord, withLatestRecord } from './find.ts';
+import { adviseMembers } from './members.ts';
 import { initialProgress, withDeployment } from './progress.ts';
-import { mayHaveConvertedData } from './volumes.ts';
+import { mayConvertData, mayHaveConvertedData } from './volumes.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
 const MAX_NOTES = 10;
 
 /** Starts the rollback of a failed deployment, or ends the deployment where a rollback is impossible or unsafe. */
-export function failDeployment(view: View, stack: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
+export function failDeployment(view: View, failed: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
+  const advice = adviseMembers(view, failed);
+  const isAboutMembers =
+    advice !== undefined && (failure.Service === undefined || advice.names.includes(failure.Service));
+  const stack = isAboutMembers ? withNote(failed, advice.message) : failed;
   const { RollbackTo, State, Origin } = latestRecord(stack);
   const { Name } = stack.Spec;
   if (Origin === 'rollback')
@@ -51,8 +60,8 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
     const names = formatList(unprotected.map(({ name }) => name));
     const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or return anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
     const hasSnapshots = latestRecord(stack).Snapshots?.every((snapshot) => snapshot.State === 'taken');
-    const advice = hasSnapshots ? ' Add --data to discard the writes since the start of the release.' : '';
-    return stopDeployment(explained, failure, note + advice);
+    const restore = hasSnapshots ? ' Add --data to discard the writes since the start of the release.' : '';
+    return stopDeployment(explained, failure, note + restore);
   }
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
@@ -72,6 +81,22 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
   if (Data === undefined) return withDeployment(noted, { Rollback, ProgressAt: now });
   const limit = `The rollback does not undo what ${formatList(Data.Services)} changed in other services, such as a database.`;
   return withDeployment(withNote(noted, limit), { Rollback, Data, ProgressAt: now });
+}
+
+/** Announces the releases whose failure `failDeployment` does not roll back. */
+export function noRollbackWarnings(
+  changes: readonly ServiceChange[],
+  fallback: RevisionContent,
+  checkpoints: readonly Checkpoint[] = [],
+): Warning[] {
+  const older = new Map(fallback.Services.map((service) => [service.Spec.Name, service]));
+  return changes.flatMap(({ name, desired, startsTasks }) => {
+    if (desired === undefined || !startsTasks || !mayConvertData(desired, older.get(name))) return [];
+    const hasNoTasks = desired.Spec.Mode?.Global === undefined && desiredReplicas(desired.Spec) === 0;
+    if (hasNoTasks || checkpoints.some(({ Service }) => Service === name)) return [];
+    const message = `${name}: once the new image has started, a failed release does not roll back by itself, because the old image may not be able to read the data`;
+    return warning('no-rollback', name, message);
+  });
 }
 
 /** Returns the restore of the data that only tasks which were never ready have changed, if there is any. */

@@ -1,6 +1,7 @@
 import { formatList } from '../../../base/index.ts';
 import {
   describeVolumes,
+  hasRequiredData,
   isJob,
   type RevisionService,
   type Service,
@@ -14,6 +15,7 @@ import type { Forecast, Prediction, Scenario } from '../../services/forecast/ind
 import { hasFallenBack } from '../../services/update/index.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
 import type { ServiceChange } from './compare.ts';
+import { plannedRecords } from './effects.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 import { removedFirst } from './handover.ts';
 import { portReleases } from './port-handover.ts';
@@ -47,7 +49,7 @@ const NO_WRITE: Transaction = { preconditions: [], changes: [] };
  */
 export function* predictFit(
   forecast: Forecast,
-  { stack, preparations }: Pick<ProposedRevision, 'stack' | 'preparations'>,
+  { stack, preparations, view: before }: Pick<ProposedRevision, 'stack' | 'preparations' | 'view'>,
   changes: readonly ServiceChange[],
 ): Generator<undefined, Fit> {
   const routeOwners = plannedRouteOwners(changes.flatMap(({ desired }) => desired ?? []));
@@ -57,10 +59,15 @@ export function* predictFit(
   const records = new Map<string, VolumeRecord[]>();
   const startChecks: StartCheck[] = [];
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
-  const updated = new Map(changes.filter(({ startsTasks }) => startsTasks).map(({ name, live }) => [name, live]));
+  const updated = new Set(changes.filter(({ startsTasks }) => startsTasks).map(({ name }) => name));
+  const keepsData = ({ live, desired }: ServiceChange) =>
+    [live, desired].every((each) => hasRequiredData(each?.Spec ?? {}));
+  const withData = new Set(
+    changes.filter((change) => keepsData(change) || plannedRecords(before, change).length > 0).map(({ name }) => name),
+  );
   const inspectUpdated = (view: View, name: string, service: Service) => {
     if (service.UpdateStatus && hasFallenBack(service)) stopsFirst.push(name);
-    const check = startCheckOf(view, service, specs, updated.get(name)?.Spec);
+    const check = startCheckOf(view, service, specs, withData);
     if (check !== undefined) startChecks.push(check);
   };
   const predict = (writes: readonly Write[], names: readonly string[]) =>

@@ -15,7 +15,7 @@
  */
 
 export { withAuthors } from './authors.ts';
-export { withColocation } from './colocation.ts';
+export { checksBeforeColocation, withColocation } from './colocation.ts';
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 export {
   asRevisionService,
@@ -23,6 +23,7 @@ export {
   dataLeftBehind,
   describePlannedData,
   manualChanges,
+  onlyMoves,
   taskEffects,
 } from './effects.ts';
 export { type FoundVolume, type VolumeInventory, volumesToLookUp, withExistingVolumes } from './existing-data.ts';
@@ -37,6 +38,7 @@ export {
   nameImplicitVolumes,
 } from './implicit-volumes.ts';
 export { stackLoop } from './loop.ts';
+export { adviseMembers, awaitsCheck } from './members.ts';
 export { seriesName } from './payloads.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
 export {

@@ -26,7 +26,7 @@ export interface Need {
 const PROXY_LABEL = /^(traefik\.|caddy(_\d+)?($|\.))/;
 const PROXY_PROGRAM = /traefik|nginx-proxy|caddy|docker-gen|companion/;
 /** Matches `--providers.swarm`, `--providers.docker.swarmMode=true` and `DOZZLE_MODE=swarm`. */
-const SWARM_SETTING = /providers[._]swarm|swarm[_-]?mode(?!=(false|0))|mode[= ]swarm/i;
+const SWARM_SETTING = /(providers[._]swarm|swarm[_-]?mode)(?!=(false|0))|mode[= ]swarm/i;
 const SWARM_PROGRAM = /swarm|portainer|shepherd/;
 
 const containerOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
@@ -61,13 +61,16 @@ function hostNeeds(stack: readonly ServiceSpec[]): Need[] {
   const candidates = stack.filter((spec) => !isGlobal(spec));
   const hasHostNetwork = candidates.some(usesHostNetwork);
   const callsHost = (spec: ServiceSpec) => containerOf(spec).Hosts?.some((entry) => entry.startsWith('host-gateway '));
-  const specs = candidates.filter(
-    (spec) => publishesOnLoopback(spec) || usesHostNetwork(spec) || (hasHostNetwork && callsHost(spec)),
-  );
+  const specs = candidates.filter((spec) => listensOnHost(spec) || (hasHostNetwork && callsHost(spec)));
   const reason = hasHostNetwork
     ? 'each node has its own host network and loopback address'
     : 'a port on the loopback address can be reached only from its own node';
   return specs.length === 0 ? [] : [{ kind: 'host', specs, reason }];
+}
+
+/** Reports whether a service has ports that only its own node serves. */
+export function listensOnHost(spec: ServiceSpec): boolean {
+  return publishesOnLoopback(spec) || usesHostNetwork(spec);
 }
 
 function publishesOnLoopback(spec: ServiceSpec): boolean {
@@ -88,19 +91,35 @@ function hasProxyLabels(labels: Readonly<Record<string, string>> = {}): boolean 
 /** A proxy that the project builds has no telling image, so the name of its service counts too. A socket proxy serves any program. */
 function isProxy(spec: ServiceSpec): boolean {
   const description = `${imageReferenceOf(spec)} ${spec.Name}`;
-  return (
-    !description.includes('socket') &&
-    (PROXY_PROGRAM.test(imageReferenceOf(spec)) || /_(reverse-)?proxy$/.test(description))
-  );
+  return !isSocketProxy(spec) && (PROXY_PROGRAM.test(imageReferenceOf(spec)) || /_(reverse-)?proxy$/.test(description));
 }
 
 /** Reports whether a service reads the services and tasks of the cluster, which do not depend on its node. */
 export function usesSwarmApi(spec: ServiceSpec, stack: readonly ServiceSpec[]): boolean {
   if (hasViewerSocket(spec.Labels)) return true;
   if (!mountsApiSocket(spec)) return false;
-  const { Command = [], Args = [], Env = [] } = containerOf(spec);
-  if (SWARM_SETTING.test([...Command, ...Args, ...Env].join(' ')) || SWARM_PROGRAM.test(imageReferenceOf(spec)))
-    return true;
+  // A socket proxy passes on the requests of the services that have its address.
+  const addresses = dnsNamesOf(spec).map((name) => `://${name}:`);
+  const clients = stack.filter((other) => addresses.some((address) => settingsOf(other).includes(address)));
+  const isInSwarmMode = (each: ServiceSpec) =>
+    SWARM_SETTING.test(settingsOf(each)) || SWARM_PROGRAM.test(imageReferenceOf(each));
+  if ([spec, ...clients].some(isInSwarmMode)) return true;
   // The proxy's settings can be in a file, but only its Swarm mode reads the labels of services.
-  return isProxy(spec) && stack.some(({ Labels }) => hasProxyLabels(Labels)) && !stack.some(isProxyBackend);
+  const mayServeProxy = isProxy(spec) || (isSocketProxy(spec) && stack.some(isProxy));
+  return mayServeProxy && stack.some(({ Labels }) => hasProxyLabels(Labels)) && !stack.some(isProxyBackend);
+}
+
+function isSocketProxy(spec: ServiceSpec): boolean {
+  return `${imageReferenceOf(spec)} ${spec.Name}`.includes('socket');
+}
+
+/** Returns the command, the variables and the health check of a service as one text. */
+export function settingsOf(spec: ServiceSpec): string {
+  const { Command = [], Args = [], Env = [], Healthcheck } = containerOf(spec);
+  return [...Command, ...Args, ...Env, ...(Healthcheck?.Test ?? [])].join(' ');
+}
+
+/** Returns the names under which other services reach a service. */
+export function dnsNamesOf(spec: ServiceSpec): string[] {
+  return [nameOfSpec(spec), ...taskNetworks(spec).flatMap(({ Aliases = [] }) => Aliases)];
 }

@@ -24,7 +24,7 @@ import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
 import { type Warning, warningsAbout } from '../../runtime/write-context.ts';
 import type { ServiceChange } from './compare.ts';
 import { conversionWarnings } from './conversions.ts';
-import { replicasAfter, taskEffects } from './effects.ts';
+import { onlyMoves, replicasAfter, taskEffects } from './effects.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
 import { claimedPorts, portReleases } from './port-handover.ts';
 import { routeGapWarnings } from './route-order.ts';
@@ -60,9 +60,9 @@ export function outageWarnings(view: View, stack: string, changes: readonly Serv
     ),
     ...changed.flatMap((change) =>
       warningsAbout(change.name, {
-        'no-rollback': rollbackWarnings(view, change),
         'no-check': missingCheckWarnings(view, change),
         outage: [
+          ...rollbackWarnings(view, change),
           ...droppedRouteWarnings(change, owners),
           ...routeTargetWarnings(view, change),
           ...(handingOver.has(change.name) ? [] : portWarnings(change, specs)),
@@ -110,11 +110,12 @@ function hasNeighbors({ name, live }: ServingChange, changes: readonly ServiceCh
 
 /** Explains why a service will be without a ready task, if it will. */
 function causeOfStop(view: View, change: ServingChange): string | undefined {
-  const { action, live, desired, readyTasks } = change;
+  const { action, live, desired, readyTasks, move } = change;
   if (desired === undefined) return undefined;
   if (action === 'replace') return 'a change of the mode stops all its tasks first';
   const remaining = Math.min(readyTasks, replicasAfter(view, live, desired));
   if (remaining === 0) return 'it will have no replicas';
+  if (move !== undefined && move.tasks >= remaining) return `it moves to ${move.to ?? 'the node of its group'}`;
   const { order, parallelism } = updatePolicy(desired.Spec);
   const budget = maxUnavailable(desired.Spec) ?? Number.POSITIVE_INFINITY;
   const stoppedTogether = Math.min(taskEffects(view, change).replaced, parallelism || Number.POSITIVE_INFINITY, budget);
@@ -150,7 +151,7 @@ function missingCheckWarnings(view: View, change: ServingChange): string[] {
   const spec = change.desired?.Spec;
   if (spec === undefined || hasCheck(spec) || updatePolicy(spec).order !== 'start-first') return [];
   const port = spec.EndpointSpec?.Ports?.find(({ Protocol = 'tcp' }) => Protocol === 'tcp');
-  if (port === undefined || taskEffects(view, change).replaced === 0) return [];
+  if (port === undefined || onlyMoves(change) || taskEffects(view, change).replaced === 0) return [];
   return [
     `${change.name}: unless its image has a health check, connections fail until a new task listens; to keep the old task until then, add "ruche.probe.readiness: tcp://:${port.TargetPort}" under labels`,
   ];

@@ -1,6 +1,5 @@
 /** What a node needs to start a task, beyond what the scheduler checks. A plan asks the nodes about it. */
 import {
-  hasRequiredData,
   isApiSocket,
   isOverlappingData,
   limits,
@@ -10,8 +9,10 @@ import {
   type ServiceSpec,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { servicesRunningWith } from '../../placement/affinity/index.ts';
 import { findRejection } from '../../placement/scheduler/index.ts';
 import { isGlobal, isLive } from '../../replicas/tasks/index.ts';
+import { nameOfSpec } from './find.ts';
 
 interface StartRequirements {
   /** The sources of bind mounts that must exist before the deployment. */
@@ -28,6 +29,8 @@ export interface StartCheck extends StartRequirements {
   readonly nodes: readonly Node[];
   /** Whether each of the nodes gets a task. Otherwise, the scheduler chooses among them. */
   readonly needsAllNodes: boolean;
+  /** The services that run on one node have the same value. */
+  readonly group?: string;
 }
 
 /** What a node has reported for a plan. */
@@ -42,26 +45,28 @@ export interface HostState {
  *
  * @param forecast The state after the deployment.
  * @param stack The specs of all services in the new revision.
- * @param previous The service's spec before the deployment.
+ * @param withData The names of the services that stay with data that exists already.
  */
 export function startCheckOf(
   forecast: View,
   service: Service,
   stack: readonly ServiceSpec[],
-  previous: ServiceSpec = {},
+  withData: ReadonlySet<string>,
 ): StartCheck | undefined {
   const { Spec } = service;
   const requirements = requirementsOf(Spec, stack);
   if (isEmpty(requirements)) return undefined;
   const assigned = new Set([...forecast.tasksOfService(service.ID)].filter(isLive).map(({ NodeID }) => NodeID));
-  const staysWithData = hasRequiredData(previous) && hasRequiredData(Spec);
-  const needsAllNodes = isGlobal(service) || staysWithData || pinnedHostname(Spec) !== undefined;
+  const members = [service, ...servicesRunningWith(forecast, service)].map((member) => member.Spec);
+  const hasFixedNode = (spec: ServiceSpec) => withData.has(nameOfSpec(spec)) || pinnedHostname(spec) !== undefined;
+  const needsAllNodes = isGlobal(service) || members.some(hasFixedNode);
+  const group = members.map(nameOfSpec).sort()[0] ?? '';
   // These filters depend on where the forecast has put other tasks, and the real scheduler may choose differently.
   const ignored = ['resource', 'hostPort', 'maxReplicas', 'affinity'] as const;
   const isAlternative = (node: Node) =>
     !needsAllNodes && findRejection(forecast, node, [service], { ignored }) === undefined;
   const nodes = [...forecast.list('node')].filter((node) => assigned.has(node.ID) || isAlternative(node));
-  return assigned.size === 0 ? undefined : { ...requirements, service: Spec.Name ?? '', nodes, needsAllNodes };
+  return assigned.size === 0 ? undefined : { ...requirements, service: Spec.Name ?? '', nodes, needsAllNodes, group };
 }
 
 /** Reports whether a node could reject any service of a revision. Unlike `startCheckOf`, it needs no forecast. */
@@ -73,7 +78,8 @@ function isEmpty({ paths, ulimits, nanoCpus }: StartRequirements): boolean {
   return paths.length === 0 && ulimits.length === 0 && nanoCpus === 0;
 }
 
-function requirementsOf(spec: ServiceSpec, stack: readonly ServiceSpec[]): StartRequirements {
+/** @param stack The specs of all services in the revision. */
+export function requirementsOf(spec: ServiceSpec, stack: readonly ServiceSpec[]): StartRequirements {
   const { TaskTemplate = {} } = spec;
   const otherBinds = stack.filter(({ Name }) => Name !== spec.Name).flatMap(bindMounts);
   // A service that starts earlier can create the path, by mounting it or by writing to a directory above it.

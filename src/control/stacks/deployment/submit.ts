@@ -50,7 +50,7 @@ import { planCheckpoints } from './checkpoints.ts';
 import { compareStack, matches, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { endFailingDeployment } from './failing.ts';
-import { describeJobs } from './failure.ts';
+import { describeJobs, noRollbackWarnings } from './failure.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, sourceOf, withLatestRecord } from './find.ts';
 import { plannedWaits } from './gates.ts';
 import { removedFirst, writtenVolumes } from './handover.ts';
@@ -59,6 +59,7 @@ import { portReleases } from './port-handover.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
 import { liveContent, type ProposedRevision } from './proposed-revision.ts';
 import { assessService } from './readiness.ts';
+import { planRegrouping } from './regrouping.ts';
 import { describeSnapshot, planSnapshots } from './release-snapshots.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
@@ -125,7 +126,8 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
 
   if (origin === 'removal') checkNoRuns(view, name);
 
-  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
+  const compared = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
+  const { changes, warnings: regroupings } = planRegrouping(view, name, compared);
   const tracksData = origin === 'deploy' && !proposed.kept?.size;
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
@@ -137,7 +139,8 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
     const isUnchanged =
       changes.every(({ action }) => action === 'none') && hasSameRecord && hasSameOrder(fallback.content, content);
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
-    if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
+    if (isUnchanged && isStackReady(view, name, now))
+      return { changes, warnings: regroupings, revision: fallback.number };
   }
   checkDistinctRoutes(content.Services);
   if (origin === 'deploy')
@@ -150,7 +153,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   const { canaries } = dryRun;
   // A rollback runs no job, not even one that loses its schedule.
   const relevant = dryRun.warnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
-  const warnings = [...outageWarnings(view, name, changes), ...relevant.map(withNamedSubject)];
+  const warnings = [...regroupings, ...outageWarnings(view, name, changes), ...relevant.map(withNamedSubject)];
   if (origin === 'rollback') warnings.push(...dataWarnings(proposed, changes), ...changes.flatMap(repeatedRunWarnings));
   const baseline = takeBaseline(proposed, changes, fallback?.content, now);
   warnings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
@@ -161,6 +164,8 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   const dropped = expiredRecords(records, runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
   const data = planData(proposed, fallback, changes);
+  if (origin === 'deploy' && fallback !== undefined)
+    warnings.push(...noRollbackWarnings(changes, fallback.content, data.deployment.Checkpoints));
   const stack: StoredStack = {
     ID: stackId(name),
     ...initialMeta(view, now),
@@ -259,8 +264,8 @@ function touchedData(
 }
 
 function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
-  // Notes can differ between two checkouts of one release.
-  const { Notes: _notes, ...record } = Checkout;
+  // Notes and paths can differ between two checkouts of one release.
+  const { Notes: _notes, AbsolutePaths: _paths, ...record } = Checkout;
   return { record, generation: Inputs?.VariablesGeneration ?? 0 };
 }
 

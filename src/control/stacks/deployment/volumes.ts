@@ -1,17 +1,20 @@
 import {
   compareStates,
+  type ImagePin,
   imageReferenceOf,
   isJob,
   isSameImage,
+  pinDigest,
+  pinOf,
   type RevisionService,
   runningSince,
   type Service,
+  type ServiceSpec,
   type StackVolumeLocation,
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { hostnameOfData } from '../../volumes/records/index.ts';
-import { hasPin } from './compare.ts';
 import { servicesOfStack } from './find.ts';
 import { writtenVolumes } from './handover.ts';
 
@@ -31,15 +34,25 @@ export function stackVolumeLocations(view: View, stack: string): readonly StackV
     });
 }
 
+/** Reports whether two versions of a service have different images, and write to the same local volume. */
+export function mayConvertData(
+  newer: { readonly Spec: ServiceSpec; readonly Pin?: ImagePin | undefined },
+  older: RevisionService | undefined,
+): boolean {
+  if (older === undefined || isJob(older.Spec)) return false;
+  const hasSamePin =
+    older.Pin === undefined || (newer.Pin !== undefined && pinDigest(newer.Pin) === pinDigest(older.Pin));
+  if (hasSamePin && imageReferenceOf(newer.Spec) === imageReferenceOf(older.Spec)) return false;
+  return !writtenVolumes(older.Spec).isDisjointFrom(writtenVolumes(newer.Spec));
+}
+
 /**
- * Reports whether returning a service to `older` could give an old program data that a newer one has converted: the
- * images differ, both versions write to the same local volume, and a container of the live image has started.
+ * Reports whether returning a service to `older` could give an old program data that a newer one has converted:
+ * `mayConvertData` holds, and a container of the live image has started.
  */
 export function mayHaveConvertedData(view: View, live: Service, older: RevisionService | undefined): boolean {
-  if (older === undefined || isJob(older.Spec)) return false;
+  if (!mayConvertData({ Spec: live.Spec, Pin: pinOf(live.Internal.Image) }, older)) return false;
   const reference = imageReferenceOf(live.Spec);
-  if (reference === imageReferenceOf(older.Spec) && hasPin(live, older)) return false;
-  if (writtenVolumes(older.Spec).isDisjointFrom(writtenVolumes(live.Spec))) return false;
   return [...view.tasksOfService(live.ID)].some((task) => {
     const template = view.template(live.ID, task.Internal.SpecVersion);
     const hasLiveImage =
