@@ -8,7 +8,7 @@ import { commandsOn } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { IDLE, runInContainer, trackFiles, writeProjectFile } from '../../support/compose/project-directory.ts';
-import { OBSERVER_DOCKERFILE, RandomProject, REMOTE } from '../../support/compose/random-project.ts';
+import { OBSERVER_DOCKERFILE, RandomProject } from '../../support/compose/random-project.ts';
 import { hasMicromamba, requiresMicromamba } from '../../support/conda.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import {
@@ -64,10 +64,10 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
         `dist/ruche.mjs deploy -H unix://${socket()} --pull never -f ${ours}/compose.yaml`.split(' '),
         { env: { PWD: ours } },
       );
-    const observed = [...project.servers, REMOTE];
-    const inBoth = (server: string, script: string) =>
+    const observed = project.servers;
+    const inBoth = ({ name: server, node }: (typeof observed)[number], script: string) =>
       Promise.all([
-        runInContainer(swarm.socketOf(server === REMOTE ? 'node3' : 'node2'), `server=${name}/${server}`, script),
+        runInContainer(swarm.socketOf(node), `server=${name}/${server}`, script),
         runInContainer(reference.dockerd.socket, `server=${name}/${server}`, script),
       ]);
     onTestFinished(async () => void (await Promise.all([compose('down'), ruche(`stack rm ${name} --yes`)])));
@@ -78,9 +78,10 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
       for (const server of observed) await inBoth(server, 'until test -e /tmp/ready; do sleep 0.2; done');
       for (const server of observed) {
         const [actual, expected] = await inBoth(server, project.observer);
-        expect(expected).toContain(`${server} resolves`);
+        expect(expected).toContain(`${server.name} resolves`);
+        expect(expected).not.toContain('after 0 starts');
         const lines = actual.split('\n').filter((line) => !EXTRA_MOUNT.test(line));
-        expect.soft(lines, `${server} after ${step}`).toEqual(expected.split('\n').map(withAcceptedDifferences));
+        expect.soft(lines, `${server.name} after ${step}`).toEqual(expected.split('\n').map(withAcceptedDifferences));
       }
     }
 
@@ -92,7 +93,7 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
     await project.changeFiles();
     await deployAndCompare('a change of the files');
     // Compose starts a completed service again at each `up`.
-    expect(await inBoth(project.servers[0] ?? '', 'xargs < /journal/setup')).toEqual(['1 2', '1 1 1 2']);
+    expect(await inBoth(observed[0] ?? expect.unreachable(), 'xargs < /journal/setup')).toEqual(['1 2', '1 1 1 2']);
   });
 
   test('the guide moves a running project with all its data, also after a rehearsal', async () => {

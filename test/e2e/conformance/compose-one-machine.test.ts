@@ -24,6 +24,7 @@ docker exec shop-api sh -c 'exit 3' || echo "exit $?"
 docker inspect -f '{{.State.Status}}' shop-api
 docker ps -q -f 'name=^/shop-api$' | wc -l
 docker run --rm --network shop_default busybox sh -c 'wget -qO- shop-api:8080; wget -qO- db:8080'
+docker run --rm --network container:shop-api --volumes-from shop-api busybox wget -qO- 127.0.0.1:8080
 docker run -d --name runtime --network shop_default busybox sh -c 'echo runtime > /tmp/index.html; httpd -f -h /tmp' > /dev/null
 for attempt in $(seq 30); do wget -qO- runtime && break; sleep 1; done
 docker rm -f runtime`;
@@ -80,21 +81,21 @@ describe('a project that assumes one machine', hasMicromamba ? requiresReference
       succeed('docker', ['compose', '-f', writeProject(reference.dockerd.socket), ...args], { env: reference.env });
     await compose('up', '--detach');
     const expected = await observe(reference.dockerd.socket).finally(() => compose('down'));
-    expect(expected.split('\n').join()).toBe('web,web,api,api,exit 3,running,1,api,db,runtime,runtime');
+    expect(expected.split('\n').join()).toBe('web,web,api,api,exit 3,running,1,api,db,api,runtime,runtime');
 
     const on = (node: string) => ({ placement: { constraints: [`node.hostname == ${node}`] } });
     const deploy = (placements: Record<string, object>, flags = '') =>
       ruche(`deploy --pull never -f ${writeProject('/var/run/docker.sock', placements)}${flags}`);
     const db = on('node3');
-    // A worker's socket knows nothing about other nodes.
-    const proxy = { labels: { 'ruche.placement.node': 'node2' } };
-    expect(await deploy({ proxy: on('node1'), web: on('node2'), api: on('node3'), db })).toContain(
-      'shop_proxy is not kept with shop_api, shop_web',
+    // The tasks start on workers, whose sockets know nothing about other nodes.
+    expect(await deploy({ proxy: on('node3'), web: on('node2'), api: on('node3'), db })).toContain(
+      'shop_proxy is not kept with shop_web',
     );
-    await expect(deploy({ proxy, db })).rejects.toThrow('brings running services together');
-    expect(await deploy({ proxy, db }, ' --yes')).toContain('shop_api, shop_proxy, shop_web: kept on node2');
-    expect(await observe(swarm.socketOf('node2'))).toBe(expected);
-    expect(await deploy({ proxy, db })).toContain('is unchanged');
+    await expect(deploy({ db })).rejects.toThrow('brings running services together');
+    expect(await deploy({ db }, ' --yes')).toContain('shop_api, shop_proxy, shop_web: kept on one node');
+    const node = await docker('service ps shop_proxy --filter desired-state=running --format {{.Node}}');
+    expect(await observe(swarm.socketOf(node))).toBe(expected);
+    expect(await deploy({ db })).toContain('is unchanged');
   });
 
   test("a private file stays private, and belongs to the task's user", async () => {

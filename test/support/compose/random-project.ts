@@ -11,29 +11,37 @@ RUN for name in sites data named nocopy anonymous declared; do mkdir -p -m 777 /
 ENV FROM_IMAGE=image OVERRIDDEN=image
 VOLUME /m/declared`;
 
-/** The pause makes a service that starts too early see the previous count of its dependency. */
+/**
+ * A server reads the journal of its dependency over the network, because that one runs on another node. If it starts too early, it
+ * gets no answer, or the pause makes it see the previous count.
+ */
 const START_SCRIPT = `#!/bin/sh -e
-echo "release $RELEASE, after $(cat /journal/$AFTER.ready | wc -l) starts of $AFTER and migration $(tail -n 1 /journal/migrate)" >> /journal/$NAME.starts
+httpd -p 8080 -h /journal
+starts=$(test -z "$AFTER" || timeout 20 wget -qO- http://$AFTER:8080/$AFTER.ready | wc -l)
+echo "release $RELEASE, after $starts starts of $AFTER and migration $(tail -n 1 /journal/migrate)" >> /journal/$NAME.starts
 for directory in /m/* /m/conf/uploads; do (echo $RELEASE >> $directory/by-$NAME) 2> /dev/null || true; done
 sleep 1
-echo >> /journal/$NAME.ready
+echo >> /journal/$ALIAS.ready
 touch /tmp/ready
 ${IDLE}`;
 
-const MOUNTS = [
+/** The mounts that tie a service to no other one. */
+const UNSHARED_MOUNTS = [
   ['./sites:/m/sites:ro'],
+  ['./files/settings:/m/settings:ro'],
+  ['./files/key:/m/key:ro'],
+  ['$PWD/files/empty:/m/empty:ro'],
+  ['./with space:/m/space:ro'],
+  ['/m/anonymous'],
+];
+const SHARED_MOUNTS = [
   ['$PWD/data:/m/data'],
   ['./data/public:/m/public:ro'],
   ['./data/public:/m/inner'],
   ['./conf:/m/conf', './uploads:/m/conf/uploads'],
   ['./conf/changed:/m/inner-file:ro'],
-  ['./files/settings:/m/settings:ro'],
-  ['./files/key:/m/key:ro'],
-  ['$PWD/files/empty:/m/empty:ro'],
-  ['./with space:/m/space:ro'],
   ['named:/m/named'],
   ['nocopy:/m/nocopy:nocopy'],
-  ['/m/anonymous'],
 ];
 const OPTIONS = [
   { working_dir: '/m' },
@@ -46,22 +54,25 @@ const OPTIONS = [
   { ulimits: { nofile: 2000 } },
   { post_start: [{ command: 'sh -c "echo $$NAME >> /tmp/hook"' }] },
 ];
-const NAMES = [
-  ['db', 'db_1', 'DB'],
-  ['api', 'api.v2', 'my-api'],
-  ['web', 'web_', `web-${'long'.repeat(14)}`],
+/** The jobs run here. The servers that share data with them must follow without a constraint. */
+const DATA_NODE = 'node2';
+/** Each server depends on the one before it, which is always on another node. */
+const SERVERS = [
+  { names: ['db', 'db_1', 'DB'], node: DATA_NODE },
+  { names: ['cache', 'cache.v2', 'my-cache'], node: 'node3' },
+  { names: ['api', 'api.v2', 'my-api'], node: DATA_NODE },
+  { names: ['web', 'web_', `web-${'long'.repeat(14)}`], node: 'node1' },
 ];
 const VALUES = ['', 'two words', '$$literal', '{{braces}}', 'ünï', 'a=b', 'two\nlines', '$RELEASE', 1.5];
 /** The modes that a new tracked file keeps. Others are deployed as 0644 or 0755; see docs/design/checkouts.md. */
 const MODES = [0o644, 0o755, 0o600, 0o640, 0o666];
 const DIRECTORIES = ['sites', 'conf', 'data/public', 'with space'];
 
-/** The service that shares no data with the servers. It runs on another node than they do. */
-export const REMOTE = 'remote';
+const onNode = (node: string) => ({ placement: { constraints: [`node.hostname == ${node}`] } });
 
 export class RandomProject {
   /** Each one depends on the one before it, and the first one on the job `migrate`. */
-  readonly servers: readonly string[];
+  readonly servers: ReadonlyArray<{ readonly name: string; readonly node: string }>;
   readonly #random: SeededRandom;
   readonly #copies: readonly string[];
   readonly #user: number;
@@ -72,13 +83,14 @@ export class RandomProject {
     this.#random = new SeededRandom(seed);
     this.#copies = copies;
     this.#user = seed % 2 === 0 ? 1234 : 0;
-    this.servers = NAMES.map((names) => this.#pick(names));
-    for (const [index, name] of this.servers.entries()) this.#services[name] = this.#server(name, index);
+    this.servers = SERVERS.map(({ names, node }) => ({ name: this.#pick(names), node }));
+    for (const [index, { name, node }] of this.servers.entries())
+      this.#services[name] = this.#server(name, node, index);
   }
 
   /** A script that prints what a container observes, with one fact on each line. */
   get observer(): string {
-    const names = [...this.servers, REMOTE, 'alias0', 'container1', 'host2', 'extra', 'unknown'];
+    const names = [...this.servers.map(({ name }) => name), 'alias0', 'container1', 'host2', 'extra', 'unknown'];
     return `find /m /run/secrets /tmp -mindepth 1 2> /dev/null | sort | while read -r path; do
   echo "$(stat -c '%N %u:%g %a %F' "$path") $(cat "$path" 2> /dev/null | xargs)"
 done
@@ -138,14 +150,18 @@ cat /journal/$NAME.starts`;
     await this.#setOwners();
   }
 
-  #server(name: string, index: number) {
-    const previous = this.servers[index - 1];
+  #server(name: string, node: string, index: number) {
+    const previous = this.servers[index - 1]?.name;
     const dependency =
       previous === undefined
         ? { migrate: { condition: 'service_completed_successfully' } }
         : { [previous]: { condition: 'service_healthy' } };
     // With one writer, every other mount of a path in ./conf is a part of its volume.
     const shared = index === 0 ? ['./conf:/m/shared'] : [];
+    const data =
+      node === DATA_NODE
+        ? ['./start:/start:ro', 'journal:/journal', ...shared, ...this.#some(SHARED_MOUNTS).flat()]
+        : ['$PWD/start:/start:ro', `journal-${node}:/journal`, '$PWD/files/private:/m/private:ro'];
     return {
       image: 'observer',
       command: '/start',
@@ -154,10 +170,17 @@ cat /journal/$NAME.starts`;
       hostname: `host${index}`,
       container_name: `container${index}`,
       networks: { default: { aliases: [`alias${index}`] } },
-      environment: { NAME: name, AFTER: previous ?? 'nothing', RELEASE: '$RELEASE', VALUE: this.#pick(VALUES) },
+      environment: {
+        NAME: name,
+        ALIAS: `alias${index}`,
+        AFTER: previous === undefined ? '' : `alias${index - 1}`,
+        RELEASE: '$RELEASE',
+        VALUE: this.#pick(VALUES),
+      },
       healthcheck: { test: 'test -e /tmp/ready', interval: '3s', retries: 30 },
       depends_on: dependency,
-      volumes: ['./start:/start:ro', 'journal:/journal', ...shared, ...this.#some(MOUNTS).flat()],
+      volumes: [...data, ...this.#some(UNSHARED_MOUNTS).flat()],
+      ...(node !== DATA_NODE && { deploy: onNode(node) }),
       ...Object.assign({}, ...this.#some(OPTIONS)),
     };
   }
@@ -167,22 +190,11 @@ cat /journal/$NAME.starts`;
       image: 'observer',
       command: `sh -c "sleep 1; echo $RELEASE >> /journal/${name}"`,
       volumes: ['journal:/journal'],
-      // The servers share this volume, so they follow.
-      deploy: { placement: { constraints: ['node.hostname == node2'] } },
+      deploy: onNode(DATA_NODE),
     });
-    const remote = {
-      image: 'observer',
-      command: '/start',
-      labels: { server: `$COMPOSE_PROJECT_NAME/${REMOTE}` },
-      user: `${this.#user}:${this.#user}`,
-      hostname: 'remote-host',
-      environment: { NAME: REMOTE, AFTER: 'nothing', RELEASE: '$RELEASE' },
-      volumes: ['$PWD/start:/start:ro', '$PWD/sites:/m/sites:ro', '$PWD/files/private:/m/private:ro'],
-      deploy: { placement: { constraints: ['node.hostname == node3'] } },
-    };
     const project = {
-      services: { ...this.#services, [REMOTE]: remote, migrate: job('migrate'), setup: job('setup') },
-      volumes: { journal: {}, named: {}, nocopy: {} },
+      services: { ...this.#services, migrate: job('migrate'), setup: job('setup') },
+      volumes: { journal: {}, 'journal-node1': {}, 'journal-node3': {}, named: {}, nocopy: {} },
       secrets: { token: { file: 'files/token' } },
       configs: { inline: { content: 'release $RELEASE' } },
     };
