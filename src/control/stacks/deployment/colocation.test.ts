@@ -7,7 +7,7 @@ import { planMove } from '../../data/operations/index.ts';
 import { servicesRunningWith } from '../../placement/affinity/index.ts';
 import { requireAttachable } from '../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
-import { withColocation } from './colocation.ts';
+import { checksBeforeColocation, withColocation } from './colocation.ts';
 import { compareStack } from './compare.ts';
 import { taskEffects } from './effects.ts';
 import { proposeRequest } from './proposed-revision.ts';
@@ -229,13 +229,21 @@ test('warns once that replicas lose their redundancy, and names the service that
 });
 
 test('loopback ports get the node that has the host paths of all members', () => {
-  const hosts = new Map(
-    Array.from(world.view.list('node'), ({ ID, Description }) => {
-      const missingPaths = new Set(Description?.Hostname === 'host2' ? [] : ['/srv/certs']);
-      return [ID, { missingPaths, ulimitCeilings: {} }];
-    }),
-  );
   const services = { a: loopback(1), b: { ...loopback(2), volumes: ['/srv/certs:/certs:ro'] } };
+  const request = runToCompletion(acceptStackRequest('shop', requestOf(services)));
+  const checks = checksBeforeColocation(
+    world.view,
+    request.services.map(({ Spec }) => Spec),
+  );
+  const paths = checks.flatMap((check) => check.paths);
+  const hosts = new Map(
+    checks
+      .flatMap(({ nodes }) => nodes)
+      .map(({ ID, Description }) => {
+        const missingPaths = new Set(Description?.Hostname === 'host2' ? [] : paths);
+        return [ID, { missingPaths, ulimitCeilings: {} }];
+      }),
+  );
   expect(plan(services, hosts).groups).toEqual(['a, b: kept on host2']);
 });
 

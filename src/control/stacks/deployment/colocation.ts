@@ -23,7 +23,7 @@ import { fitsTogether } from '../../placement/scheduler/index.ts';
 import { warningsAbout } from '../../runtime/write-context.ts';
 import { nameOfSpec } from './find.ts';
 import { type NodeGroup, NodeGroups } from './node-groups.ts';
-import { findNeeds, isProxyBackend, listNames, type Need, usesSwarmApi } from './one-machine.ts';
+import { findNeeds, isProxyBackend, listNames, type Need, usesHostNetwork, usesSwarmApi } from './one-machine.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 import {
   type HostState,
@@ -89,8 +89,11 @@ export function withColocation(
 
 /** Returns what the nodes must report before `withColocation` can name one of them. It is empty for most stacks. */
 export function checksBeforeColocation(view: View, specs: readonly ServiceSpec[]): StartCheck[] {
-  const namesNode = findNeeds(specs).some(({ kind }) => kind === 'host');
-  if (!namesNode || !hasStartRequirements(specs)) return [];
+  // The container labels of a request are not enabled yet, so `findNeeds` would not see which ports are on the loopback address.
+  const hasHostPort = (spec: ServiceSpec) =>
+    spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host');
+  const mayNameNode = specs.some((spec) => usesHostNetwork(spec) || hasHostPort(spec));
+  if (!mayNameNode || !hasStartRequirements(specs)) return [];
   const nodes = [...view.list('node')].filter(({ Status }) => Status.State !== 'down');
   return specs.map((spec) => ({
     ...requirementsOf(spec, specs),
