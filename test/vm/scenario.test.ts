@@ -220,7 +220,8 @@ test('keeps its state, its volume records, synced data and snapshots in a power 
 
 test('a purge leaves nothing behind, and keeps the data on the NFS server', async () => {
   await onBoth('dpkg --purge ruche');
-  const state = `ps -eo args; ip link; ip netns; losetup; nft list tables; cat /proc/mounts /etc/group
+  // An idle kernel worker keeps the name of its last queue, which can be that of a deleted WireGuard link.
+  const state = `ps -eo args | grep -v '^.kworker/[0-9u]'; ip link; ip netns; losetup; nft list tables; cat /proc/mounts /etc/group
 ls /etc /run /usr/bin /usr/lib /var/lib /var/cache /sys/fs/cgroup /etc/systemd/system/*.wants`;
   await expect.poll(async () => (await onBoth(state)).join('\n').match(/.*(ruche|docker|httpd|sleep 8).*/g)).toBeNull();
   expect(await storeLog()).toContain('started');
