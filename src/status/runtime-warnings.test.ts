@@ -1,8 +1,15 @@
 import { expect, test } from 'vitest';
 import { node, setUp } from '../../test/support/manager/dispatcher.ts';
 import { cluster, put, write } from '../../test/support/store/fixtures.ts';
-import { chooseUserNamespace, LEVEL_0_5, Permissions, STACK_LABEL, type User } from '../model/index.ts';
-import { runtimeWarnings } from './runtime-warnings.ts';
+import {
+  chooseUserNamespace,
+  LEVEL_0_5,
+  Permissions,
+  type ServiceSpec,
+  STACK_LABEL,
+  type User,
+} from '../model/index.ts';
+import { explainUserNamespace, runtimeWarnings } from './runtime-warnings.ts';
 
 test("only administrators learn that a node cannot filter Docker's default bridge", () => {
   const { store } = setUp();
@@ -50,4 +57,27 @@ test('a cluster with operators lists the services that have not switched to user
   expect(runtimeWarnings(store, undefined)).toEqual([]);
   write(store, [put('user', OPERATOR)]);
   expect(runtimeWarnings(store, undefined)).toEqual([{ Message: expect.stringContaining('user namespaces (older)') }]);
+});
+
+function runningService(spec: ServiceSpec) {
+  const store = cluster({ nodes: 1, service: { spec }, tasks: [{ node: 'node1', state: 'running' }] });
+  const [service = expect.unreachable('no service')] = store.list('service');
+  return { store, service, tasks: [...store.tasksOfService(service.ID)] };
+}
+
+test('the status and the explanation name the tasks that started before their node was repaired', () => {
+  const { store, service, tasks } = runningService(chooseUserNamespace(inShop));
+  expect(explainUserNamespace(store, service, tasks)).toBeUndefined();
+  const [repaired = expect.unreachable('no node')] = store.list('node');
+  const Description = { Hostname: 'edge', Internal: { ServicesAwaitingUserNamespace: [service.ID] } };
+  write(store, [put('node', { ...repaired, Description })]);
+  expect(explainUserNamespace(store, service, tasks)).toMatch(/^off on edge, because the node did not support them/);
+  for (const permissions of [undefined, new Permissions([{ Role: 'operator', Stack: 'shop' }])])
+    expect(runtimeWarnings(store, permissions)).toEqual([{ Message: expect.stringContaining('update --force') }]);
+});
+
+test('the explanation names the tasks from before a switch', () => {
+  const { store, service, tasks } = runningService({});
+  const switched = { ...service, Spec: chooseUserNamespace(service.Spec) };
+  expect(explainUserNamespace(store, switched, tasks)).toBe('off in the tasks that an update has not replaced yet');
 });

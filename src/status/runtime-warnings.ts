@@ -16,7 +16,19 @@ import {
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
-const UNMAPPED_MOUNT = 'a mount is on a file system that cannot be idmapped, such as NFS';
+/** The lists in which a node that supports user namespaces reports the services whose tasks have none. */
+const REPORTED_GAPS = [
+  {
+    field: 'UnmappedServices',
+    cause: 'a mount is on a file system that cannot be idmapped, such as NFS',
+    advice: 'to accept that, set "userns_mode: host"',
+  },
+  {
+    field: 'ServicesAwaitingUserNamespace',
+    cause: 'the node did not support them when the tasks started',
+    advice: 'to replace the tasks, run "docker service update --force SERVICE"',
+  },
+] as const;
 
 /**
  * Tells administrators where the runtime does not isolate stacks or operators. Other users learn only which of their own
@@ -35,12 +47,16 @@ function stackWarnings(visible: View, ready: readonly Node[]): string[] {
   const runsUnprotectedTask = (node: Node) =>
     node.Description?.Internal?.UserNamespaceObstacle !== undefined &&
     [...visible.tasksOfNode(node.ID)].some((task) => isLiveWithUserNamespace(visible, task));
-  return [...gapWarnings(ready.filter(runsUnprotectedTask)), ...unmappedMountWarnings(visible, ready)];
+  return [...gapWarnings(ready.filter(runsUnprotectedTask)), ...serviceWarnings(visible, ready)];
 }
 
 function isLiveWithUserNamespace(view: View, { ServiceID, Status }: Task): boolean {
   const service = view.get('service', ServiceID);
   return Status.State === 'running' && service !== undefined && hasUserNamespace(service.Spec);
+}
+
+function asksForUserNamespace(view: View, { ServiceID, Internal }: Task): boolean {
+  return view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec?.UserNamespace === 'private';
 }
 
 function clusterWarnings(view: View, ready: readonly Node[]): string[] {
@@ -58,7 +74,7 @@ function clusterWarnings(view: View, ready: readonly Node[]): string[] {
     );
   // A Docker Engine never has them, which matters only if there are users who must not become root.
   const relevant = ready.filter((node) => hasOperators || !hasDockerEngine(node));
-  messages.push(...gapWarnings(relevant), ...unmappedMountWarnings(view, ready));
+  messages.push(...gapWarnings(relevant), ...serviceWarnings(view, ready));
   if (hasOperators) messages.push(...olderServiceWarnings(view));
   return messages;
 }
@@ -80,14 +96,14 @@ function olderServiceWarnings(view: View): string[] {
   ];
 }
 
-function unmappedMountWarnings(view: View, nodes: readonly Node[]): string[] {
-  const ids = new Set(nodes.flatMap(({ Description }) => Description?.Internal?.UnmappedServices ?? []));
-  const services = [...ids].flatMap((id) => view.get('service', id) ?? []).filter(({ Spec }) => hasUserNamespace(Spec));
-  if (services.length === 0) return [];
-  const names = formatList(services.map((service) => nameOf('service', service)).sort());
-  return [
-    `tasks of ${names} run without user namespaces, because ${UNMAPPED_MOUNT}: to accept that, set "userns_mode: host"`,
-  ];
+function serviceWarnings(view: View, nodes: readonly Node[]): string[] {
+  return REPORTED_GAPS.flatMap(({ field, cause, advice }) => {
+    const ids = new Set(nodes.flatMap(({ Description }) => Description?.Internal?.[field] ?? []));
+    const services = [...ids].flatMap((id) => view.get('service', id) ?? []);
+    const names = services.filter(({ Spec }) => hasUserNamespace(Spec)).map((service) => nameOf('service', service));
+    if (names.length === 0) return [];
+    return [`tasks of ${formatList(names.sort())} run without user namespaces, because ${cause}: ${advice}`];
+  });
 }
 
 /** Explains why some of these tasks of a service have no user namespaces. Returns `undefined` if all have them. */
@@ -103,8 +119,12 @@ export function explainUserNamespace(
   }
   const nodes = new Set(tasks.flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? []));
   const gaps = describeUserNamespaceGaps([...nodes]);
-  const unmapped = [...nodes].filter(({ Description }) => Description?.Internal?.UnmappedServices?.includes(ID));
-  if (unmapped.length > 0) gaps.push(`on ${formatNames(unmapped)}, because ${UNMAPPED_MOUNT}`);
+  for (const { field, cause } of REPORTED_GAPS) {
+    const affected = [...nodes].filter(({ Description }) => Description?.Internal?.[field]?.includes(ID));
+    if (affected.length > 0) gaps.push(`on ${formatNames(affected)}, because ${cause}`);
+  }
+  if (tasks.some((task) => !asksForUserNamespace(view, task)))
+    gaps.push('in the tasks that an update has not replaced yet');
   return gaps.length === 0 ? undefined : `off ${gaps.join(', and ')}`;
 }
 

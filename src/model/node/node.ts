@@ -85,6 +85,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly UserNamespaceObstacle?: string;
     /** The IDs of the services whose tasks have no user namespaces here, because one of their mounts cannot be idmapped. */
     readonly UnmappedServices?: readonly string[];
+    /** The IDs of the services with running tasks that have no user namespaces, because the node had an obstacle when it created them. */
+    readonly ServicesAwaitingUserNamespace?: readonly string[];
     /** Read it with `runcWarning`. */
     readonly Runc?: RuncReport;
   };

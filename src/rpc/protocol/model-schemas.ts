@@ -209,6 +209,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
       UserNamespaceObstacle: conditionMessage,
       UnmappedServices: list(identifier(), MAX_UNMAPPED_SERVICES),
+      ServicesAwaitingUserNamespace: list(identifier(), MAX_UNMAPPED_SERVICES),
       Runc: object({ Version: matching('a version', RUNC_VERSION_PATTERN), Engine: oneOf('embedded', 'docker') }),
     },
   ),

@@ -98,6 +98,7 @@ test('a task can write to an unprotected /proc/sys only if it has opted out', as
   expect(await shell(app, WRITE_MARKER)).toBe('555');
   const exposed = await start('exposed', `${UNPROTECTED} --container-label ruche.container.userns=host`);
   expect(await shell(exposed, WRITE_MARKER)).toBe('777');
+  expect(await docker(`inspect -f [{{.HostConfig.UsernsMode}}] ${app} ${exposed}`)).toBe('[]\n[host]');
 });
 
 test('sysctls, the hostname, secrets and read-only mounts take effect', async () => {

@@ -129,7 +129,8 @@ async function createBundle(
     steps = [];
     await resolveMounts(context, requests, { container: record.id, bundle, layers: image.layers }, mounts);
   }
-  const userNamespace = context.userNamespaceObstacle === undefined ? options.userNamespace : undefined;
+  const { userNamespace } = options;
+  const hasUserNamespace = context.userNamespaceObstacle === undefined;
   const created: ContainerRecord = {
     ...record,
     ...network,
@@ -138,7 +139,7 @@ async function createBundle(
     ...(options.addresses === undefined ? {} : { addresses: options.addresses }),
     ...(options.networks === undefined ? {} : { networks: options.networks }),
     ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
-    ...(userNamespace && { hasUserNamespace: true, optOutTargets: userNamespace.optOutTargets }),
+    ...(userNamespace && { hasUserNamespace, optOutTargets: userNamespace.optOutTargets }),
     state: { kind: 'created' },
   };
   await context.files.perform([

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { parseTimestamp, zeroTimestamp } from '../../../model/index.ts';
+import { parseTimestamp, SERVICE_ID_LABEL, zeroTimestamp } from '../../../model/index.ts';
 import type { ContainerInspect, ContainerState } from '../../interface/container.ts';
 import { effectiveHealthcheck } from '../health/health.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
@@ -128,6 +128,12 @@ function isUnset(name: string, value: unknown): boolean {
   return value === undefined || value === null || value === '' || value === 0 || isEmpty;
 }
 
+/** As in Docker, an empty mode is the default. That is a user namespace for a task, and none for any other container. */
+function usernsMode({ create, hasUserNamespace }: ContainerRecord): string {
+  const isTask = create.Labels?.[SERVICE_ID_LABEL] !== undefined;
+  return isTask && !hasUserNamespace ? 'host' : '';
+}
+
 /** Returns the requested `HostConfig`, with effective defaults for unset fields. */
 function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<Record<string, unknown>> {
   const config = record.create.HostConfig ?? {};
@@ -157,7 +163,7 @@ function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     ReadonlyRootfs: false,
     SecurityOpt: null,
     UTSMode: '',
-    UsernsMode: '',
+    UsernsMode: usernsMode(record),
     ShmSize: 67_108_864,
     Runtime: 'runc',
     Isolation: '',

@@ -33,6 +33,7 @@ export interface ContainerRecord {
   readonly stopSignal: string;
   readonly mounts: readonly ResolvedMount[];
   readonly networkNamespace?: string;
+  /** It is `false` if the container has asked for one in vain, and absent if it has not asked. */
   readonly hasUserNamespace?: boolean;
   /** See `CreateOptions.userNamespace`. */
   readonly optOutTargets?: readonly string[];

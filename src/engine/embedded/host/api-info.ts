@@ -5,6 +5,7 @@ import {
   runcReport,
   SERVICE_ID_LABEL,
 } from '../../../model/index.ts';
+import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import type { HostInfo } from './host-info.ts';
 
@@ -40,7 +41,6 @@ export function describeNode(
   labels: readonly string[],
   volumeDrivers: readonly string[],
 ): NodeDescription {
-  const UnmappedServices = unmappedServices(containers);
   const Runc = runcReport(host.runcVersion, 'embedded');
   return {
     Hostname: host.hostname,
@@ -55,17 +55,38 @@ export function describeNode(
         ...volumeDrivers.map((Name) => ({ Type: 'Volume', Name })),
       ],
     },
-    Internal: {
-      ...(Runc && { Runc }),
-      ...(userNamespaceObstacle && { UserNamespaceObstacle: userNamespaceObstacle }),
-      ...(UnmappedServices.length > 0 && { UnmappedServices }),
-    },
+    Internal: { ...(Runc && { Runc }), ...describeUserNamespaces(containers.all(), userNamespaceObstacle) },
   };
 }
 
+type ContainerState = Pick<Container, 'record' | 'isRunning'>;
+
+/** Returns the fields of the node's description that tell which tasks lack the user namespaces that they asked for. */
+export function describeUserNamespaces(
+  containers: readonly ContainerState[],
+  obstacle: string | undefined,
+): NonNullable<NodeDescription['Internal']> {
+  // This covers all tasks, so the description need not change with them.
+  if (obstacle !== undefined) return { UserNamespaceObstacle: obstacle };
+  const UnmappedServices = unmappedServices(containers);
+  const ServicesAwaitingUserNamespace = servicesAwaitingUserNamespace(containers);
+  return {
+    ...(UnmappedServices.length > 0 && { UnmappedServices }),
+    ...(ServicesAwaitingUserNamespace.length > 0 && { ServicesAwaitingUserNamespace }),
+  };
+}
+
+function servicesAwaitingUserNamespace(containers: readonly ContainerState[]): string[] {
+  const denied = containers.filter(
+    ({ isRunning, record }) => isRunning && record.hasUserNamespace === false && record.unmappedTarget === undefined,
+  );
+  const services = new Set(denied.flatMap(({ record }) => record.create.Labels?.[SERVICE_ID_LABEL] ?? []));
+  return [...services].sort().slice(0, MAX_UNMAPPED_SERVICES);
+}
+
 /** The newest container of a service counts even if it has exited. Otherwise, each run of a job would change the description. */
-function unmappedServices(containers: EngineContext['containers']): string[] {
-  const started = containers.all().filter(({ record }) => ['running', 'exited'].includes(record.state.kind));
+function unmappedServices(containers: readonly ContainerState[]): string[] {
+  const started = containers.filter(({ record }) => ['running', 'exited'].includes(record.state.kind));
   started.sort((a, b) => Date.parse(b.record.createdAt) - Date.parse(a.record.createdAt));
   const unmapped: string[] = [];
   for (const [service, own] of Map.groupBy(started, ({ record }) => record.create.Labels?.[SERVICE_ID_LABEL] ?? '')) {
