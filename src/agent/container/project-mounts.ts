@@ -9,6 +9,7 @@ import {
   privateFilePrefix,
   type TaskId,
 } from '../../model/index.ts';
+import { ID_MAPPING } from '../../os/index.ts';
 import type { ContainerPlan } from './spec.ts';
 
 export interface MountRequest {
@@ -37,15 +38,33 @@ export function withProjectMounts(
   Mounts: readonly Mount[],
 ): ContainerPlan {
   const volumes = fileSets.map(({ directory }) => directory.Volume);
-  const targets = mounts
-    .filter(({ Source = '' }) => volumes.includes(Source))
-    .map(({ Target = '' }) => cleanPath(Target));
+  const targets = directoryTargets(fileSets, mounts);
   const isCopied = ({ path }: PayloadFile) => volumes.some((volume) => path.startsWith(privateFilePrefix(volume)));
   const isInDirectory = ({ path }: PayloadFile) => targets.some((target) => isWithinPath(path, target));
   const files = plan.files
     .filter((file) => !isCopied(file))
     .map((file) => (isInDirectory(file) ? readableBy(user, file) : file));
   return { ...plan, files, create: { ...plan.create, HostConfig: { ...plan.create.HostConfig, Mounts } } };
+}
+
+function directoryTargets(fileSets: readonly ProjectFileSet[], mounts: readonly Mount[]): string[] {
+  const volumes = fileSets.map(({ directory }) => directory.Volume);
+  return mounts.filter(({ Source = '' }) => volumes.includes(Source)).map(({ Target = '' }) => cleanPath(Target));
+}
+
+/**
+ * Returns the plan for a task with a user namespace. The project's private files have the IDs of the client's account, which can be too
+ * large for it, as in Active Directory. Nobody has chosen these for the container, so the task's user takes their place.
+ */
+export function withMappableOwners(plan: ContainerPlan, { fileSets, mounts, user }: MountRequest): ContainerPlan {
+  const projectPaths = [...privateFilePaths(plan.create.Labels), ...directoryTargets(fileSets, mounts)];
+  const files = plan.files.map((file) => {
+    if (!projectPaths.some((path) => isWithinPath(file.path, path))) return file;
+    const uid = file.uid < ID_MAPPING.size ? file.uid : user.uid;
+    const gid = file.gid < ID_MAPPING.size ? file.gid : user.gid;
+    return { ...file, uid, gid };
+  });
+  return { ...plan, files };
 }
 
 /** Returns a plan in which the task's user can read the private files that the project mounts one by one. */

@@ -28,7 +28,12 @@ import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
 import { bindSources, networkMode, withHostGateway } from '../container/host-config.ts';
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
-import { type ProjectMounts, withProjectMounts, withReadablePrivateFiles } from '../container/project-mounts.ts';
+import {
+  type ProjectMounts,
+  withMappableOwners,
+  withProjectMounts,
+  withReadablePrivateFiles,
+} from '../container/project-mounts.ts';
 import { type ContainerPlan, planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
 import {
@@ -259,9 +264,10 @@ export class StepRunner {
     if (projectMounts === undefined || !hasProjectFiles) return use(plan);
     const image = images.engineReference(await this.#exactImage(template, signal));
     const user = await projectMounts.userOf(image, plan.create.User, signal);
-    const readable = withReadablePrivateFiles(plan, user);
-    if (fileSets.length === 0) return use(readable);
     const request = { step, taskId: target.task.ID, user, fileSets, mounts: plan.create.HostConfig?.Mounts ?? [] };
+    const hasUserNamespace = template.Spec.ContainerSpec?.UserNamespace === 'private';
+    const readable = withReadablePrivateFiles(hasUserNamespace ? withMappableOwners(plan, request) : plan, user);
+    if (fileSets.length === 0) return use(readable);
     return projectMounts.provide(request, signal, (mounts) => use(withProjectMounts(readable, request, mounts)));
   }
 

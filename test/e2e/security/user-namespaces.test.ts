@@ -1,6 +1,6 @@
 // Tasks run in user namespaces by default, and everything that touches their files still sees the owners that they see.
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { chown, mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -13,6 +13,8 @@ import { skipUnless } from '../../support/skip.ts';
 const CREATE = 'service create -qd --no-resolve-image --stop-signal KILL --restart-condition none';
 const UNPROTECTED = '--container-label ruche.container.security-opt=systempaths=unconfined';
 const WRITE_MARKER = 'echo 777 >/proc/sys/net/core/somaxconn; cat /proc/sys/net/core/somaxconn';
+/** An account from Active Directory can have such an ID. */
+const LARGE_ID = 1_516_583_083;
 const NGINX = '/usr/sbin/nginx';
 const PING = '/usr/bin/ping';
 /** Gives a task the programs of this machine. */
@@ -190,6 +192,7 @@ test.each(['running', 'stopped'])('cp, export, diff and commit keep the owners o
   const [large, copy, archive] = [join(directory, 'large'), join(directory, state), join(directory, 'root.tar')];
   const content = Buffer.alloc(8 * 1024 ** 2, state);
   await writeFile(large, content, { mode: 0o600 });
+  await chown(large, LARGE_ID, LARGE_ID);
   for (const target of ['/large', '/data/large']) await docker(`cp ${large} ${task}:${target}`);
   await docker(`cp ${task}:/data/large ${copy}`);
   expect(content.equals(await readFile(copy))).toBe(true);
@@ -202,6 +205,19 @@ test.each(['running', 'stopped'])('cp, export, diff and commit keep the owners o
   expect((await docker(`diff ${task}`)).split('\n')).toEqual(['A /data', 'A /large', 'A /owned']);
   await docker(`commit ${task} ${state}`);
   expect(await docker(`run --rm ${state} stat -c %u:%g /large /owned`)).toBe('0:0\n70:71');
+});
+
+test("the private files of a client whose IDs are too large belong to the task's user", async () => {
+  const project = join(directory, 'project');
+  await mkdir(join(project, 'conf'), { recursive: true });
+  for (const name of ['key', 'conf/key']) await writeFile(join(project, name), 'hidden', { mode: 0o600 });
+  const volumes = ['./key:/key:ro', './conf:/conf:ro'];
+  const reader = { image: 'busybox', command: 'sleep 999', stop_signal: 'SIGKILL', volumes };
+  await writeFile(join(project, 'compose.yaml'), JSON.stringify({ services: { reader } }));
+  await succeed('chown', ['-R', `${LARGE_ID}:${LARGE_ID}`, project]);
+  await ruche(`deploy --yes --pull never -f ${project}/compose.yaml`);
+  const task = await docker('ps -qf name=project_reader');
+  expect(await shell(task, 'stat -c %u:%g:%a /key /conf/key; cat /key')).toBe('0:0:600\n0:0:600\nhidden');
 });
 
 test('the next daemon adopts a task with its namespaces', async () => {

@@ -84,6 +84,7 @@ export type Operation =
       readonly path: string;
       readonly noOverwriteDirNonDir: boolean;
       readonly owner?: { readonly uid: number; readonly gid: number };
+      readonly idLimit?: number;
     };
 
 export interface ArchiveRequest {

@@ -14,6 +14,8 @@ export interface ExtractOptions {
   readonly noOverwriteDirNonDir: boolean;
   /** The owner of all extracted files. Defaults to the owners in the archive. */
   readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
+  /** Root takes the place of the user and group IDs in the archive that are this large or larger. */
+  readonly idLimit?: number;
   /** Throws if an entry must not be written to `path`, in which symlinks are already resolved. */
   readonly check?: (path: string, isDirectory: boolean) => void;
 }
@@ -144,7 +146,7 @@ class Extractor implements Disposable {
     if (kind === 'file') return await this.#writeFile(path, header, body());
     if (kind === 'hardLink') return this.#link(header.linkName, path);
     if (kind === 'symlink') {
-      const { uid, gid } = this.#options.owner ?? header;
+      const { uid, gid } = this.#ownerOf(header);
       fs.symlinkSync(Buffer.from(header.linkName, 'latin1'), path);
       fs.lchownSync(path, uid, gid);
     } else if (kind !== 'directory') {
@@ -155,7 +157,7 @@ class Extractor implements Disposable {
   }
 
   async #writeFile(path: Buffer, header: TarHeader, body: AsyncIterable<Buffer>): Promise<void> {
-    const { uid, gid } = this.#options.owner ?? header;
+    const { uid, gid } = this.#ownerOf(header);
     // An exclusive create never opens an existing file and never follows a symlink.
     const fd = fs.openSync(path, 'wx', 0o600);
     try {
@@ -186,11 +188,16 @@ class Extractor implements Disposable {
     fs.linkSync(pathAt(location.directory.fd, location.name), path);
   }
 
+  #ownerOf({ uid, gid }: TarHeader): { readonly uid: number; readonly gid: number } {
+    const { owner, idLimit = Number.POSITIVE_INFINITY } = this.#options;
+    return owner ?? { uid: uid < idLimit ? uid : 0, gid: gid < idLimit ? gid : 0 };
+  }
+
   #setOwnerAndMode(directory: Entry, name: string, header: TarHeader): void {
     using entry = this.#tree.open(directory, name);
     // The container may have removed the file, or replaced it with a symlink.
     if (entry === undefined || entry.stats.isSymbolicLink()) return;
-    const { uid, gid } = this.#options.owner ?? header;
+    const { uid, gid } = this.#ownerOf(header);
     fs.chownSync(descriptorPath(entry.fd), uid, gid);
     fs.chmodSync(descriptorPath(entry.fd), header.mode);
   }
