@@ -97,24 +97,35 @@ export function optOutTargets({ Mounts = [] }: ContainerSpec): string[] {
   );
 }
 
-/** What programs print when they lack a capability that has no effect in a user namespace. */
-const CAPABILITY_ERRORS = [
+function capabilityHint(action: string, capability: string): string {
+  return `A task in a user namespace cannot ${action}. To allow that, add the capability ${capability}, which turns the user namespace off.`;
+}
+
+const RAW_SOCKET_HINT = capabilityHint('open raw sockets', 'NET_RAW');
+const LARGE_ID_HINT =
+  'A task in a user namespace cannot use user or group IDs of 1073741824 or more, or change the files that have them. ' +
+  'If that is the cause, use smaller IDs, or set "userns_mode: host".';
+
+/** What programs print when their user namespace is in the way. Each pattern of an entry must match some line. */
+const KNOWN_ERRORS = [
   {
-    pattern: /ping6?: permission denied \(are you root\?\)/,
-    action: 'open the raw socket that this ping needs (those of Alpine and iputils need none)',
-    capability: 'NET_RAW',
+    patterns: [/ping6?: permission denied \(are you root\?\)/],
+    hint: capabilityHint('open the raw socket that this ping needs (those of Alpine and iputils need none)', 'NET_RAW'),
   },
+  { patterns: [/permission denied \(are you root\?\)|socket.*operation not permitted/i], hint: RAW_SOCKET_HINT },
+  // Python prints the call and its error on different lines.
+  { patterns: [/SOCK_RAW|_socket\.socket\.__init__/, /PermissionError: \[Errno 1\]/], hint: RAW_SOCKET_HINT },
+  { patterns: [/mknod.*operation not permitted/i], hint: capabilityHint('create device files', 'MKNOD') },
+  // This is EOVERFLOW, in the words of glibc and of musl.
+  { patterns: [/value too large for (defined )?data type/i], hint: LARGE_ID_HINT },
   {
-    pattern: /permission denied \(are you root\?\)|socket.*operation not permitted/i,
-    action: 'open raw sockets',
-    capability: 'NET_RAW',
+    patterns: [/(chown|chgrp|ownership|set(res|re|e)?[ug]id|setgroups|failed switching to).*invalid argument/i],
+    hint: LARGE_ID_HINT,
   },
-  { pattern: /mknod.*operation not permitted/i, action: 'create device files', capability: 'MKNOD' },
 ];
 
 /** Returns advice if the output of a failed task suggests that its user namespace was the cause. */
 export function userNamespaceHint(output: readonly string[]): string | undefined {
-  const known = CAPABILITY_ERRORS.find(({ pattern }) => output.some((line) => pattern.test(line)));
-  if (known === undefined) return undefined;
-  return `A task in a user namespace cannot ${known.action}. To allow that, add the capability ${known.capability}, which turns the user namespace off.`;
+  const isInOutput = (pattern: RegExp) => output.some((line) => pattern.test(line));
+  return KNOWN_ERRORS.find(({ patterns }) => patterns.every(isInOutput))?.hint;
 }

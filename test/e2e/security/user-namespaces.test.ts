@@ -207,6 +207,11 @@ test.each(['running', 'stopped'])('cp, export, diff and commit keep the owners o
   expect(await docker(`run --rm ${state} stat -c %u:%g /large /owned`)).toBe('0:0\n70:71');
 });
 
+test('a command gets a hint if it uses an ID that is too large', async () => {
+  await expect(ruche(`exec -n app chown ${LARGE_ID} /data`)).rejects.toThrow('IDs of 1073741824 or more');
+  await expect(docker(`exec -u ${LARGE_ID} ${app} true`)).rejects.toThrow(`ID ${LARGE_ID} is too large`);
+});
+
 test("the private files of a client whose IDs are too large belong to the task's user", async () => {
   const project = join(directory, 'project');
   await mkdir(join(project, 'conf'), { recursive: true });

@@ -15,6 +15,7 @@ import { buildProcess } from '../spec/build.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
 import { encodeOci } from '../spec/oci.ts';
 import { resolveUser } from '../spec/user.ts';
+import { describeUnmappedId } from '../user-namespace/stage.ts';
 import type { CheckResult } from './check.ts';
 import { ExecSession, type ExecTarget, failedStream, START_FAILED_EXIT_CODE } from './session.ts';
 
@@ -290,6 +291,8 @@ export class ExecTable {
     const user = create.User
       ? resolveUser(create.User, groups, await readAccounts([join(bundle, 'upper'), ...record.image.layers]))
       : record.user;
+    const reason = record.hasUserNamespace && describeUnmappedId([user.uid, user.gid, ...user.additionalGids]);
+    if (reason) throw embeddedError('container-option-invalid', { reason });
     const tty = create.Tty === true;
     const defaults = { hostname: record.hostname, tty, home: user.home };
     const process = buildProcess({

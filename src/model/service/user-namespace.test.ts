@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { userNamespaceHint } from './user-namespace.ts';
+
+test.each([
+  'chown: /data: Invalid argument',
+  "chown: changing ownership of '/config': Invalid argument",
+  'tar: a: Cannot change ownership to uid 1516583083, gid 1516583083: Invalid argument',
+  'su-exec: setgroups(1516583083): Invalid argument',
+  "rm: cannot remove '/app/a': Value too large for defined data type",
+  'touch: /app/a: Value too large for data type',
+])('%s gets the hint about large IDs', (line) => {
+  expect(userNamespaceHint([line])).toContain('IDs of 1073741824 or more');
+});
+
+test("Python's error gets the hint about raw sockets only if it is from a socket", () => {
+  const error = 'PermissionError: [Errno 1] Operation not permitted';
+  expect(userNamespaceHint(['    _socket.socket.__init__(self, family, type)', error])).toContain('NET_RAW');
+  expect(userNamespaceHint(['    os.kill(1, 9)', error])).toBeUndefined();
+});
+
+test('an unrelated invalid argument gets no hint', () => {
+  expect(userNamespaceHint(['running chown', 'bind: Invalid argument'])).toBeUndefined();
+});
