@@ -25,12 +25,12 @@ export function withUserNamespace(view: View, spec: ServiceSpec, origin?: Servic
   return chooseUserNamespace(spec);
 }
 
-/** Warns when a service enters or leaves its user namespace, or asks for one in vain. */
+/** Warns when a service enters or leaves its user namespace, or asks for one in vain. A plan prints equal warnings once, for several services. */
 export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: ServiceSpec): string[] {
   const hadNamespace = before !== undefined && hasUserNamespace(before);
   if (!hasUserNamespace(spec)) {
     const cause = findHostUserOption(spec) ?? 'a spec from before version 0.5';
-    if (hadNamespace) return [`its tasks no longer run in user namespaces, because of ${cause}`];
+    if (hadNamespace) return [`tasks no longer run in user namespaces, because of ${cause}`];
     const isRequested = containerLabelValue(spec.TaskTemplate?.ContainerSpec, 'ruche.container.userns') === 'auto';
     return isRequested && !predatesUserNamespaces(spec)
       ? [`"userns_mode: auto" has no effect, because of ${cause}`]
@@ -39,14 +39,14 @@ export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: Se
   const warnings: string[] = [];
   if (before !== undefined && !hadNamespace)
     warnings.push(
-      'on the embedded engine, its tasks now run in user namespaces: if they need raw sockets or create device files, set "userns_mode: host"',
+      'on the embedded engine, tasks now run in user namespaces: if they need raw sockets or create device files, a user with the privilege host-namespace:user can set "userns_mode: host"',
     );
   const keepsNodes = hadNamespace && equalCanonical(before.TaskTemplate?.Placement, spec.TaskTemplate?.Placement);
   if (keepsNodes) return warnings;
   const unable = [...view.list('node')].filter(({ Description }) => Description?.Internal?.UserNamespaceObstacle);
   if (unable.length > 0) {
     const names = formatList(unable.map((node) => nameOf('node', node)).sort());
-    warnings.push(`its tasks get no user namespaces on ${names}: run "ruche doctor" there to see why`);
+    warnings.push(`tasks get no user namespaces on ${names}: run "ruche doctor" there to see why`);
   }
   return warnings;
 }

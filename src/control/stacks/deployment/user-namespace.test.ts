@@ -79,6 +79,12 @@ test('a request for a user namespace that an option rules out gets a warning', (
   expect(update(world, { CapabilityAdd, Labels: { 'ruche.container.userns': 'auto' } })).toContain('user-namespace');
 });
 
+test('the warning about a switch names the privilege that an opt-out needs, and suits several services', () => {
+  const [warning] = userNamespaceWarnings(cluster({ nodes: 1 }), chooseUserNamespace({}), {});
+  expect(warning).toContain('the privilege host-namespace:user');
+  expect(warning).not.toMatch(/\bits\b/);
+});
+
 test('a change of the placement repeats the warning about nodes without user namespaces', () => {
   const description = { Hostname: 'edge', Internal: { UserNamespaceObstacle: 'Linux 5.15 is older than 5.19' } };
   const view = cluster({ nodes: [{ description }] });
