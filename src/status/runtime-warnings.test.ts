@@ -60,7 +60,8 @@ test('a cluster with operators lists the services that have not switched to user
 });
 
 function runningService(spec: ServiceSpec) {
-  const store = cluster({ nodes: 1, service: { spec }, tasks: [{ node: 'node1', state: 'running' }] });
+  const nodes = [{ description: { Engine: { EngineVersion: '28.0.0+ruche.0.5.0' } } }];
+  const store = cluster({ nodes, service: { spec }, tasks: [{ node: 'node1', state: 'running' }] });
   const [service = expect.unreachable('no service')] = store.list('service');
   return { store, service, tasks: [...store.tasksOfService(service.ID)] };
 }
