@@ -18,17 +18,28 @@ const TEMPORARY_ERRORS = ['volume-operation-conflict', 'volume-operation-too-man
 /** Creates the loop that starts a conversion for each service whose volumes are not where its label wants them. */
 export function conversionLoop(): Loop {
   const keys = new Worklist<string>('conversion');
+  // The end of a revision can take a volume out of the pool, although none of its writers changes.
+  const stacks = new Set<string>();
   const loop = keyedLoop({
     name: 'conversion',
     keys,
     start: (view) => eachInSteps(view.list('service'), ({ ID }) => keys.mark(ID)),
-    mark({ table, id, after }) {
+    mark({ table, id, before, after }) {
+      if (table === 'stack' && after !== undefined && before?.History !== after.History) stacks.add(after.Spec.Name);
       if (table === 'service') keys.mark(id);
       if (table === 'volumeRecord') for (const { ServiceID } of after?.Claims ?? []) keys.mark(ServiceID);
     },
     decide,
   });
-  return { ...loop, dependsOn: ({ table }) => table === 'service' || table === 'volumeRecord' };
+  return {
+    ...loop,
+    reconcile(view, context) {
+      for (const name of stacks) for (const { ID } of view.find('service', 'stack', name)) keys.mark(ID);
+      stacks.clear();
+      return loop.reconcile(view, context);
+    },
+    dependsOn: ({ table }) => table === 'service' || table === 'volumeRecord' || table === 'stack',
+  };
 }
 
 function decide(view: View, id: string, { now, random }: LoopContext): Decision {

@@ -53,8 +53,9 @@ function start(labels: Record<string, string> = PLAIN) {
     }
   };
   const fail = () => record({ kind: 'failed', error: new Error('the disk is full'), failures: 1 });
+  const succeed = () => record({ kind: 'succeeded', result: {} });
   const data = () => findVolumeRecord(world.view, node.ID, 'data');
-  return { world, db, relabel, operations, check, readiness, begin, stored, reach, fail, data };
+  return { world, db, relabel, operations, check, readiness, begin, stored, reach, fail, succeed, data };
 }
 
 test('stops every user only after the copy, and records where the data is', () => {
@@ -108,14 +109,21 @@ test('keeps the tasks stopped while the outcome of the swap is unknown', () => {
   reach('complete');
 });
 
-test('does not stop the service while a job uses the data', () => {
-  const { world, begin, stored, reach } = start();
-  world.createService({ ...job(1, 1), Name: 'migrate', TaskTemplate });
+test('waits with the service running while a job uses the data', () => {
+  const { world, db, begin, stored, reach, succeed, readiness } = start();
+  world.agents.setBehavior('job:1', { exitsAfterMs: 30_000 });
+  const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image: 'job:1' };
+  world.createService({ ...job(1, 1), Name: 'migrate', TaskTemplate: { ContainerSpec } });
   world.run(1);
   begin();
-  reach('failed');
-  expect(stored().Status.Error).toContain('is using the data');
-  expect(stored().Status.StoppedAt).toBeUndefined();
+  succeed();
+  world.run(10);
+  expect(stored().Status.Phase).toBe('staging');
+  expect(operationJob.dueAt(world.view, stored().ID, undefined)).toBeUndefined();
+  expect(world.running(db)).toHaveLength(1);
+  expect(readiness().message).toMatch(/until task \w+ ends/);
+  expect(readiness()).not.toHaveProperty('suspendsDeadline');
+  reach('complete');
 });
 
 test('does not start while a manager may run version 0.4', () => {

@@ -1,4 +1,5 @@
 /** The decisions of an operation that copies volumes into their node's pool, or out of it. See docs/design/snapshots.md. */
+import type { Instant } from '../../../base/index.ts';
 import {
   equalCanonical,
   hasSnapshots,
@@ -11,13 +12,12 @@ import {
   volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isFinished, slotKeyOf } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import {
   dataMountsOn,
   dataRelocation,
+  findUnheldTask,
   findVolumeRecord,
-  mountsOfTask,
   placeOf,
   type Replica,
   replicasWithVolumes,
@@ -97,6 +97,11 @@ export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): str
   return view.get('node', Target.NodeID)?.Status.State === 'down' ? `${Target.Hostname} is down` : undefined;
 }
 
+/** The copy waits for a job that uses the data, while the services keep running. */
+export function copyDueAt(view: View, operation: VolumeOperation): Instant | undefined {
+  return findUnheldTask(view, operation) === undefined ? 0 : undefined;
+}
+
 /** Lets the tasks stop if they are still all the users of the volumes, and the availability budgets allow it. */
 export function checkStop(view: View, operation: VolumeOperation, { now }: WriteContext): Verdict {
   const node = view.get('node', operation.Spec.Target.NodeID);
@@ -104,18 +109,14 @@ export function checkStop(view: View, operation: VolumeOperation, { now }: Write
   const held = usersOf(view, node, volumesOfOperation(operation)).filter(isHeld);
   if (!equalCanonical(keysOf(held), operation.Spec.HeldSlots))
     return { state: 'failed', reason: 'the tasks that use the volumes have changed in the meantime' };
-  const reason = findOtherUser(view, operation) ?? budgetRejection(view, held, now);
+  if (findUnheldTask(view, operation) !== undefined) return { state: 'waiting' };
+  const reason = budgetRejection(view, held, now);
   return reason === undefined ? { state: 'settled', writes: [budgetGuard(view, held)] } : { state: 'failed', reason };
 }
 
-/** Describes a task that no hold stops, such as a job. What it writes after the last pass would stay in the replaced data. */
+/** What a task writes after the last pass would stay in the replaced data. */
 export function findOtherUser(view: View, operation: VolumeOperation): string | undefined {
-  const { Target, HeldSlots } = operation.Spec;
-  const node = view.get('node', Target.NodeID);
-  const names = volumesOfOperation(operation);
-  const other = [...view.tasksOfNode(Target.NodeID)]
-    .filter((task) => !isFinished(task) && !HeldSlots.includes(slotKeyOf(task)))
-    .find((task) => mountsOfTask(view, task, node).some(({ name }) => names.includes(name)));
+  const other = findUnheldTask(view, operation);
   return other && `task ${other.ID} is using the data; try again when it has ended`;
 }
 

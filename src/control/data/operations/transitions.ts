@@ -52,7 +52,14 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     starting: { ...starting, dueAt: move.startDueAt, conclude: move.concludeStart },
   },
   conversion: {
-    staging: { ...inPlace, io: 'copy', attempts: 5, conclude: conversion.checkStop, next: 'stopping' },
+    staging: {
+      ...inPlace,
+      dueAt: conversion.copyDueAt,
+      io: 'copy',
+      attempts: 5,
+      conclude: conversion.checkStop,
+      next: 'stopping',
+    },
     stopping: { ...inPlace, dueAt: whenStopped, next: 'finishing' },
     finishing: { findLoss: conversion.findOtherUser, io: 'finish', attempts: 2, next: 'swapping', onFailure: 'abort' },
     // Unlike that of a move, this swap replaces the source.

@@ -2,7 +2,7 @@
 import { formatBytes, type Instant, unreachable } from '../../../base/index.ts';
 import { describeVolumes, hasSnapshots, isHostPath, type Service, subjectOfOperation } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { conversionState, conversionsOf } from '../../volumes/records/index.ts';
+import { conversionState, conversionsOf, findUnheldTask } from '../../volumes/records/index.ts';
 import { type SpecChange, writtenVolumes } from './handover.ts';
 import type { Readiness } from './readiness.ts';
 
@@ -32,6 +32,9 @@ export function withConversion(view: View, service: Service, readiness: Readines
       return { message: 'waiting to convert its volumes', ...readiness, state: 'pending' };
     case 'running': {
       const { Phase, ProgressBytes, TotalBytes = 0, Error: problem } = conversion.operation.Status;
+      const user = Phase === 'staging' ? findUnheldTask(view, conversion.operation) : undefined;
+      if (user !== undefined)
+        return { ...readiness, state: 'pending', message: `waiting to convert its volumes until task ${user.ID} ends` };
       const progress =
         ProgressBytes === undefined ? Phase : `${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
       const message = `converting ${subjectOfOperation(conversion.operation)}: ${problem ?? progress}`;

@@ -5,12 +5,18 @@ import {
   isHostPath,
   locksOf,
   type Service,
+  STACK_LABEL,
+  type Task,
   type VolumeOperation,
   type VolumeRecord,
   volumeLock,
+  volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isFinished, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { mountsOfTask } from './mounts.ts';
 import { listOperations } from './operations.ts';
+import { isPooledByStack } from './storage.ts';
 
 export type ConversionState =
   | { readonly state: 'done' }
@@ -19,11 +25,14 @@ export type ConversionState =
   | { readonly state: 'running'; readonly operation: VolumeOperation }
   | { readonly state: 'failed'; readonly reason: string };
 
-/** A volume belongs in the pool if any service that writes to it has snapshots. */
-function isMisplaced(view: View, { Name, State, Claims, IsPooled }: VolumeRecord): boolean {
+/** A volume enters the pool when a service with snapshots writes to it, and leaves when its stack has no such service. */
+function isMisplaced(view: View, { Name, NodeID, State, Claims, IsPooled }: VolumeRecord): boolean {
   if (State === 'new' || isHostPath(Name)) return false;
-  const belongsInPool = Claims.some(({ ServiceID }) => hasSnapshots(view.get('service', ServiceID)?.Spec ?? {}));
-  return belongsInPool !== (IsPooled ?? false);
+  const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID)?.Spec ?? []);
+  if (writers.some(hasSnapshots)) return !IsPooled;
+  if (!IsPooled) return false;
+  const volume = { name: Name, node: view.get('node', NodeID), slots: Claims.map(({ Slot }) => Slot) };
+  return !writers.some(({ Labels }) => isPooledByStack(view, Labels?.[STACK_LABEL], volume));
 }
 
 function converts(operation: VolumeOperation, { NodeID, Name }: VolumeRecord): boolean {
@@ -63,4 +72,14 @@ export function conversionState(view: View, service: Service): ConversionState {
     return { state: 'failed', reason: `converting volume ${record.Name} failed: ${cause}` };
   }
   return { state: 'due', records: [first, ...others.filter(({ NodeID }) => NodeID === first.NodeID)] };
+}
+
+/** Returns a task that uses the volumes and that no hold stops, such as a job. */
+export function findUnheldTask(view: View, operation: VolumeOperation): Task | undefined {
+  const { Target, HeldSlots } = operation.Spec;
+  const node = view.get('node', Target.NodeID);
+  const names = volumesOfOperation(operation);
+  return [...view.tasksOfNode(Target.NodeID)]
+    .filter((task) => !isFinished(task) && !HeldSlots.includes(slotKeyOf(task)))
+    .find((task) => mountsOfTask(view, task, node).some(({ name }) => names.includes(name)));
 }

@@ -9,7 +9,7 @@
 
 export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
 export { areClaimsOutdated } from './claims.ts';
-export { conversionState, conversionsOf } from './conversions.ts';
+export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export {
   anonymousPaths,

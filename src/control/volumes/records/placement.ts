@@ -17,6 +17,7 @@ import {
   rebuildsVolumes,
   type ServiceId,
   type ServiceSpec,
+  STACK_LABEL,
   type Task,
   type VolumeClaim,
   type VolumeRecord,
@@ -47,6 +48,7 @@ import {
   recordsOfSlot,
   tasksOfRecord,
 } from './records.ts';
+import { isPooledByStack } from './storage.ts';
 
 export type DataPlacement =
   | { readonly kind: 'anywhere' }
@@ -243,7 +245,7 @@ export function claimVolumes(
     const StartsEmpty = isRebuilt && mount.isWritable && !isHostPath(mount.name) && !existing?.Claims.length;
     const reused = isAbandoned || StartsEmpty ? undefined : existing;
     const fields = { ...namedAfter(mount), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
-    const storage = storageOf(spec, mount);
+    const storage = storageOf(view, task, node, mount);
     const record = reused ?? writes.create({ ...fields, ...storage, State: 'new' });
     if (mount.isWritable) writes.claim(record, key, 'pending');
     Volumes.push({
@@ -258,6 +260,19 @@ export function claimVolumes(
 }
 
 /** Returns where a node creates the volume of a mount. If the volume exists already, the node's next check corrects the record. */
-function storageOf(spec: ServiceSpec, { name, isWritable }: ExpandedMount): Pick<ExpectedVolume, 'IsPooled'> {
-  return hasSnapshots(spec) && isWritable && !isHostPath(name) ? { IsPooled: true } : {};
+function storageOf(
+  view: View,
+  task: Task,
+  node: Node,
+  { name, isWritable }: ExpandedMount,
+): Pick<ExpectedVolume, 'IsPooled'> {
+  if (!isWritable || isHostPath(name)) return {};
+  const spec = effectiveSpec(view, task);
+  if (hasSnapshots(spec)) return { IsPooled: true };
+  // A task without snapshots can run on a node without a pool, and a global one has a separate copy on each node.
+  const isGlobal = (spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined;
+  if (isGlobal || node.Description?.Internal?.PoolUnsupported) return {};
+  return isPooledByStack(view, spec.Labels?.[STACK_LABEL], { name, node, slots: [task.Slot] })
+    ? { IsPooled: true }
+    : {};
 }
