@@ -14,7 +14,7 @@ export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './h
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';
 export { HoldReconciler, initialHolds } from './pool/holds.ts';
-export { removePooledData } from './pool/pooled-data.ts';
+export { removeFromPool } from './pool/pooled-data.ts';
 export { chooseForSpace, findObsolete, type LocalSnapshot } from './pool/retention.ts';
 export { VolumePool } from './pool/volume-pool.ts';
 export { hasArchivedState } from './project/archived-state.ts';

@@ -204,6 +204,8 @@ export async function revert(
     const kept = keptVolume({ operationId, volume });
     if (!keptVolumes.includes(kept.Name)) {
       await removeEndedTasks(engines, volume.Name, signal);
+      // The snapshots from before the volume was emptied may be the only copy of its data.
+      using _history = engines.pool?.snapshots.keepHistory(volume.Name);
       await engines.volumes.remove(volume.Name);
       await marks.forget(volume.Name, signal);
       continue;

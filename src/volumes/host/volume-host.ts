@@ -239,7 +239,7 @@ export class VolumeHost {
 
   /** A host path is never deleted. */
   async #forget({ Name, Labels }: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
-    const { engine, volumes, pool } = this.#engines;
+    const { engine, volumes } = this.#engines;
     const found = isHostPath(Name) ? undefined : await engine.findVolume(Name, signal);
     if (
       found !== undefined &&
@@ -252,7 +252,6 @@ export class VolumeHost {
     if (found !== undefined && deletesData) {
       await removeEndedTasks(this.#engines, Name, signal);
       await volumes.remove(Name);
-      await pool?.snapshots.deleteHistory(Name);
     }
     await this.marks.forget(Name, signal);
   }

@@ -73,6 +73,12 @@ export async function removePooledData(pool: VolumePool, directory: string): Pro
   await finish();
 }
 
+/** Deletes what the pool has of a volume that the engine removes. One that has left the pool can still have snapshots. */
+export async function removeFromPool(pool: VolumePool, directory: string, name?: string): Promise<void> {
+  if (name !== undefined) await pool.snapshots.deleteHistory(name);
+  await removePooledData(pool, directory);
+}
+
 /** Gives the data of one volume to another, whose directory must be empty or absent. Either can be in the pool. */
 export async function moveData(pool: VolumePool | undefined, from: string, to: string): Promise<void> {
   if (pool !== undefined && (await isPooled(to))) {

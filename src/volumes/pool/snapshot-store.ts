@@ -29,6 +29,8 @@ export class SnapshotStore {
   readonly #abandoned = new Set<LocalSnapshot>();
   /** The holds that end with this process. */
   readonly #readers = new Set<{ readonly id: string }>();
+  /** The volumes whose history `deleteHistory` spares for now. */
+  readonly #spared = new Set<string>();
   readonly #holds = new HoldReconciler();
   /** The snapshots whose records lack a change, because the pool was full or read-only. */
   readonly #unsaved = new Set<string>();
@@ -152,8 +154,15 @@ export class SnapshotStore {
   /** Deletes the history of a volume. A snapshot with a hold expires instead, so it is deleted when that ends. */
   async deleteHistory(volume: string): Promise<void> {
     const history = () => [...this.#snapshots.values()].filter((snapshot) => snapshot.volume === volume);
+    if (this.#spared.has(volume) || history().length === 0) return;
     await this.prune(history());
     await this.#lock.run(() => this.#update(history().map((snapshot) => ({ ...snapshot, expiresAt: 0 }))));
+  }
+
+  /** Lets a volume be removed without its history, until the result is disposed of. */
+  keepHistory(volume: string): Disposable {
+    this.#spared.add(volume);
+    return { [Symbol.dispose]: () => void this.#spared.delete(volume) };
   }
 
   /** The changes take effect even if they cannot be written, because a full pool is when holds matter. */

@@ -12,7 +12,7 @@ import {
   embeddedVolumeEngine,
   isSnapshotRequest,
   ProjectVolumes,
-  removePooledData,
+  removeFromPool,
   resultOf,
   SnapshotHost,
   VolumeHost,
@@ -70,7 +70,9 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
       diskPressureBytes: 0,
     };
     pool = await VolumePool.open({ configuration, clock, random: systemRandom, log, headroomBytes: 128 * 1024 ** 2 });
-    engine = await openEngine(directories, undefined, { removeLinkedData: (path) => removePooledData(pool, path) });
+    engine = await openEngine(directories, undefined, {
+      removeLinkedData: (path, name) => removeFromPool(pool, path, name),
+    });
     const engines = { engine, volumes: embeddedVolumeEngine(engine), pool };
     const limits = { clock, thresholds: configuration, pool };
     host = await VolumeHost.open(engines, directories.root, limits, log);
@@ -234,6 +236,29 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     expect([await noteOf('cloned'), await noteOf('cloned-before-op')]).toEqual(['first', 'second']);
     await transport.forget(NODE, volume, true, never);
     expect(historyOf('cloned')).toEqual([]);
+  });
+
+  test('loses its history when the engine removes it, even after it has left the pool', async () => {
+    await create(pooled('former'), 'first');
+    await takeOne('former');
+    await convert('left', plain('former'));
+    await engine.volumes.remove('former-before-left', { force: false });
+    expect(historyOf('former')).toHaveLength(1);
+    await engine.volumes.remove('former', { force: false });
+    expect(historyOf('former')).toEqual([]);
+  });
+
+  test('keeps its history when a failed restore removes it because it was empty', async () => {
+    await create(pooled('emptied'), 'first');
+    await takeOne('emptied');
+    const request: VolumeRequest = {
+      operation: 'revert',
+      operationId: 'op',
+      volumes: [pooled('emptied')],
+      keptVolumes: [],
+    };
+    await resultOf(host.run(request, Readable.from([]), never));
+    expect([existsSync(pathOf('emptied')), historyOf('emptied').length]).toEqual([false, 1]);
   });
 
   test('keeps a snapshot for as long as a manager holds it', async () => {
