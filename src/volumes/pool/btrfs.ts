@@ -38,12 +38,28 @@ export async function findMount(directory: string): Promise<MountEntry | undefin
   return { device: decode(device), type, options: options.split(',') };
 }
 
-/** Reports whether the file system on a device has counted I/O errors or corruption. Linux shows the counters since version 5.14. */
-export async function hasDeviceErrors(device: string): Promise<boolean> {
+/** Returns the directory in sysfs of the mounted file system on a device. */
+export async function findSysfsDirectory(device: string): Promise<string | undefined> {
   const name = basename((await realpath(device).catch(undefinedIfNotFound)) ?? device);
   const uuid = (await readdir(SYSFS)).find((entry) => existsSync(join(SYSFS, entry, 'devices', name)));
-  if (uuid === undefined) return false;
-  const devices = join(SYSFS, uuid, 'devinfo');
+  return uuid === undefined ? undefined : join(SYSFS, uuid);
+}
+
+/**
+ * Returns the space that btrfs has promised to data which is not on the disk yet. `statfs` reports it as free, so without this a
+ * writer that never syncs fills a pool that still seems to be empty.
+ */
+export async function measurePendingBytes(sysfsDirectory: string): Promise<number> {
+  // Data passes from the first counter to the second one, and then to `statfs`. Reading them in that order misses none.
+  const counters = await Array.fromAsync(['bytes_may_use', 'bytes_reserved'], (name) =>
+    readIfExists(join(sysfsDirectory, 'allocation/data', name)),
+  );
+  return counters.reduce((sum, text) => sum + Number(text ?? 0), 0);
+}
+
+/** Reports whether a file system has counted I/O errors or corruption. Linux shows the counters since version 5.14. */
+export async function hasDeviceErrors(sysfsDirectory: string): Promise<boolean> {
+  const devices = join(sysfsDirectory, 'devinfo');
   for (const id of (await readdir(devices).catch(undefinedIfNotFound)) ?? []) {
     const counters = await readIfExists(join(devices, id, 'error_stats'));
     if (counters !== undefined && / [1-9]/.test(counters)) return true;

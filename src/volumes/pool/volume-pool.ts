@@ -16,9 +16,11 @@ import { failed, refused } from '../errors.ts';
 import {
   deleteSubvolume,
   findMount,
+  findSysfsDirectory,
   hasDeviceErrors,
   isBtrfsAvailable,
   type MountEntry,
+  measurePendingBytes,
   runTool,
   waitForFreedSpace,
 } from './btrfs.ts';
@@ -35,8 +37,8 @@ const HEADROOM_SHARE = 0.05;
 const GROWTH_UNIT_BYTES = 64 * MIB;
 /** The history is given up before the file takes this last share of the host's disk. */
 const HOST_RESERVE_SHARE = 0.1;
-/** This check is one system call. */
-const SPACE_CHECK_MS = 500;
+/** A task can write a few hundred MiB into the page cache in this time. The check starts no program. */
+const SPACE_CHECK_MS = 200;
 const MAINTENANCE_MS = 15_000;
 const ID_BYTES = 12;
 
@@ -62,6 +64,7 @@ export class VolumePool {
   readonly #closing = new AbortController();
   #watching: Promise<void> | undefined;
   #isLoaded = false;
+  #sysfsDirectory: string | undefined;
   #problem: string | undefined;
 
   private constructor(options: VolumePoolOptions) {
@@ -165,7 +168,7 @@ export class VolumePool {
     await this.#dropHistory();
     if (isAllocated) await this.#grow(mount, 0, 0);
 
-    if (await hasDeviceErrors(mount.device))
+    if (this.#sysfsDirectory !== undefined && (await hasDeviceErrors(this.#sysfsDirectory)))
       return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
     if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
     if ((await this.#missingBytes(0)) > (await this.#hostSpareBytes(0)))
@@ -217,6 +220,7 @@ export class VolumePool {
       throw failed(
         `${this.#mountPoint} must be a btrfs mount with the option nodatacow; mount it, or change the setting volumePool`,
       );
+    this.#sysfsDirectory = await findSysfsDirectory(mount.device);
     if (!this.#isLoaded) await this.snapshots.load();
     this.#isLoaded = true;
     return mount;
@@ -263,8 +267,9 @@ export class VolumePool {
 
   /** The result is negative if there is more than enough space. btrfs reports none as free when it has no space for metadata. */
   async #missingBytes(sizeBytes: number): Promise<number> {
+    const pendingBytes = this.#sysfsDirectory === undefined ? 0 : await measurePendingBytes(this.#sysfsDirectory);
     const { totalBytes, freeBytes } = await measureDisk(this.#mountPoint);
-    return sizeBytes + this.#headroomBytes(totalBytes) - freeBytes;
+    return sizeBytes + pendingBytes + this.#headroomBytes(totalBytes) - freeBytes;
   }
 
   #headroomBytes(totalBytes: number): number {

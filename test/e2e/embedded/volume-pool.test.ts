@@ -139,6 +139,17 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     expect(pool.snapshots.list()).toHaveLength(1);
   });
 
+  test('grows for data that is still in the page cache', async () => {
+    const { pool, subvolume } = await createPool();
+    const chunk = Buffer.alloc(48 * MIB, 1);
+    // Together, they exceed the first size of the pool.
+    for (let count = 0; count < 6; count++) {
+      await writeFile(join(subvolume, `file${count}`), chunk);
+      expect(await problemOf(pool)).toBeUndefined();
+    }
+    expect((await measureDisk(subvolume)).totalBytes).toBeGreaterThan(6 * chunk.length);
+  });
+
   test('drops only as much history as it must, and reports a problem instead of dropping a held snapshot', async () => {
     const { stateDirectory, pool, subvolume, take } = await createPool();
     const ids = () => pool.snapshots.list().map(({ id }) => id);
