@@ -7,7 +7,7 @@ import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import { STACK_LABEL, taskIdOf, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
 import { isEmptyHostDirectory, statHostPath } from '../../os/index.ts';
 import { refused } from '../errors.ts';
-import { createPooledData, type InitialData, requireReachable } from '../pool/pooled-data.ts';
+import { createPooledData, type InitialData, isLost, requireReachable } from '../pool/pooled-data.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import type { VolumeEngine } from './volume-engine.ts';
 
@@ -26,6 +26,28 @@ export interface HostEngines {
  * @throws {RucheError} `volume-operation-refused` if the volume is not a plain directory, or if the reference has no right to it.
  */
 export async function findDirectory(
+  engines: HostEngines,
+  volume: VolumeReference,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const directory = await locateDirectory(engines, volume, signal);
+  if (directory !== undefined) await requireReachable(volume.Name, directory);
+  return directory;
+}
+
+/** Like `findDirectory`, for a volume whose data is to be replaced. That data may be lost, and the directory then leads nowhere. */
+export async function findTarget(
+  engines: HostEngines,
+  volume: VolumeReference,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const directory = await locateDirectory(engines, volume, signal);
+  if (directory !== undefined && !(await isLost(engines.pool, directory)))
+    await requireReachable(volume.Name, directory);
+  return directory;
+}
+
+async function locateDirectory(
   { engine, volumes }: HostEngines,
   { Name, Labels }: VolumeReference,
   signal: AbortSignal,
@@ -43,9 +65,7 @@ export async function findDirectory(
   // The directory of such a volume is empty whenever no container uses it.
   if (found.driver !== 'local' || Object.keys(found.options).length > 0)
     throw refused(`volume ${Name} has a driver or driver options, and only plain local volumes can be copied`);
-  const directory = await volumes.mountPoint(Name, signal);
-  await requireReachable(Name, directory);
-  return directory;
+  return await volumes.mountPoint(Name, signal);
 }
 
 /** Arranges for a volume that does not exist yet to be created in the pool. */

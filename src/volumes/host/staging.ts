@@ -19,7 +19,7 @@ import {
   undefinedIfNotFound,
 } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import { isPooled, moveData, removePooledData, subvolumeOf } from '../pool/pooled-data.ts';
+import { isLost, isPooled, moveData, removePooledData, subvolumeOf } from '../pool/pooled-data.ts';
 import {
   type AdoptionRequest,
   isReadOnlyPass,
@@ -34,6 +34,7 @@ import { compare, unpack } from './archive.ts';
 import {
   describeContainer,
   findDirectory,
+  findTarget,
   type HostEngines,
   inspectUsers,
   removeEndedTasks,
@@ -74,7 +75,7 @@ export async function stageEmpty(
   signal: AbortSignal,
 ): Promise<string> {
   const directory = await createStaged(engines, limits, staging, signal);
-  const current = await findDirectory(engines, staging.volume, signal);
+  const current = await findTarget(engines, staging.volume, signal);
   // A job may have given the volume to the service's user, and it does not run again.
   if (current !== undefined && (await identityOf(current)) !== undefined) {
     const { uid, gid, mode } = await stat(current);
@@ -92,7 +93,7 @@ export async function stageClone(
   signal: AbortSignal,
 ): Promise<string> {
   // No task stops for a volume that the swap would refuse.
-  await findDirectory(engines, staging.volume, signal);
+  await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
   await reserveInPool(engines, staged.Name, { snapshot });
@@ -106,7 +107,7 @@ async function createStaged(
   signal: AbortSignal,
 ): Promise<string> {
   // A volume that the swap would refuse is not worth the transfer.
-  await findDirectory(engines, staging.volume, signal);
+  await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
   if (staging.volume.IsPooled) await reserveInPool(engines, staged.Name, { sizeBytes: staging.sizeBytes });
@@ -141,7 +142,7 @@ export async function* receiveStaged(
 ): AsyncGenerator<Uint8Array, SyncResponse> {
   const { pass, sizeBytes } = request;
   // A volume that the swap would refuse is not worth the transfer.
-  await findDirectory(engines, request.volume, signal);
+  await findTarget(engines, request.volume, signal);
   const staged = stagedVolume(request);
   if (pass === 'live' && request.volume.IsPooled)
     await reserveInPool(engines, staged.Name, { sizeBytes: sizeBytes ?? 0 });
@@ -237,6 +238,8 @@ interface Found extends Staging {
   readonly directory: string | undefined;
   /** Undefined if the volume has no directory, because an earlier attempt ended between its two renames. */
   readonly identity: string | undefined;
+  /** The directory links to a pool that is gone, so it has no identity either. */
+  readonly isDataLost: boolean;
 }
 
 /** Puts the staged data of all volumes in place. It returns a refusal only if neither this attempt nor an earlier one has changed any. */
@@ -249,11 +252,13 @@ export async function swap(
   const { operationId } = request;
   const found: Found[] = [];
   const isDone = ({ identity, receipt }: Found) => identity === receipt;
-  const hasChanged = (one: Found) => isDone(one) || (one.directory !== undefined && one.identity === undefined);
+  const hasChanged = (one: Found) =>
+    isDone(one) || (one.directory !== undefined && one.identity === undefined && !one.isDataLost);
   try {
     for (const { volume, receipt } of request.volumes) {
-      const directory = await findDirectory(engines, volume, signal);
-      found.push({ operationId, volume, receipt, directory, identity: await identityOf(directory) });
+      const directory = await findTarget(engines, volume, signal);
+      const isDataLost = directory !== undefined && (await isLost(engines.pool, directory));
+      found.push({ operationId, volume, receipt, directory, identity: await identityOf(directory), isDataLost });
     }
     for (const one of found) if (!isDone(one)) await checkSwap(engines, one, signal);
     // The embedded engine fills a volume from the image only for its first container.

@@ -13,7 +13,7 @@ import {
   type VolumeReference,
 } from '../../model/index.ts';
 import { failed, refused, volumeDataError } from '../errors.ts';
-import { isPooled, requireReachable } from '../pool/pooled-data.ts';
+import { isLost, isPooled, replaceLostData, requireReachable } from '../pool/pooled-data.ts';
 import { CONTENT_VOLUME } from '../project/task-mounts.ts';
 import { resultOf, serveLease } from '../streams.ts';
 import type { NodeVolume, OperationStream, Staging, SyncPass, VolumeRequest } from '../transport/operations.ts';
@@ -164,6 +164,9 @@ export class VolumeHost {
     const { Name, State, IsPooled } = expectedVolume;
     if (State === 'new' && IsPooled) await reserveInPool(this.#engines, Name, { sizeBytes: 0 });
     const directory = this.#dataPath(Name);
+    // The engine would create a new volume that is missing, but it cannot replace a link.
+    if (directory !== undefined && State !== 'new' && (await isLost(this.#engines.pool, directory)))
+      return { problem: 'missing' };
     if (directory !== undefined) await requireReachable(Name, directory);
     return await this.marks.check(expectedVolume, signal);
   }
@@ -202,8 +205,10 @@ export class VolumeHost {
   }
 
   async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
-    const check = await this.marks.check(expectedVolume, signal);
     const directory = this.#dataPath(expectedVolume.Name);
+    if (directory !== undefined && (await isLost(this.#engines.pool, directory)))
+      return { problem: 'missing', isPooled: true };
+    const check = await this.marks.check(expectedVolume, signal);
     return directory !== undefined && (await isPooled(directory)) ? { ...check, isPooled: true } : check;
   }
 
@@ -239,7 +244,7 @@ export class VolumeHost {
 
   /** A host path is never deleted. */
   async #forget({ Name, Labels }: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
-    const { engine, volumes } = this.#engines;
+    const { engine, volumes, pool } = this.#engines;
     const found = isHostPath(Name) ? undefined : await engine.findVolume(Name, signal);
     if (
       found !== undefined &&
@@ -253,6 +258,8 @@ export class VolumeHost {
       await removeEndedTasks(this.#engines, Name, signal);
       await volumes.remove(Name);
     }
+    const directory = this.#dataPath(Name);
+    if (pool !== undefined && directory !== undefined) await replaceLostData(pool, directory);
     await this.marks.forget(Name, signal);
   }
 

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type Log, messageOf } from '../../base/index.ts';
-import { syncDirectory } from '../../os/index.ts';
+import { readIfExists, syncDirectory } from '../../os/index.ts';
 import { findMount, runTool } from './btrfs.ts';
 
 /** docs/design/snapshots.md has the reasons for these options. */
@@ -62,6 +62,12 @@ export class LoopFile {
       // The kernel defers this until the last mount is gone, so whatever unmounts the pool also frees the device.
       await runTool('losetup', ['--detach', device]);
     }
+  }
+
+  /** Reports whether the file behind a mounted device has been deleted, renamed or replaced, so that the next mount would not find it. */
+  async isGone(device: string): Promise<boolean> {
+    const backingFile = await readIfExists(join('/sys/block', basename(device), 'loop/backing_file'));
+    return !this.exists || backingFile?.trimEnd().endsWith(' (deleted)') === true;
   }
 
   /** The file has holes if someone has made a sparse copy of the state directory. */

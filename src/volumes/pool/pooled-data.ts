@@ -33,6 +33,21 @@ export async function requireReachable(name: string, directory: string): Promise
   if ((await isPooled(directory)) && !existsSync(directory)) throw volumeDataError('volume-pool-unavailable', { name });
 }
 
+/** Reports whether the directory of a volume links to data that is gone, such as after the loss of the pool's file. */
+export async function isLost(pool: VolumePool | undefined, directory: string): Promise<boolean> {
+  const subvolume = await subvolumeOf(directory);
+  return pool !== undefined && subvolume !== undefined && (await pool.hasLost(subvolume));
+}
+
+/** Gives a volume whose data is lost an empty directory in the pool. */
+export async function replaceLostData(pool: VolumePool, directory: string): Promise<void> {
+  if (!(await isLost(pool, directory))) return;
+  // A lack of space must leave the link, by which the loss is recognized.
+  await pool.requireSpace(0);
+  await rm(directory);
+  await createPooledData(pool, directory, { sizeBytes: 0 });
+}
+
 /** A new volume is empty with space for a size, or it is a clone of the snapshot at a path. */
 export type InitialData = { readonly sizeBytes: number } | { readonly snapshot: string };
 
@@ -82,7 +97,7 @@ export async function removeFromPool(pool: VolumePool, directory: string, name?:
 /** Gives the data of one volume to another, whose directory must be empty or absent. Either can be in the pool. */
 export async function moveData(pool: VolumePool | undefined, from: string, to: string): Promise<void> {
   if (pool !== undefined && (await isPooled(to))) {
-    if (!(await isEmptyHostDirectory(to))) throw failed(`${to} is not empty`);
+    if (!(await isLost(pool, to)) && !(await isEmptyHostDirectory(to))) throw failed(`${to} is not empty`);
     await removePooledData(pool, to);
   }
   // Only a directory can replace a directory.

@@ -43,6 +43,7 @@ export class SnapshotStore {
 
   /** Reads the records. It writes nothing, because the pool may be full or read-only. */
   async load(): Promise<void> {
+    this.#snapshots.clear();
     const directory = join(this.#root, 'records');
     const files = (await readdir(directory).catch(undefinedIfNotFound)) ?? [];
     for (const file of files.filter((name) => name.endsWith('.json'))) {

@@ -40,6 +40,8 @@ const HOST_RESERVE_SHARE = 0.1;
 /** A task can write a few hundred MiB into the page cache in this time. The check starts no program. */
 const SPACE_CHECK_MS = 200;
 const MAINTENANCE_MS = 15_000;
+/** It outlasts the interval at which the leader checks the volumes. */
+const LOSS_REPORT_MS = 2 * 60_000;
 const ID_BYTES = 12;
 
 export interface VolumePoolOptions {
@@ -66,6 +68,8 @@ export class VolumePool {
   #isLoaded = false;
   #sysfsDirectory: string | undefined;
   #problem: string | undefined;
+  /** A node without a file may never have had a pool. Only a volume that needs it proves a loss, until this monotonic time. */
+  #missedUntil = 0;
 
   private constructor(options: VolumePoolOptions) {
     const { stateDirectory, volumePool } = options.configuration;
@@ -81,7 +85,7 @@ export class VolumePool {
   /** Mounts the pool if the node has one. A failure becomes its `problem`, because the node's other tasks must still run. */
   static async open(options: VolumePoolOptions): Promise<VolumePool> {
     const pool = new VolumePool(options);
-    if (pool.#file?.exists === false) return pool;
+    if (await pool.#isAbsent()) return pool;
     await pool.#mount().catch((error: unknown) => pool.#report(messageOf(error)));
     pool.#watching = pool.#watch();
     return pool;
@@ -103,9 +107,20 @@ export class VolumePool {
 
   /** @throws {RucheError} if the node has a pool that is not mounted, whose history must not appear to be empty. */
   listSnapshots(): LocalSnapshot[] {
+    if (!this.#isLoaded && this.#file?.exists === false) return [];
     if (!this.#isLoaded && this.#problem !== undefined)
       throw failed('the volume pool is not mounted; see "ruche status"');
     return this.snapshots.list();
+  }
+
+  /** Reports whether the subvolume of a volume is gone, unlike one in a pool that is only not mounted. */
+  async hasLost(subvolume: string): Promise<boolean> {
+    if (existsSync(subvolume)) return false;
+    if (!(await this.#isAbsent()))
+      return this.#isLoaded && (await findMount(this.#mountPoint)) !== undefined && !existsSync(subvolume);
+    this.#missedUntil = this.#options.clock.now() + LOSS_REPORT_MS;
+    this.#watching ??= this.#watch();
+    return true;
   }
 
   /** The pool stays mounted, because containers outlive the daemon. */
@@ -121,11 +136,13 @@ export class VolumePool {
    */
   requireSpace(sizeBytes: number): Promise<void> {
     return this.#lock.run(async () => {
-      if (this.#file?.exists === false) await this.#create(this.#file, sizeBytes);
+      if (this.#file !== undefined && (await this.#isAbsent())) await this.#create(this.#file, sizeBytes);
       this.#watching ??= this.#watch();
       const mount = await this.#mount();
       const missingBytes = await this.#missingBytes(sizeBytes);
       if (missingBytes <= 0) return;
+      if (await this.#file?.isGone(mount.device))
+        throw refused('the file of the volume pool is gone; see "ruche status"');
       // The file never shrinks, so it does not grow for data that would not fit anyway.
       if (missingBytes > (await this.#hostSpareBytes(0))) throw lackOfSpace(missingBytes);
       await this.#grow(mount, sizeBytes, 0);
@@ -159,7 +176,14 @@ export class VolumePool {
 
   async #maintain(): Promise<string | undefined> {
     const { clock, configuration } = this.#options;
+    if (await this.#isAbsent()) {
+      this.#isLoaded = false;
+      if (clock.now() >= this.#missedUntil) return undefined;
+      return `${this.#file?.path} is missing; put it back, or restore or reset each of its volumes`;
+    }
     const mount = await this.#mount();
+    if (await this.#file?.isGone(mount.device))
+      return `${this.#file?.path} was deleted or replaced while in use, so a reboot loses its volumes; back them up or move them away now`;
     if (mount.options.includes('ro'))
       return `${this.#mountPoint} is read-only; check the kernel log and the disk, and then reboot the node`;
     const isAllocated = await this.#repairFile(mount);
@@ -186,7 +210,7 @@ export class VolumePool {
     let dueAt = clock.now();
     let isStuck = false;
     // `maintain` reports why the pool cannot be measured.
-    const needsSpace = async () => (await this.#missingBytes(0).catch(() => 1)) > 0;
+    const needsSpace = async () => this.#isLoaded && (await this.#missingBytes(0).catch(() => 1)) > 0;
     for (;;) {
       await sleep(clock, SPACE_CHECK_MS, signal);
       if (signal.aborted) return;
@@ -208,12 +232,24 @@ export class VolumePool {
     const sizeBytes = roundUp(dataBytes + 2 * this.#headroomBytes(0));
     if (sizeBytes > (await this.#hostSpareBytes(0))) throw lackOfSpace(sizeBytes);
     await file.create(sizeBytes);
+    this.#isLoaded = false;
+  }
+
+  /** A file that is deleted while it is mounted still has its data. */
+  async #isAbsent(): Promise<boolean> {
+    return this.#file?.exists === false && (await findMount(this.#mountPoint)) === undefined;
   }
 
   async #mount(): Promise<MountEntry> {
     let mount = await findMount(this.#mountPoint);
-    if (this.#file !== undefined && (mount === undefined || !this.#isLoaded)) {
-      await this.#file.mount(this.#options.log);
+    const file = this.#file;
+    if (file !== undefined && (mount === undefined || !(this.#isLoaded || (await file.isGone(mount.device))))) {
+      await file.mount(this.#options.log).catch((error: unknown) => {
+        // The status shortens a long message, so the advice comes first.
+        throw failed(
+          `${file.path} cannot be mounted; try "btrfs check" on it, or move it away and restore its volumes: ${messageOf(error)}`,
+        );
+      });
       mount = await findMount(this.#mountPoint);
     }
     if (mount?.type !== 'btrfs' || !mount.options.includes('nodatacow'))

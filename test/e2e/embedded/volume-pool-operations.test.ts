@@ -1,6 +1,6 @@
 /** The steps of volume operations on volumes in the pool, with the real engine and without a cluster. */
 import { existsSync } from 'node:fs';
-import { readdir, readFile, rename, rmdir, stat, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -294,5 +294,27 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     await expect(runWith('away', 'true')).rejects.toThrow();
     await pool.maintain();
     expect((await runWith('away', 'cat /data/note')).stdout).toBe('kept');
+  });
+
+  test('is missing after the loss of the pool, and can be restored or reset on its node', async () => {
+    await create(plain('backup'), 'saved');
+    for (const name of ['restored', 'reset']) await create(pooled(name), 'lost');
+    await pool.close();
+    await unmount();
+    await rm(join(directories.root, 'pool.img'));
+    const marked = { ...expected('restored'), State: 'unmarked' } as const;
+    expect(await transport.check(NODE, [marked], never)).toMatchObject([{ problem: 'missing' }]);
+    expect(await host.checkForTask(marked, never)).toEqual({ problem: 'missing' });
+    await expect(transport.measure(NODE, plain('restored'), never)).rejects.toThrow('missing or not mounted');
+
+    const archive = host.run({ operation: 'read', volume: plain('backup') }, Readable.from([]), never);
+    const staging = { operationId: 'op', volume: pooled('restored') };
+    const receipt = await transport.stageImport(NODE, staging, 100, archive, never);
+    expect(await swap('op', staging.volume, receipt)).toEqual({ keptVolumes: [] });
+    expect([await isPooled(pathOf('restored')), await noteOf('restored')]).toEqual([true, 'saved']);
+
+    expect(await transport.check(NODE, [expected('reset')], never)).toMatchObject([{ problem: 'missing' }]);
+    await transport.forget(NODE, plain('reset'), false, never);
+    expect([await isPooled(pathOf('reset')), await readdir(pathOf('reset'))]).toEqual([true, []]);
   });
 });

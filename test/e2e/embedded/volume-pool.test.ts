@@ -1,6 +1,6 @@
 /** The volume pool on a real loop file, without a daemon. Its host disk is a small ext4 file system, so that the tests can fill it. */
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -183,15 +183,41 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
   });
 
   test('reports a read-only or destroyed file system, and never formats it again', async () => {
-    const { file, open, pool } = await createPool();
+    const { file, open, pool, subvolume } = await createPool();
     await runTool('mount', ['-o', 'remount,ro', file.mountPoint]);
     expect(await problemOf(pool)).toContain('read-only');
     await runTool('umount', [file.mountPoint]);
     await writeFile(file.path, Buffer.alloc(MIB), { flag: 'r+', flush: true });
     const damaged = await open();
-    expect(damaged.problem).toContain('bad superblock');
+    expect(damaged.problem).toMatch(/move it away and restore its volumes.*bad superblock/s);
     await expect(damaged.createSubvolume()).rejects.toThrow('bad superblock');
     expect(await readdir(file.mountPoint)).toEqual([]);
+    expect(await damaged.hasLost(subvolume)).toBe(false);
+  });
+
+  test('reports a missing file once a volume needs it, and mounts it when it is back', async () => {
+    const { file, open, subvolume, note } = await createPool();
+    await runTool('umount', [file.mountPoint]);
+    await rename(file.path, `${file.path}.away`);
+    const rebooted = await open();
+    expect(await problemOf(rebooted)).toBeUndefined();
+    expect(await rebooted.hasLost(subvolume)).toBe(true);
+    expect(await problemOf(rebooted)).toContain(`${file.path} is missing`);
+    await rename(`${file.path}.away`, file.path);
+    expect(await problemOf(rebooted)).toBeUndefined();
+    expect(await readFile(note, 'utf8')).toBe('first');
+  });
+
+  test('reports a file that is deleted while it is mounted, and creates no second one', async () => {
+    const { file, open, pool, subvolume } = await createPool();
+    await rm(file.path);
+    for (const each of [pool, await open()]) {
+      expect(await problemOf(each)).toContain('back them up or move them away now');
+      expect(await each.hasLost(subvolume)).toBe(false);
+      await each.createSubvolume();
+      await expect(each.requireSpace(200 * MIB)).rejects.toThrow('is gone');
+    }
+    expect(file.exists).toBe(false);
   });
 
   test("uses an operator's mount, but only one with btrfs and nodatacow", async () => {
