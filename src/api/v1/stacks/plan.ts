@@ -130,6 +130,9 @@ function describeChange(
   const fields = hasFields ? compareFields(view, live && asRevisionService(live), desired, showsValues) : [];
   const changedManually = new Set(manual.map(({ Field }) => Field));
   const { started, replaced, stopped } = taskEffects(view, change);
+  const dataStop = action === 'update' && replaced === 0 && !isJob(spec) ? submission.dataStops?.get(name) : undefined;
+  const restarted = dataStop === undefined ? replaced : taskEffects(view, { ...change, startsTasks: true }).replaced;
+  const Reason = reason ?? dataStop;
   const { order, parallelism } = updatePolicy(spec);
   const Canary = submission.canaries?.get(name);
   return {
@@ -137,9 +140,9 @@ function describeChange(
     Action: action,
     Mode: serviceModeKind(spec),
     StartsTasks: startsTasks,
-    ...(reason && { Reason: reason }),
+    ...(Reason && { Reason }),
     WaitsFor: submission.waits?.get(name) ?? [],
-    Tasks: { Started: started, Replaced: replaced, Stopped: stopped },
+    Tasks: { Started: started, Replaced: restarted, Stopped: stopped },
     ...(replaced > 0 &&
       !onlyMoves(change) &&
       !isJob(spec) && { Rollout: { Order: order, Parallelism: parallelism, ...(Canary && { Canary }) } }),

@@ -33,3 +33,30 @@ test('a volume leaves the pool when a new revision drops a service that a failed
   world.run(20);
   expect(conversions(world)).toMatchObject([{ Volume: { Name: 'shop_data' } }]);
 });
+
+test.each([
+  [
+    'removes the service with snapshots',
+    [app, side],
+    [side],
+    'shop_side stops while the copy of volume shop_data out of',
+  ],
+  ['adds a service with snapshots', [side], [app, side], 'shop_side stop while the copy of volume shop_data into'],
+])('a plan that %s announces the stop of the other users', (_case, before, after, warning) => {
+  const world = new StackWorld();
+  world.deploy([migrate(), ...before]);
+  const { warnings, dataStops } = world.start([migrate(), ...after]);
+  expect(warnings.map(({ message }) => message).join()).toContain(warning);
+  expect([...(dataStops?.keys() ?? [])]).toContain('shop_side');
+  world.run(60);
+  expect(conversions(world)).toHaveLength(1);
+});
+
+test('a plan announces no conversion if the label only moves to another user of the volume', () => {
+  const world = new StackWorld();
+  world.deploy([migrate(), app, side]);
+  const { dataStops } = world.start([service('side', 'side:1', { container, Labels: SNAPSHOTS })]);
+  expect(dataStops?.size).toBe(0);
+  expect(world.finish().State).toBe('succeeded');
+  expect(conversions(world)).toEqual([]);
+});

@@ -1,21 +1,74 @@
 /** A deployment announces and awaits the conversions that follow a change of the label `ruche.volume.snapshots`. */
-import { formatBytes, type Instant, unreachable } from '../../../base/index.ts';
-import { describeVolumes, hasSnapshots, isHostPath, type Service, subjectOfOperation } from '../../../model/index.ts';
+import { formatBytes, formatList, type Instant, unreachable } from '../../../base/index.ts';
+import {
+  describeVolumes,
+  hasSnapshots,
+  isHostPath,
+  isJob,
+  type Service,
+  subjectOfOperation,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { conversionState, conversionsOf, findUnheldTask } from '../../volumes/records/index.ts';
-import { type SpecChange, writtenVolumes } from './handover.ts';
+import {
+  conversionState,
+  conversionsOf,
+  findUnheldTask,
+  locateReplica,
+  placedVolumeOf,
+  servicesOfRecord,
+  takesSnapshotsOf,
+  writesTo,
+} from '../../volumes/records/index.ts';
+import type { ServiceChange } from './compare.ts';
+import { checkedSlots } from './existing-data.ts';
+import { nameOfSpec, stackOfSpec } from './find.ts';
 import type { Readiness } from './readiness.ts';
 
-export function conversionWarnings(changes: readonly SpecChange[]): string[] {
-  return changes.flatMap(({ name, live, desired }) => {
-    if (live === undefined || desired === undefined || hasSnapshots(live.Spec) === hasSnapshots(desired.Spec))
-      return [];
-    const names = [...writtenVolumes(live.Spec).intersection(writtenVolumes(desired.Spec))].filter(
-      (each) => !isHostPath(each),
-    );
-    if (names.length === 0) return [];
-    const direction = hasSnapshots(desired.Spec) ? 'into' : 'out of';
-    return `${name} stops while the copy of ${describeVolumes(names)} ${direction} the volume pool is completed and verified; the old copy stays until you remove it`;
+/** A volume that a deployment moves into the pool or out of it, and the services that stop for that. */
+export interface PlannedConversion {
+  readonly record: VolumeRecord;
+  readonly stopped: readonly string[];
+}
+
+/** Predicts for each existing volume what `conversionState` decides once the stack has its new services. */
+export function plannedConversions(view: View, stack: string, changes: readonly ServiceChange[]): PlannedConversion[] {
+  const services = changes.flatMap(({ live, desired }) => (desired ? { ID: live?.ID, Spec: desired.Spec } : []));
+  const hasPool = [...view.find('volumeRecord', 'stack', stack)].some(({ IsPooled }) => IsPooled);
+  const hasLabel = changes.some(({ live, desired }) => [live, desired].some((each) => hasSnapshots(each?.Spec ?? {})));
+  if (!hasPool && !hasLabel) return [];
+  const uses = services.flatMap((service) => recordsOf(view, service).map((record) => ({ service, record })));
+  return [...Map.groupBy(uses, ({ record }) => record)].flatMap(([record, ofRecord]) => {
+    const users = [...new Set(ofRecord.map(({ service }) => service))];
+    const volume = placedVolumeOf(view, record);
+    // Only a writer takes a volume into the pool, but any service of the stack keeps it there.
+    const belongsInPool =
+      (record.IsPooled ? services : users).some((service) => takesSnapshotsOf(service, volume)) ||
+      servicesOfRecord(view, record).some(({ Spec }) => stackOfSpec(Spec) !== stack && hasSnapshots(Spec));
+    const isWritten = users.some((service) => writesTo(service, volume));
+    if (!isWritten || belongsInPool === (record.IsPooled ?? false)) return [];
+    return { record, stopped: users.filter(({ Spec }) => !isJob(Spec)).map(({ Spec }) => nameOfSpec(Spec)) };
+  });
+}
+
+/** Returns the volumes with data that the replicas of a service will mount. */
+function recordsOf(view: View, service: Parameters<typeof locateReplica>[1]): VolumeRecord[] {
+  const slots = checkedSlots({ ...service.Spec, Labels: { 'ruche.volume.affinity': 'require' } });
+  const located = slots.map((slot) => locateReplica(view, service, slot));
+  const records = located.flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
+  return records.filter(({ Name, State }) => State !== 'new' && !isHostPath(Name));
+}
+
+export function conversionWarnings(conversions: readonly PlannedConversion[]): string[] {
+  const groups = Map.groupBy(conversions, ({ record, stopped }) => `${record.IsPooled} ${stopped}`);
+  return [...groups.values()].flatMap((group) => {
+    const [first] = group;
+    if (first === undefined) return [];
+    const { record, stopped } = first;
+    const volumes = describeVolumes([...new Set(group.map((each) => each.record.Name))]);
+    const copy = `the copy of ${volumes} ${record.IsPooled ? 'out of' : 'into'} the volume pool`;
+    const outage = `${formatList(stopped)} ${stopped.length === 1 ? 'stops' : 'stop'} while ${copy} is completed and verified`;
+    return `${stopped.length === 0 ? `the deployment waits for ${copy}` : outage}; the old copy stays until you remove it`;
   });
 }
 

@@ -23,7 +23,7 @@ import { hasCheck } from '../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../replicas/tasks/index.ts';
 import { type Warning, warningsAbout } from '../../runtime/write-context.ts';
 import type { ServiceChange } from './compare.ts';
-import { conversionWarnings } from './conversions.ts';
+import { conversionWarnings, plannedConversions } from './conversions.ts';
 import { onlyMoves, replicasAfter, taskEffects } from './effects.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
 import { claimedPorts, portReleases } from './port-handover.ts';
@@ -50,7 +50,7 @@ export function outageWarnings(view: View, stack: string, changes: readonly Serv
     ...warningsAbout(stack, {
       outage: [
         ...handoverWarnings(changes),
-        ...conversionWarnings(changes),
+        ...conversionWarnings(plannedConversions(view, stack, changes)),
         ...routeGapWarnings(view, changes),
         ...tlsWarnings(serving, specs),
       ],

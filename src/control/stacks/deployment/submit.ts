@@ -48,6 +48,7 @@ import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { blockedUpdateWarnings, endBlockedDeployment } from './blocked.ts';
 import { planCheckpoints } from './checkpoints.ts';
 import { compareStack, matches, matchesRevision, type ServiceChange } from './compare.ts';
+import { plannedConversions } from './conversions.ts';
 import { checkDataIsUsable, checkNoDumpRestore, checkNoRecovery } from './existing-data.ts';
 import { endFailingDeployment } from './failing.ts';
 import { describeJobs, noRollbackWarnings } from './failure.ts';
@@ -94,6 +95,8 @@ export interface Submission {
   readonly warnings: readonly Warning[];
   /** Sentences about snapshots, and about what happens to the data after a failure. */
   readonly dataNotes?: readonly string[];
+  /** The services whose tasks stop for their data, even if their specs are unchanged. Each has the reason. */
+  readonly dataStops?: ReadonlyMap<string, string>;
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
   /** The services that each service will wait for. */
@@ -203,7 +206,17 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   };
   const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
-  return { changes, warnings, dataNotes: data.notes, canaries, waits, revision, adopted, transaction };
+  const dataStops = dataStopsOf(proposed, changes);
+  return { changes, warnings, dataNotes: data.notes, dataStops, canaries, waits, revision, adopted, transaction };
+}
+
+function dataStopsOf(
+  { view, stack, restores }: ProposedRevision,
+  changes: readonly ServiceChange[],
+): Map<string, string> {
+  if (restores !== undefined) return new Map(changes.map(({ name }) => [name, 'the data is restored']));
+  const stopped = plannedConversions(view, stack, changes).flatMap((conversion) => conversion.stopped);
+  return new Map(stopped.map((name) => [name, 'its volumes are converted']));
 }
 
 /** Returns the fields with which a deployment takes or restores snapshots, and the related lines of its plan. */

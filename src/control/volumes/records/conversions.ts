@@ -16,7 +16,7 @@ import type { View } from '../../../store/index.ts';
 import { isFinished, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { mountsOfTask } from './mounts.ts';
 import { listOperations } from './operations.ts';
-import { isPooledByStack } from './storage.ts';
+import { isPooledByStack, placedVolumeOf } from './storage.ts';
 
 export type ConversionState =
   | { readonly state: 'done' }
@@ -26,12 +26,13 @@ export type ConversionState =
   | { readonly state: 'failed'; readonly reason: string };
 
 /** A volume enters the pool when a service with snapshots writes to it, and leaves when its stack has no such service. */
-function isMisplaced(view: View, { Name, NodeID, State, Claims, IsPooled }: VolumeRecord): boolean {
+function isMisplaced(view: View, record: VolumeRecord): boolean {
+  const { Name, State, Claims, IsPooled } = record;
   if (State === 'new' || isHostPath(Name)) return false;
   const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID)?.Spec ?? []);
   if (writers.some(hasSnapshots)) return !IsPooled;
   if (!IsPooled) return false;
-  const volume = { name: Name, node: view.get('node', NodeID), slots: Claims.map(({ Slot }) => Slot) };
+  const volume = placedVolumeOf(view, record);
   return !writers.some(({ Labels }) => isPooledByStack(view, Labels?.[STACK_LABEL], volume));
 }
 

@@ -93,3 +93,4 @@ export {
   volumeMountsOn,
 } from './replicas.ts';
 export { canSnapshot, snapshotGroupOf, snapshotJob, type TakeSnapshots } from './snapshot-job.ts';
+export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';

@@ -9,6 +9,7 @@ import {
   type StoredStack,
   stackId,
   stackRevisionId,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { mountsOfReplica } from './mounts.ts';
@@ -25,9 +26,19 @@ interface Candidate {
   readonly Spec: ServiceSpec;
 }
 
-/** Reports whether a service has snapshots and writes to a volume. */
-export function takesSnapshotsOf(service: Candidate, { name, node, slots }: PlacedVolume): boolean {
-  if (!hasSnapshots(service.Spec)) return false;
+export function placedVolumeOf(view: View, { Name, NodeID, Claims, Released }: VolumeRecord): PlacedVolume {
+  return {
+    name: Name,
+    node: view.get('node', NodeID),
+    slots: [Released?.Slot ?? 1, ...Claims.map(({ Slot }) => Slot)],
+  };
+}
+
+export function takesSnapshotsOf(service: Candidate, volume: PlacedVolume): boolean {
+  return hasSnapshots(service.Spec) && writesTo(service, volume);
+}
+
+export function writesTo(service: Candidate, { name, node, slots }: PlacedVolume): boolean {
   const mounts = [1, ...slots].flatMap((slot) => mountsOfReplica(service, slot, node));
   return mounts.some((mount) => mount.isWritable && mount.name === name);
 }
