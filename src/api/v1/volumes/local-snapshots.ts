@@ -71,7 +71,7 @@ export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: 
   };
 }
 
-function mayHaveSnapshots(view: View, node: Node): boolean {
+export function mayHaveSnapshots(view: View, node: Node): boolean {
   if ([...view.find('volumeRecord', 'node', node.ID)].some(({ IsPooled }) => IsPooled)) return true;
   return node.Status.State === 'ready' && hasVolumeHost(node) && !node.Description?.Internal?.PoolUnsupported;
 }

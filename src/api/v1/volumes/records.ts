@@ -21,6 +21,8 @@ import {
 import {
   describeVolumes,
   expectedVolumeOf,
+  hasFeatureLevel,
+  LEVEL_0_5,
   type Node,
   nameOf,
   type Permissions,
@@ -37,6 +39,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { chooseCopy, findCopies, replicasMounting } from './copies.ts';
+import { mayHaveSnapshots } from './local-snapshots.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 /** Deleting a volume visits every file. */
@@ -110,8 +113,10 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   const node = view.get('node', NodeID);
   const what = `${describeVolumes([Name])} on ${hostnameOfData(view, copy)}`;
   const isReachable = node !== undefined && node.Status.State !== 'down';
+  const history =
+    found === undefined || node === undefined ? [] : await describeHistoryLoss(ports, view, node, Name, signal);
   const step = found === undefined ? `Forget ${what}. No files are deleted.` : `Delete ${what} with all of its data.`;
-  const plan = planOf(exchange, request, { id: record?.ID, name: what }, [step]);
+  const plan = planOf(exchange, request, { id: record?.ID, name: what }, [step, ...history]);
   if (request.Plan === undefined) return plan;
   // The record goes last, so that a service that claims it meanwhile waits instead of starting empty.
   const deadline = { timeoutMs: DELETE_TIMEOUT_MS, what: `deleting ${what}`, signal };
@@ -121,6 +126,34 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
     );
   await commit(ports.swarm, signal, 'the volume', decide);
   return plan;
+}
+
+/** Returns the step for the snapshots that go with a volume. It has no count, because a new snapshot would invalidate the plan. */
+async function describeHistoryLoss(
+  ports: ApiPorts,
+  view: View,
+  node: Node,
+  name: string,
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (!hasFeatureLevel(view, LEVEL_0_5) || !mayHaveSnapshots(view, node)) return [];
+  const hostname = nameOf('node', node);
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'listing the snapshots', signal };
+  const [listing] = await Promise.allSettled([
+    withTimeout(ports.clock, deadline, (inner) => requireVolumes(ports).listLocalSnapshots(node.ID, inner)),
+  ]);
+  // A broken pool must not keep the user from freeing space outside of it.
+  if (listing.status === 'rejected') return [`Delete any local snapshots of it, which ${hostname} cannot list now.`];
+  const snapshots = listing.value.filter(({ volume }) => volume === name);
+  if (snapshots.length === 0) return [];
+  const step = `Delete its local snapshots on ${hostname}.`;
+  const records = snapshots.flatMap(({ recordId }) => view.get('volumeRecord', recordId) ?? []);
+  const moved = records.find(({ Name, NodeID }) => Name === name && NodeID !== node.ID);
+  if (moved === undefined) return [step];
+  return [
+    step,
+    `Warning: they are the earlier history of the volume that is now on ${hostnameOfData(view, moved)}, and "ruche volume restore --at" and "ruche stack rollback --data" need them. To keep them, remove this copy after they have expired.`,
+  ];
 }
 
 async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {

@@ -22,6 +22,7 @@ let api: AccessApi;
 let operator: RequestOptions;
 let viewer: RequestOptions;
 let snapshots: BackupSnapshot[] = [];
+let extraVolumes: Array<{ Name: string; Driver: string; Stack: string }> = [];
 let localSnapshots: ReportedSnapshot[] = [];
 
 const volumes: VolumesPort = {
@@ -41,7 +42,7 @@ const volumes: VolumesPort = {
     yield Buffer.from(JSON.stringify(Labels));
   },
   takeSnapshots: async () => localSnapshots.slice(0, 1),
-  listLocalSnapshots: async (nodeId) => (nodeId === 'pool-host' ? localSnapshots : []),
+  listLocalSnapshots: async (nodeId) => (['pool-host', 'former-host'].includes(nodeId) ? localSnapshots : []),
   async *readLocalSnapshot(_node, id) {
     yield Buffer.from(`content of ${id}`);
   },
@@ -51,6 +52,7 @@ const volumes: VolumesPort = {
     { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
     { Name: 'blog_data', Driver: 'local', Stack: 'blog' },
     { Name: 'loose', Driver: 'local' },
+    ...extraVolumes,
   ],
   openRepository: async () => true,
   listSnapshots: async () => snapshots,
@@ -391,4 +393,13 @@ test('gives operators only the local snapshots of their own recorded volumes', a
   expect(await create(viewer, 'shop_pooled')).toBe(403);
   expect((await restore({ Snapshots: ['s1'], DryRun: true })).status).toBe(200);
   expect((await restore({ Snapshots: ['s1'], DryRun: true, Stack: 'blog' })).status).toBe(403);
+});
+
+test('warns that removing the old copy of a moved volume deletes its history', async () => {
+  await addWorker('former-host');
+  extraVolumes = [{ Name: 'shop_pooled', Driver: 'local', Stack: 'shop' }];
+  const plan = async (Node: string) =>
+    (await api.send(operator, 'POST', '/ruche/v1/volume-records/remove', { Name: 'shop_pooled', Node })).body;
+  expect((await plan('pool-host')).Steps.slice(1)).toEqual(['Delete its local snapshots on pool-host.']);
+  expect((await plan('former-host')).Steps.at(-1)).toContain('history of the volume that is now on pool-host');
 });
