@@ -229,7 +229,7 @@ function formatUnplaced({ Fit }: Plan): string[] {
 }
 
 function formatSummary(
-  { Changes, ManualChanges, Fit }: Plan,
+  { Changes, ManualChanges, Fit, WarningDetails = [] }: Plan,
   detailed: readonly ServiceChange[],
   omittedWarnings: number,
 ): string[] {
@@ -238,6 +238,8 @@ function formatSummary(
     return length === 0 ? [] : `${length} ${action === 'none' ? 'unchanged' : `to ${action}`}`;
   });
   const hasChanges = Changes.some(({ Action }) => Action !== 'none');
+  // A restore or a conversion of data stops tasks without changing a service.
+  const mayRestart = hasChanges || WarningDetails.some(({ Code }) => Code === 'outage' || Code === 'data-at-risk');
   const hasHidden = [...detailed, ...ManualChanges].some(({ Fields }) => Fields.some(({ Redacted }) => Redacted));
   const hasSummarized = Changes.some(isCreation) && !detailed.some(isCreation);
   const fits = hasChanges && Fit?.State === 'fits' ? ' All tasks fit.' : '';
@@ -249,7 +251,7 @@ function formatSummary(
     omitted.length > 0 && paint('dim', `To see ${omitted.join(', and ')}, add --verbose.`),
     hasHidden && paint('dim', 'Values that may contain a password are hidden. To see them, add --show-values.'),
     `Services: ${counts.join(', ')}.${fits}`,
-    !hasChanges && 'The deployment restarts nothing. It records the revision once all services are ready.',
+    !mayRestart && 'The deployment restarts nothing. It records the revision once all services are ready.',
     Fit?.Reason !== undefined && paint('yellow', `It is unknown whether the tasks fit: ${printable(Fit.Reason)}.`),
   ].filter((line) => line !== false);
 }

@@ -6,7 +6,7 @@ import { snapshotHoldJob } from '../../data/operations/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { listOperations } from '../../volumes/records/index.ts';
-import { releaseSnapshotJob } from './release-snapshots.ts';
+import { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
 
 const container = {
   Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
@@ -140,6 +140,7 @@ test('rollback --data undoes a migration, and no task of the release runs with t
   });
   expect(State).toBe('succeeded');
   expect(Notes?.join()).not.toContain('does not undo');
+  expect(() => dataRollbackTarget(world.stack, world.stack.History[1])).toThrow('was replaced by a rollback');
   expect(world.restored).toEqual(['[db:1,web:1]']);
   expect([...seen].filter((images) => images !== 'db:1')).toEqual(['', 'db:1,web:1']);
 });

@@ -99,7 +99,7 @@ function describeRestore(operation: VolumeOperation): string {
   const sentences = [`The data of ${describeVolumes(volumesOfOperation(operation))} is back as before the release.`];
   if (KeptVolumes.length > 0)
     sentences.push(`The replaced data stays in ${describeVolumes(KeptVolumes)} until you remove it.`);
-  if (undo !== undefined) sentences.push(`To return to it, run "${undo}".`);
+  if (undo !== undefined) sentences.push(`To return to it, run "${undo}", and deploy the version that wrote it again.`);
   return sentences.join(' ');
 }
 

@@ -138,6 +138,11 @@ export function dataRollbackTarget(
   const release = History.findLast(({ RollbackTo, Snapshots }) => RollbackTo === number && Snapshots !== undefined);
   if (number === undefined || !History.some((record) => record.Number === number))
     throw refuse(`stack ${Spec.Name} has no release to undo`);
+  const successor = History.find((record) => record.Number > number);
+  if (release === undefined && successor?.Origin === 'rollback')
+    throw refuse(
+      `revision ${number} was replaced by a rollback, which takes no snapshots for --data; if that has restored data, its result has the command that undoes it`,
+    );
   if (release?.Snapshots === undefined)
     throw refuse(`no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots`);
   const snapshots = release.Snapshots.map((snapshot) => {
