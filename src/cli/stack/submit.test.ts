@@ -126,3 +126,10 @@ test('a plan begins with data and outages, merges equal warnings, and repeats a 
   ]);
   expect(formatPlan(plan, { cluster: 'test', isVerbose: true })).toContain('Placement: a and b run on node1');
 });
+
+test('a plan that restores data does not claim to restart nothing', () => {
+  const plan: Plan = { ...routine, Changes: [{ ...web, Action: 'none' }] };
+  const WarningDetails = [{ Code: 'data-at-risk', Subject: 'shop', Message: 'this discards 1m of writes' }];
+  expect(formatPlan(plan, { cluster: 'test' }).join()).toContain('restarts nothing');
+  expect(formatPlan({ ...plan, WarningDetails }, { cluster: 'test' }).join()).not.toContain('restarts nothing');
+});
