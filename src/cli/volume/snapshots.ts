@@ -43,6 +43,8 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
   printSnapshots(snapshots);
   if (name !== undefined && snapshots.length === 0)
     printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);
+  if (name === undefined && snapshots.length === 0)
+    printNote('There are no snapshots. They need the label ruche.volume.snapshots, or "ruche backup repository set".');
 }
 
 /** Returns all local snapshots, or those of a volume or a service together with its records. It warns about nodes that have not responded. */
@@ -85,6 +87,10 @@ export async function chooseSnapshots(
   }
   const local = ids.some(isLocalSnapshotId) ? (await localSnapshotsOf(daemon, name)).matching : [];
   const saved = ids.every(isLocalSnapshotId) ? undefined : await savedSnapshotsOf(daemon, name);
+  if (saved?.isEmpty)
+    throw usageError(
+      'there is no snapshot in the backup repository, or the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
+    );
   return ids.flatMap((id) =>
     selectSnapshots(isLocalSnapshotId(id) ? local : (saved?.matching ?? []), id, name, saved?.isReplicated),
   );
@@ -139,7 +145,7 @@ export function selectLocalAt(
 /** Returns all snapshots in the repository, or those of a volume or a service, including the dumps of that volume and those from before a rename of that service. */
 async function savedSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
   const all = await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
-  if (name === undefined) return { matching: all, isReplicated: false };
+  if (name === undefined) return { matching: all, isReplicated: false, isEmpty: all.length === 0 };
   const records = all.some(({ VolumeIDs }) => VolumeIDs) ? await fetchApi(daemon, v1('GET /volume-records')) : [];
   const replicating = records
     .filter((record) => record.IsReplicated && (record.Name === name || usersOf(record).includes(name)))
@@ -152,7 +158,7 @@ async function savedSnapshotsOf(daemon: DaemonAddress, name: string | undefined)
     const saved = records.filter(({ ID }) => VolumeIDs.includes(ID));
     return Volume === name || Service === name || saved.some((record) => record.Name === name || isInherited(record));
   });
-  return { matching, isReplicated: replicating.length > 0 };
+  return { matching, isReplicated: replicating.length > 0, isEmpty: all.length === 0 };
 }
 
 /**

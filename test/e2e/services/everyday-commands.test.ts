@@ -117,7 +117,7 @@ test('lists have commands of their own, and an unknown command does nothing', as
   expect(await ruche('volume ls -q')).toBe('shop_data\n');
   expect(await ruche('volume history')).toContain('PHASE');
   expect(await ruche('backup ls')).toMatch(/shop_data +node1 +no backup/);
-  expect(await failure('volume snapshot ls')).toContain('no backup repository');
+  expect(await failure('volume restore data --snapshot latest')).toContain('no backup repository');
   expect(await failure('backup lss')).toContain("unknown command 'lss'");
   expect(await failure('service rm shop_web')).toContain('docker service rm shop_web');
   expect(await readdir(directory)).toEqual(['compose.yaml']);

@@ -39,6 +39,8 @@ export function restoreHandlers(ports: ApiPorts) {
 
 async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange): Promise<BackupSnapshot[]> {
   const view = await consistentView(ports.swarm, signal);
+  // A cluster can use only local snapshots.
+  if (view.count('backupRepository') === 0) return [];
   const snapshots = await requireVolumes(ports).listSnapshots(repositoryAccess(view), signal);
   return snapshots.filter((snapshot) => isSnapshotVisible(view, identity?.permissions, snapshot));
 }

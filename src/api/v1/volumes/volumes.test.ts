@@ -403,3 +403,17 @@ test('warns that removing the old copy of a moved volume deletes its history', a
   expect((await plan('pool-host')).Steps.slice(1)).toEqual(['Delete its local snapshots on pool-host.']);
   expect((await plan('former-host')).Steps.at(-1)).toContain('history of the volume that is now on pool-host');
 });
+
+test('lists no snapshots without a backup repository', async () => {
+  await api.swarm.manager()?.update(
+    (latest) => ({
+      preconditions: [],
+      changes: Array.from(
+        latest.list('backupRepository'),
+        ({ ID }) => ({ kind: 'remove', table: 'backupRepository', id: ID }) as const,
+      ),
+    }),
+    new AbortController().signal,
+  );
+  expect(await api.send(operator, 'GET', '/ruche/v1/snapshots')).toMatchObject({ status: 200, body: [] });
+});
