@@ -79,7 +79,16 @@ test('--at takes the newest instant that has all volumes, and never a later one'
     local('4', 'a'),
     local('4', 'b'),
   ];
-  const idsAt = (at: string) => selectLocalAt(history, [{ ID: 'a' }, { ID: 'b' }], at, 'db').map(({ ID }) => ID);
+  const idsAt = (at: string) =>
+    selectLocalAt(
+      history,
+      [
+        { ID: 'a', Name: 'data' },
+        { ID: 'b', Name: 'wal' },
+      ],
+      at,
+      'db',
+    ).map(({ ID }) => ID);
   expect(['0', '3', '4'].map(idsAt)).toEqual([[], ['a2', 'b2'], ['a4', 'b4']]);
-  expect(() => idsAt('1')).toThrow('a volume without a snapshot from that time');
+  expect(() => idsAt('1')).toThrow('volume wal has no local snapshot from that time, so name one volume, such as data');
 });

@@ -126,7 +126,7 @@ async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Pr
  */
 export function selectLocalAt(
   snapshots: readonly BackupSnapshot[],
-  volumes: ReadonlyArray<Pick<VolumeRecordInfo, 'ID'>>,
+  volumes: ReadonlyArray<Pick<VolumeRecordInfo, 'ID' | 'Name'>>,
   at: string,
   name: string,
 ): BackupSnapshot[] {
@@ -137,8 +137,14 @@ export function selectLocalAt(
     volumes.every(({ ID }) => taken.some(({ VolumeIDs }) => VolumeIDs?.includes(ID))),
   );
   if (complete !== undefined) return complete;
+  const hasHistory = ({ ID }: Pick<VolumeRecordInfo, 'ID'>) => earlier.some(({ VolumeIDs }) => VolumeIDs?.includes(ID));
+  const [newer, older] = [volumes.find((volume) => !hasHistory(volume)), volumes.find(hasHistory)];
+  if (newer !== undefined && older !== undefined && newer.Name !== older.Name)
+    throw usageError(
+      `volume ${newer.Name} has no local snapshot from that time, so name one volume, such as ${older.Name}, or choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+    );
   throw usageError(
-    `${name} has several replicas, or a volume without a snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+    `${name} has several replicas, or volumes without a common snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
   );
 }
 
