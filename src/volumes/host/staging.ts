@@ -324,6 +324,9 @@ async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal):
 async function swapOne(engines: HostEngines, one: Found, signal: AbortSignal): Promise<void> {
   const staged = await requireDirectory(engines, stagedVolume(one), signal);
   const directory = one.directory ?? (await createVolume(engines, one.volume, signal));
+  const replaced = await subvolumeOf(directory);
+  // No snapshot of the replaced data will follow, so nothing else would end the report of a failed one.
+  if (replaced !== undefined) engines.pool?.snapshots.failures.delete(replaced);
   if (await hasData(directory)) {
     // After a crash, the kept volume may exist without a directory.
     const kept = await findDirectory(engines, keptVolume(one), signal);

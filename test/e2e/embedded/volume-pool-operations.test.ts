@@ -280,7 +280,13 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     await expect(take('nesting')).rejects.toThrow('has created a btrfs subvolume');
     expect(await problem()).toContain('the snapshot of volume nesting has failed');
     await rmdir(nested);
-    await take('nesting');
+    const { id } = await takeOne('nesting');
+    expect(await problem()).toBeUndefined();
+
+    await succeed('btrfs', ['subvolume', 'create', nested]);
+    await expect(take('nesting')).rejects.toThrow('has created a btrfs subvolume');
+    const volume = pooled('nesting');
+    await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
     expect(await problem()).toBeUndefined();
   });
 
