@@ -12,6 +12,7 @@ import {
 import {
   type BackupSnapshot,
   hasFeatureLevel,
+  hasSnapshots,
   isHostPath,
   LEVEL_0_5,
   type Node,
@@ -19,6 +20,7 @@ import {
   nameOf,
   type Permissions,
   type ReportedSnapshot,
+  type VolumeClaim,
   type VolumeRecord,
   type VolumeReference,
 } from '../../../model/index.ts';
@@ -91,7 +93,9 @@ function describeSnapshot(
   if (node === undefined || record?.Name !== snapshot.volume) return undefined;
   const { ID, Name, Stack, Claims } = record;
   if ([Stack, snapshot.stack].some((owner) => permissions?.operates(owner) === false)) return undefined;
-  const [writer] = Claims.flatMap(({ ServiceID, Slot = 0 }) => {
+  // The snapshots are those of the service with the label, and not of a job that has written first.
+  const rankOf = ({ ServiceID }: VolumeClaim) => (hasSnapshots(view.get('service', ServiceID)?.Spec ?? {}) ? 0 : 1);
+  const [writer] = Claims.toSorted((a, b) => rankOf(a) - rankOf(b)).flatMap(({ ServiceID, Slot = 0 }) => {
     const service = view.get('service', ServiceID);
     if (service === undefined || permissions?.views(stackOf(service)) === false) return [];
     return { Service: nameOf('service', service), ServiceID, Slot };
