@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { listOperations } from '../../volumes/records/index.ts';
+import { releaseSnapshotJob } from './release-snapshots.ts';
 
 const container = {
   Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
@@ -12,6 +13,14 @@ const app = service('app', 'app:1', { container, Labels: SNAPSHOTS, after: { mig
 const side = service('side', 'side:1', { container, Labels: PLAIN });
 
 const conversions = ({ view }: StackWorld) => listOperations(view).flatMap(({ Spec }) => Spec.Volumes);
+
+/** Completes the snapshot that a release takes first, if it has requested one. */
+function takeSnapshot(world: StackWorld): void {
+  const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
+  const context = { now: world.clock.now(), random: world.random };
+  const write = snapshotJob.record(world.view, world.stack.ID, { kind: 'succeeded', result: ['s1'] }, context);
+  if (write !== undefined) world.apply([write]);
+}
 
 test('the volume of a job is in the pool from the start if a later service has snapshots, and stays there', () => {
   const world = new StackWorld();
@@ -48,6 +57,7 @@ test.each([
   const { warnings, dataStops } = world.start([migrate(), ...after]);
   expect(warnings.map(({ message }) => message).join()).toContain(warning);
   expect([...(dataStops?.keys() ?? [])]).toContain('shop_side');
+  takeSnapshot(world);
   world.run(60);
   expect(conversions(world)).toHaveLength(1);
 });
@@ -57,6 +67,7 @@ test('a plan announces no conversion if the label only moves to another user of 
   world.deploy([migrate(), app, side]);
   const { dataStops } = world.start([service('side', 'side:1', { container, Labels: SNAPSHOTS })]);
   expect(dataStops?.size).toBe(0);
+  takeSnapshot(world);
   expect(world.finish().State).toBe('succeeded');
   expect(conversions(world)).toEqual([]);
 });
