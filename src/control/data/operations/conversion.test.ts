@@ -5,7 +5,7 @@ import { World } from '../../../../test/support/control/world.ts';
 import { LEVEL_0_4, LEVEL_0_5, type OperationPhase, type ServiceId } from '../../../model/index.ts';
 import { withConversion } from '../../stacks/deployment/conversions.ts';
 import { runCreation } from '../../stacks/run/index.ts';
-import { findVolumeRecord, listOperations, volumeCheckJob } from '../../volumes/records/index.ts';
+import { findVolumeRecord, listOperations, volumeCheckJob, volumeReset } from '../../volumes/records/index.ts';
 import { operationCreation, planMove } from './index.ts';
 
 const SNAPSHOTS = { 'ruche.volume.snapshots': '24h' };
@@ -140,6 +140,16 @@ test('a service with snapshots gets new and moved volumes in the pool', () => {
   const plan = planMove(world.view, { service: world.service(db), slot: 1, target });
   world.apply([operationCreation(world.view, 'move', plan, world.clock.now())]);
   expect(stored().Spec.Volumes).toMatchObject([{ Volume: { IsPooled: true } }]);
+});
+
+test('a reset volume stays in the pool without a conversion', () => {
+  const { world, data, operations } = start(SNAPSHOTS);
+  const lost = data() ?? expect.unreachable();
+  const context = { now: world.clock.now(), random: world.random };
+  world.apply([volumeReset(world.view, lost, world.view.get('node', lost.NodeID), context)]);
+  world.run(20);
+  expect(data()).toMatchObject({ Replaces: lost.ID, State: 'marked', IsPooled: true });
+  expect(operations()).toEqual([]);
 });
 
 test('a one-off task waits until the swap is over', () => {

@@ -100,6 +100,8 @@ export function volumeReset(
         ...fields,
         State: 'new',
         Replaces: ID,
+        // Otherwise, a needless conversion could start before the node's first check.
+        ...(record.IsPooled && { IsPooled: true }),
         ...(record.Origin && { Origin: record.Origin }),
         ...(record.IsExternal && { IsExternal: true }),
       });
