@@ -262,7 +262,7 @@ export const apiError = defineErrors({
   'leave-manager': {
     kind: 'unavailable',
     message: () =>
-      'You are attempting to leave the swarm on a node that is participating as a manager. To leave safely, run `docker node demote` for this node first. Use `--force` to suppress this message.',
+      'You are attempting to leave the swarm on a node that is participating as a manager. To leave safely, run `ruche node update --role worker` for this node first. Use `--force` to suppress this message.',
   },
 
   'socket-path-too-long': {
@@ -302,7 +302,7 @@ export const apiError = defineErrors({
   'rejoin-availability': {
     kind: 'invalid',
     message: () =>
-      'this node is already part of the swarm and keeps its availability when it reconnects: omit --availability, and use "docker node update" on a manager',
+      'this node is already part of the swarm and keeps its availability when it reconnects: omit --availability, and use "ruche node update" on a manager',
   },
   'remote-address-missing': { kind: 'invalid', message: () => 'at least 1 RemoteAddr is required to join' },
   'network-type-filter': {

@@ -22,6 +22,7 @@ import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
+import { registerNodeUpdate } from './node-update.ts';
 import { collect, collectLabel, parseTime, quietOption } from './options.ts';
 import { printable, printPlain, writeError, writeOutput } from './output.ts';
 import { confirm } from './prompt.ts';
@@ -138,12 +139,13 @@ export function registerCluster(
   registerSettings(cluster);
   registerFeatureLevel(cluster);
 
-  const node = program.command('node').description('List nodes, and add, remove or replace them over SSH');
+  const node = program.command('node').description('List and update nodes, and add, remove or replace them over SSH');
   withConnection(node.command('ls'))
     .description('List the nodes')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listNodes);
+  registerNodeUpdate(node);
   withConnection(node.command('add <user@host...>'))
     .description('Install Ruche over SSH, and join the machines to the cluster')
     .option(...packagesOption)

@@ -58,6 +58,18 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ reason }: { reason: string }) => `the cluster was not updated: ${reason}`,
   },
+  'node-update-invalid': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `no node was updated: ${reason}`,
+  },
+  'node-update-failed': {
+    kind: 'unavailable',
+    message: ({ name, reason }: { name: string; reason: string }) => `cannot update the node ${name}: ${reason}`,
+  },
+  'stack-name-required': {
+    kind: 'invalid',
+    message: () => 'to delete volumes without a prompt, name the stack: ruche stack rm --volumes --yes STACK',
+  },
   'encryption-unconfirmed': {
     kind: 'unavailable',
     message: ({ nodes }: { nodes: string }) =>

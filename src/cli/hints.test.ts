@@ -6,7 +6,8 @@ test.each([
   ['service ls', 'docker service ls'],
   ['network ls', 'docker network ls'],
   ['secret create key $file', "docker secret create key '$file'"],
-  ['node promote --context=prod node2', 'docker --context prod node promote node2'],
+  ['node inspect --context=prod node2', 'docker --context prod node inspect node2'],
+  ['node promote node2', 'ruche node update --role manager NODE'],
   ['info --socket /run/a.sock', 'docker -H unix:///run/a.sock info'],
   ['start web', 'ruche scale SERVICE=1'],
   ['port web 80', 'ruche ps'],
@@ -18,6 +19,7 @@ test.each([
 
 test.each([
   'node ls',
+  'node update --role worker node2',
   'node',
   'node lss',
   'logs service',

@@ -4,7 +4,7 @@ import { formatShellArgument } from '../base/index.ts';
 
 const dockerCommands = [
   /^(attach|container|context|cp|events|info|inspect|kill|plugin|pull|push|service|swarm|system|tag) /,
-  /^node (demote|inspect|promote|ps|update) /,
+  /^node (inspect|ps) /,
   /^network (connect|create|disconnect|inspect|list|ls|prune|remove|rm) /,
   /^(config|secret) (create|inspect|list|ls|remove|rm) /,
   /^image (build|history|inspect|load|prune|pull|push|save|tag) /,
@@ -17,7 +17,7 @@ const equivalents = new Map([
   ['compose', 'To deploy a project, run: ruche deploy'],
   ['stack deploy', 'To deploy a project, run: ruche deploy'],
   ['build', 'To build the images of a project and deploy it, run: ruche deploy'],
-  ['down', 'To remove a stack and keep its volumes, run: ruche stack rm STACK'],
+  ['down', 'To remove a stack and keep its volumes, run: ruche stack rm'],
   ['stop', 'To stop the tasks of a service, run: ruche scale SERVICE=0'],
   ['rollback', 'To return to an earlier revision, run: ruche stack rollback'],
   ['ls', 'To list the stacks, run: ruche stack ls'],
@@ -32,7 +32,11 @@ const equivalents = new Map([
   ['inspect', 'To see the state of a service, run: ruche explain SERVICE'],
   ['kill', 'To replace the tasks of a service, run: ruche restart SERVICE'],
   ['pull', 'To update the images of a project, run: ruche deploy --pull always'],
-  ['node drain', 'To move the tasks off a node, run: docker node update --availability drain NODE'],
+  ['node drain', 'To move the tasks off a node, run: ruche node update --availability drain NODE'],
+  ['node activate', 'To let a node run tasks again, run: ruche node update --availability active NODE'],
+  ['node label', 'To label a node, run: ruche node update --label-add KEY=VALUE NODE'],
+  ['node promote', 'To make a node a manager, run: ruche node update --role manager NODE'],
+  ['node demote', 'To make a node a worker, run: ruche node update --role worker NODE'],
 ]);
 
 /** Returns what to run instead of a command line, if it has a well-known command that `program` lacks. */

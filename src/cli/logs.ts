@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { RucheError, sanitizeText } from '../base/index.ts';
 import { type DaemonAddress, linesOf, streamTransport } from '../client/index.ts';
 import { type FoundLine, type LogMessage, type QueryOf, v1 } from '../contract/index.ts';
@@ -18,7 +18,12 @@ import { composeOption } from './spellings.ts';
 
 type LogsFlags = ConnectionOptions &
   StackFlag &
-  Omit<QueryOf<'GET /logs'>, 'service'> & { readonly json?: true; readonly raw?: true };
+  Omit<QueryOf<'GET /logs'>, 'service' | 'tail'> & {
+    readonly tail?: number | 'all';
+    readonly json?: true;
+    readonly raw?: true;
+    readonly color: boolean;
+  };
 
 /** The command gives up after this many responses in a row that break before they deliver anything new. */
 const MAX_FRUITLESS_RESPONSES = 5;
@@ -43,9 +48,10 @@ export function registerLogs(program: Command): void {
     .option('-i, --ignore-case', 'Ignore the case of letters in --grep')
     .option('-p, --previous', "Show only each replica's most recent task that has ended")
     .option('--task <id>', 'Show only the task whose ID starts with this text')
-    .option('-n, --tail <count>', 'Show only this many of the last matching lines')
+    .option('-n, --tail <count>', 'Show only this many of the last matching lines, or "all"', parseTail)
     .option('-f, --follow', 'Keep showing new lines, including those of new tasks')
     .option('--raw', 'Print only the text of each line, with its control characters')
+    .option('--no-color', 'Do not style the output')
     .option('--json', 'Print each line as JSON')
     .addOption(composeOption('-t, --timestamps').conflicts('raw'))
     .action(showLogs);
@@ -57,10 +63,17 @@ function parseExactTime(text: string): string {
   return exact ?? parseTime(text);
 }
 
+function parseTail(text: string): number | 'all' {
+  if (text === 'all') return text;
+  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('Use a whole number or "all".');
+  return Number(text);
+}
+
 async function showLogs(names: readonly string[], flags: LogsFlags): Promise<void> {
   if (flags.raw && flags.json) throw cliError('logs-options-invalid', { reason: 'use either --raw or --json' });
   if (flags.ignoreCase && !flags.grep) throw cliError('logs-options-invalid', { reason: '--ignore-case needs --grep' });
-  const { since, until, grep, ignoreCase, previous, task, tail, follow, access } = flags;
+  const { since, until, grep, ignoreCase, previous, task, follow, access } = flags;
+  const tail = flags.tail === 'all' ? undefined : flags.tail;
   const daemon = await resolveDaemon(flags);
   const services = names.length > 0 ? names : await servicesOfStack(daemon, flags);
   const query = { service: services, since, until, grep, ignoreCase, previous, task, tail, follow, access };
@@ -148,10 +161,10 @@ async function openSearch(daemon: DaemonAddress, query: QueryOf<'GET /logs'>): P
   return (await streamTransport(daemon).open(v1('GET /logs', { query }).path, new AbortController().signal)).chunks;
 }
 
-function lineFormatter({ json, raw }: LogsFlags): (line: FoundLine) => string {
+function lineFormatter({ json, raw, color }: LogsFlags): (line: FoundLine) => string {
   if (json) return ({ Type: _, ...line }) => printableJson(JSON.stringify(line));
   if (raw) return ({ Text }) => Text;
-  const [dimStart, dimEnd] = paint('dim', '\0').split('\0');
+  const [dimStart, dimEnd] = color ? paint('dim', '\0').split('\0') : ['', ''];
   return ({ Time, Task, TaskID, Node, Text }) => {
     const source = TaskID === '' ? Task : `${Task}.${TaskID.slice(0, SHORT_ID_CHARACTERS)}`;
     const origin = `${Time.slice(0, MILLISECONDS_END)}Z ${source}@${Node} |`;

@@ -108,7 +108,7 @@ function managerWarnings(source: Inventory, target: Target): string[] {
   const [before, after] = [countIn(source.nodes), countIn(target.nodes)];
   if (after >= before) return [];
   return [
-    `The Swarm had ${before} managers, but this cluster has ${after}. Add the others with "docker node promote".`,
+    `The Swarm had ${before} managers, but this cluster has ${after}. Add the others with "ruche node update --role manager".`,
   ];
 }
 

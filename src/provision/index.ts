@@ -11,7 +11,7 @@ export {
 } from './join.ts';
 export { type JoinTokens, readJoinTokens } from './join-tokens.ts';
 export { type Machine, type Membership, type Report, SshSession } from './machine.ts';
-export { getNode, inheritedLabels } from './nodes.ts';
+export { getNode, inheritedLabels, updateNode } from './nodes.ts';
 export { Packages } from './packages.ts';
 export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';

@@ -274,7 +274,9 @@ async function requireSameCluster(
       `it is already in a cluster with ${formatList(others.map(nameOf))}; to extend that cluster, use: ruche node add`,
     );
   if (managers !== undefined && nodes.filter(isManager).length > managers)
-    throw manager.error('its cluster already has more managers; omit --managers, or use: docker node demote');
+    throw manager.error(
+      'its cluster already has more managers; omit --managers, or use: ruche node update --role worker NODE',
+    );
   const { DefaultAddrPool, Spec } = await manager.call<SwarmDetails>('/swarm');
   if (encryption === true && !isClusterEncrypted(Spec))
     throw manager.error(
@@ -376,7 +378,7 @@ export async function verifyIdentity(cluster: DaemonAddress, machine: Machine, n
   if (recorded === machine.target) return;
   if (recorded !== undefined)
     throw machine.error(
-      `it claims to be ${nameOf(node)}, whose SSH address is ${recorded}; if that is true, run: docker node update --label-add ${SSH_LABEL}=${machine.target} ${node.ID}`,
+      `it claims to be ${nameOf(node)}, whose SSH address is ${recorded}; if that is true, run: ruche node update --label-add ${SSH_LABEL}=${machine.target} ${node.ID}`,
     );
   if (!isManager(node)) return;
   const expected = await readJoinTokens(cluster);

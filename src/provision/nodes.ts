@@ -49,7 +49,7 @@ export function healthProblem(node: Node): string | undefined {
 export async function connectToNode(session: SshSession, node: Node): Promise<Machine> {
   const target = node.Spec.Labels?.[SSH_LABEL];
   if (target !== undefined) return await session.connect(target);
-  const command = `docker node update --label-add ${SSH_LABEL}=USER@HOST ${node.ID}`;
+  const command = `ruche node update --label-add ${SSH_LABEL}=USER@HOST ${node.ID}`;
   throw machineError(nameOf(node), `its SSH address is unknown; set it with: ${command}`);
 }
 

@@ -7,7 +7,9 @@ export const twoNodesDifferences: readonly Difference[] = [
   {
     group,
     calls: ['two managers: leave without force'],
-    expectedMismatches: [/^message: .* got ".*To leave safely, run `docker node demote` for this node first\./],
+    expectedMismatches: [
+      /^message: .* got ".*To leave safely, run `ruche node update --role worker` for this node first\./,
+    ],
     reason: 'improvement: a manager that has a quorum does not suggest --force-new-cluster',
   },
   {

@@ -42,7 +42,7 @@ export function NodeActions({ node }: NodeProps) {
         <Confirm
           verb={verb}
           isDestructive={Role === 'worker'}
-          command={`docker node ${verb.toLowerCase()} ${name}`}
+          command={`ruche node update --role ${Role} ${name}`}
           run={() => update(node, { Role })}
         >
           The cluster will have {count(remaining, 'manager')}, of which {Math.floor(remaining / 2) + 1} must be
@@ -53,7 +53,7 @@ export function NodeActions({ node }: NodeProps) {
         <Action label="Activate" kind="primary" {...shared}>
           <Confirm
             verb="Activate"
-            command={`docker node update --availability active ${name}`}
+            command={`ruche node update --availability active ${name}`}
             run={() => update(node, { Availability: 'active' })}
           >
             The node accepts new tasks again. Running tasks do not move back to it.
@@ -66,7 +66,7 @@ export function NodeActions({ node }: NodeProps) {
           <Confirm
             verb="Drain"
             isDestructive
-            command={`docker node update --availability drain ${name}`}
+            command={`ruche node update --availability drain ${name}`}
             run={() => update(node, { Availability: 'drain' })}
           >
             <DrainPreview node={node} />
@@ -90,7 +90,7 @@ function EditLabels(props: NodeProps) {
     <Confirm
       verb="Apply"
       isDisabled={flags.length === 0}
-      command={['docker node update', ...flags, quote(node.Name)].join(' ')}
+      command={['ruche node update', ...flags, quote(node.Name)].join(' ')}
       run={() => update(node, { Labels })}
     >
       Tasks leave the node if it no longer meets their constraints.

@@ -1,15 +1,17 @@
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { ServiceSummary, TaskSummary } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { type Inventory, pickServices, readInventory, warnIfStale } from '../inventory.ts';
 import { type ListFlags, quietOption } from '../options.ts';
-import { formatAge, printJson, printPlain, printTable } from '../output.ts';
+import { formatAge, print, printJson, printPlain, printTable } from '../output.ts';
 import { type StackFlag, StackOption, selectedStack } from '../project.ts';
 import { nameOf } from '../top/table.ts';
+import { formatRows } from './list-format.ts';
 
 interface PsFlags extends ConnectionOptions, ListFlags, StackFlag {
   readonly all?: true;
   readonly allStacks?: true;
+  readonly format?: string;
 }
 
 interface ListedTask extends TaskSummary {
@@ -23,6 +25,10 @@ interface ListedTask extends TaskSummary {
 
 type ListedService = ServiceSummary & { readonly Tasks: readonly ListedTask[] };
 
+/** The fields of a task in `--format`. Those that Compose has too have its names. */
+const FORMAT_FIELDS = ['ID', 'Name', 'Service', 'Project', 'Node', 'State', 'Status', 'Ports', 'Error'] as const;
+type FormatFields = Record<(typeof FORMAT_FIELDS)[number], string>;
+
 const MAX_LISTED_PORTS = 3;
 /** A task that has run for this long is taken to have recovered from the failure of its predecessor. */
 const RECOVERY_MS = 10 * 60_000;
@@ -35,6 +41,7 @@ export function registerPs(program: Command): void {
     .addOption(new Option('-A, --all-stacks', "List all services, also in a project's directory").conflicts('stack'))
     .option('-a, --all', 'Also list the tasks that have been replaced')
     .option('--json', 'Print the services with their tasks as JSON')
+    .addOption(formatOption())
     .addOption(quietOption('IDs'))
     .action(async (names: readonly string[], flags: PsFlags) => {
       const stack = names.length > 0 || flags.allStacks ? undefined : await selectedStack(flags.stack);
@@ -42,9 +49,20 @@ export function registerPs(program: Command): void {
       const services = withTasks(inventory, pickServices(inventory, names, stack), flags);
       if (flags.json) printJson(services);
       else if (flags.quiet) for (const { Tasks } of services) printPlain(...Tasks.map(({ ID }) => ID));
+      else if (flags.format !== undefined && flags.format !== 'table')
+        print(...formatRows(flags.format, FORMAT_FIELDS, services.flatMap(formatFieldsOf)));
       else printTable(['NAME', 'NODE', 'STATE', 'SINCE', 'PORTS', 'ERROR'], services.flatMap(rowsOf));
       warnIfStale(inventory);
     });
+}
+
+function formatOption(): Option {
+  const fields = FORMAT_FIELDS.map((field) => `.${field}`).join(', ');
+  const help = `"table", "json" for one task per line, a Go template, or "table TEMPLATE". The fields are ${fields}`;
+  return new Option('--format <format>', help).conflicts(['json', 'quiet']).argParser((format) => {
+    if (format === 'table' || format === 'json' || format.includes('{{')) return format;
+    throw new InvalidArgumentError('Use table, json or a template such as {{.Name}}.');
+  });
 }
 
 /** Adds the tasks to list to each service. They are ordered by replica, and then from new to old. */
@@ -95,8 +113,24 @@ function rowsOf(service: ListedService): string[][] {
   });
 }
 
-function formatPorts({ Ports }: ServiceSummary): string {
-  const listed = Ports.slice(0, MAX_LISTED_PORTS).map(
+function formatFieldsOf(service: ListedService): FormatFields[] {
+  const { Name, Stack = '' } = service;
+  const nameInProject = Stack !== '' && Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name;
+  return service.Tasks.map((task) => ({
+    ID: task.ID,
+    Name: task.Name,
+    Service: nameInProject,
+    Project: Stack,
+    Node: task.Node,
+    State: task.State,
+    Status: task.Status,
+    Ports: formatPorts(service, service.Ports.length),
+    Error: task.Error ?? '',
+  }));
+}
+
+function formatPorts({ Ports }: ServiceSummary, limit = MAX_LISTED_PORTS): string {
+  const listed = Ports.slice(0, limit).map(
     ({ Addresses = ['*'], PublishedPort, TargetPort, Protocol }) =>
       `${Addresses.join('+')}:${PublishedPort || 'auto'}->${TargetPort}/${Protocol}`,
   );

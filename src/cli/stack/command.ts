@@ -99,10 +99,10 @@ export function registerStack(program: Command): void {
     .description(
       'Remove the services, networks, secrets, configs and revisions of a stack. Its volumes and variables stay',
     )
-    .argument('<stack>', 'Name of the stack')
+    .argument(...optionalStack)
     .option('--volumes', 'Also delete the volumes of the stack on all nodes, and its variables')
-    .option('-y, --yes', 'Do not prompt before deleting volumes')
-    .action(async (name: string, flags: ConnectionOptions & RemoveFlags) => {
+    .option('-y, --yes', 'Do not prompt before deleting volumes, or before removing a stack that is not named')
+    .action(async (name: string | undefined, flags: ConnectionOptions & RemoveFlags) => {
       await removeStack(await resolveDaemon(flags), name, flags);
     });
 }

@@ -5,6 +5,7 @@ import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
+import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
 import { describeResult, followDeployment } from './wait.ts';
 
@@ -17,11 +18,19 @@ export interface RemoveFlags {
   readonly yes?: true;
 }
 
-/** Removes a stack and waits for its tasks to stop. Only `volumes` deletes data. */
-export async function removeStack(daemon: DaemonAddress, name: string, { volumes, yes }: RemoveFlags): Promise<void> {
+/** Removes the named stack, or else that of the project, and waits for its tasks to stop. Only `volumes` deletes data. */
+export async function removeStack(
+  daemon: DaemonAddress,
+  givenName: string | undefined,
+  { volumes, yes }: RemoveFlags,
+): Promise<void> {
+  // An unset variable in a script must not delete the data of the default project, which may be in production.
+  if (givenName === undefined && volumes && yes) throw cliError('stack-name-required');
+  const name = await requireStack(givenName);
   if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
   if (volumes && !yes)
     await confirm(`This deletes the data in the volumes of ${name} on all nodes, and its variables. Continue?`);
+  else if (givenName === undefined && !yes) await confirm(`Remove the stack ${name}? Its volumes and variables stay.`);
   const exists = await runRemoval(daemon, name, false);
   if (process.exitCode === 1) return;
   // An earlier removal may have left only volumes, which the cluster does not know about.

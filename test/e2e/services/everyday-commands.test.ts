@@ -69,6 +69,26 @@ test("commands know the stack in the project's directory, and only there", async
   expect(await failure('ps --stack blog')).toContain('no services');
 });
 
+test('ps and logs accept the options of Compose', async () => {
+  expect(await ruche('ps --format {{.Service}}:{{.State}}')).toBe('db:running\nmigrate:complete\nweb:running\n');
+  expect(JSON.parse(await ruche('ps --format json web'))).toMatchObject({ Name: 'shop_web.1', Project: 'shop' });
+  expect(await failure('ps --format yaml')).toContain('Use table, json or a template');
+  expect(await ruche('logs --tail all --no-color web')).toMatch(/^\d.* \| web started\n$/);
+});
+
+test('a node is updated only if all names exist, and a harmful drain needs confirmation', async () => {
+  const node = async () => JSON.parse(await ruche('node ls --json'))[0];
+  await ruche('node update --label-add zone=a --label-add ssd --availability pause node1');
+  expect(await node()).toMatchObject({ Labels: { zone: 'a', ssd: '' }, Availability: 'pause' });
+  await ruche('node update --label-rm ssd --availability active node1');
+  expect(await failure('node update --label-add zone=b node1 missing')).toContain('not found');
+  expect(await failure('node update --label-rm ssd node1')).toContain('has no label ssd');
+  expect(await failure('node update --role worker node1')).toContain('last manager');
+  expect(await failure('node update --availability drain node1')).toMatch(/shop_db stops and cannot move.*--yes/s);
+  const { Labels, Availability } = await node();
+  expect([Labels, Availability]).toEqual([{ zone: 'a' }, 'active']);
+});
+
 test('a restart replaces the tasks, keeps the data, and runs no job', async () => {
   await ruche('exec -n db touch /data/kept');
   const before = (await ruche('ps -q')).trim().split('\n');
@@ -121,4 +141,11 @@ test('lists have commands of their own, and an unknown command does nothing', as
   expect(await failure('backup lss')).toContain("unknown command 'lss'");
   expect(await failure('service rm shop_web')).toContain('docker service rm shop_web');
   expect(await readdir(directory)).toEqual(['compose.yaml']);
+});
+
+test("a removal without a name asks before it takes the project's stack", async () => {
+  expect(await failure('stack rm', '/')).toContain('name a stack');
+  expect(await failure('stack rm')).toMatch(/Remove the stack shop\?.*--yes/s);
+  expect(await failure('stack rm --volumes --yes')).toContain('name the stack');
+  expect(await ruche('stack rm --yes')).toMatch(/The stack shop is removed.*shop_data stays/s);
 });

@@ -113,7 +113,7 @@ function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk
   if (holds) return [];
   const Fix =
     managers < 3
-      ? 'Run three managers. To add one, run "docker node promote NODE".'
+      ? 'Run three managers. To add one, run "ruche node update --role manager NODE".'
       : 'Repair any unreachable manager, and place the managers so that a majority survives this failure.';
   const Message = `the managers lose their quorum (${remaining} of ${managers} remain), so no task is replaced`;
   return [{ Kind: 'quorum', Critical: true, Message, Fix }];

@@ -137,7 +137,7 @@ function obstacleOnNode(view: View, record: VolumeRecord, node: Node): string | 
   );
   if (excluded !== undefined) {
     const constraints = formatList(excluded.Spec.TaskTemplate?.Placement?.Constraints ?? []);
-    return `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "docker node update --label-add", or run "docker service update --constraint-rm"`;
+    return `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "ruche node update --label-add", or run "docker service update --constraint-rm"`;
   }
   const slots = record.Claims.map((claim) => slotOfClaim(record, claim));
   const obstacle = arrivalObstacle(view, node, slots);

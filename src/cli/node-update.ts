@@ -1,0 +1,96 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { messageOf } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { v1 } from '../contract/index.ts';
+import { type Node, nameOf } from '../model/index.ts';
+import { getNode, updateNode } from '../provision/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { readInventory } from './inventory.ts';
+import { collect, collectLabel } from './options.ts';
+import { printable, printNote, printPlain } from './output.ts';
+import { confirm } from './prompt.ts';
+
+interface UpdateFlags extends ConnectionOptions {
+  readonly availability?: 'active' | 'pause' | 'drain';
+  readonly role?: 'worker' | 'manager';
+  readonly labelAdd?: Readonly<Record<string, string>>;
+  readonly labelRm?: readonly string[];
+  readonly yes?: true;
+}
+
+/** Registers `ruche node update`, which has the options of `docker node update` but takes several nodes. */
+export function registerNodeUpdate(node: Command): void {
+  withConnection(node.command('update <node...>'))
+    .description('Drain, activate, label, promote or demote nodes')
+    .addOption(new Option('--availability <state>', 'Availability of the nodes').choices(['active', 'pause', 'drain']))
+    .addOption(new Option('--role <role>', 'Role of the nodes').choices(['worker', 'manager']))
+    .option('--label-add <key=value>', 'Set a label (repeatable)', collectNodeLabel)
+    .option('--label-rm <key>', 'Remove a label (repeatable)', collect)
+    .option('-y, --yes', 'Do not prompt before a drain that leaves tasks without a node or without their data')
+    .action(update);
+}
+
+/** As in Docker, a key alone sets an empty value. */
+function collectNodeLabel(text: string, previous?: Readonly<Record<string, string>>): Record<string, string> {
+  if (text === '') throw new InvalidArgumentError('It must not be empty.');
+  return collectLabel(text.includes('=') ? text : `${text}=`, previous);
+}
+
+async function update(names: readonly string[], flags: UpdateFlags): Promise<void> {
+  if ((flags.availability ?? flags.role ?? flags.labelAdd ?? flags.labelRm) === undefined)
+    throw cliError('node-update-invalid', { reason: 'name a change; see: ruche node update --help' });
+  const daemon = await resolveDaemon(flags);
+
+  // A mistyped name or label must be found before the first node changes.
+  const nodes = new Map<string, Node>();
+  for (const name of names) {
+    const node = await getNode(daemon, name);
+    requireLabels(node, flags.labelRm ?? []);
+    nodes.set(node.ID, node);
+  }
+
+  for (const node of nodes.values()) {
+    const name = nameOf('node', node);
+    if (flags.availability === 'drain' && node.Spec.Availability !== 'drain') await confirmDrain(daemon, node, flags);
+    await updateNode(daemon, node.ID, ({ Spec }) => changedSpec(Spec, flags)).catch((cause: unknown) => {
+      throw cliError('node-update-failed', { name, reason: messageOf(cause) });
+    });
+    printPlain(`Updated the node ${name}.`);
+  }
+  if (flags.availability === 'drain')
+    printPlain('Tasks take a while to leave a drained node. To see where they are, run: ruche ps --all-stacks');
+  if (flags.role !== undefined) printPlain('A change of role takes a moment. To check the managers, run: ruche status');
+}
+
+function requireLabels(node: Node, keys: readonly string[]): void {
+  const missing = keys.find((key) => !Object.hasOwn(node.Spec.Labels ?? {}, key));
+  if (missing === undefined) return;
+  const reason = `${nameOf('node', node)} has no label ${missing}; to see the labels, run: ruche node ls --json`;
+  throw cliError('node-update-invalid', { reason });
+}
+
+function changedSpec(spec: Node['Spec'], { availability, role, labelAdd, labelRm = [] }: UpdateFlags): Node['Spec'] {
+  const keptLabels = Object.entries(spec.Labels ?? {}).filter(([key]) => !labelRm.includes(key));
+  return {
+    ...spec,
+    ...(availability && { Availability: availability }),
+    ...(role && { Role: role }),
+    Labels: { ...Object.fromEntries(keptLabels), ...labelAdd },
+  };
+}
+
+/** Warns about the tasks that a drain would leave without a node or without their data, and asks whether to continue. */
+async function confirmDrain(daemon: DaemonAddress, node: Node, { yes }: UpdateFlags): Promise<void> {
+  const effects = await fetchApi(daemon, v1('GET /nodes/{id}/drain-preview', { id: node.ID }));
+  const harmful = effects.filter(({ Outcome }) => Outcome === 'pending' || Outcome === 'moves-without-data');
+  if (harmful.length === 0) return;
+  const { objects } = await readInventory(daemon, ['service']);
+  for (const { ServiceID, Outcome, Reason } of harmful) {
+    const service = objects.get(ServiceID);
+    const serviceName = service?.Kind === 'service' ? service.Name : ServiceID;
+    const effect = Outcome === 'pending' ? 'stops and cannot move' : 'moves without its data';
+    printNote(`Warning: ${serviceName} ${effect}: ${Reason}`);
+  }
+  if (!yes) await confirm(`Drain ${printable(nameOf('node', node))}?`);
+}

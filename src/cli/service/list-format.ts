@@ -1,0 +1,25 @@
+/** The `--format` option of the lists of Docker and Compose. */
+import { expandFields } from '../../model/index.ts';
+import { alignColumns, printable, printableJson } from '../output.ts';
+
+type Row = Readonly<Record<string, string>>;
+
+/**
+ * Returns the lines to print for rows. `format` is `json` for one object per line, a Go template, or `table` followed by a template
+ * whose tabs separate the columns.
+ *
+ * @throws {RucheError} `template-invalid`, also if there are no rows.
+ */
+export function formatRows(format: string, fields: readonly string[], rows: readonly Row[]): string[] {
+  if (/^(json|{{ *json +\. *}})$/.test(format)) return rows.map((row) => printableJson(JSON.stringify(row)));
+  const isTable = /^table\b/.test(format);
+  const template = (isTable ? format.slice('table'.length).trim() : format)
+    .replaceAll('\\t', '\t')
+    .replaceAll('\\n', '\n');
+  const expand = (cellOf: (field: string) => string) =>
+    expandFields(template, 'row', Object.fromEntries(fields.map((field) => [field, cellOf(field)])));
+
+  const header = expand((field) => field.toUpperCase());
+  const lines = rows.map((row) => expand((field) => printable(row[field] ?? '')));
+  return isTable ? alignColumns([header, ...lines].map((line) => line.split('\t'))) : lines;
+}
