@@ -66,6 +66,11 @@ export const cliError = defineErrors({
     kind: 'unavailable',
     message: ({ name, reason }: { name: string; reason: string }) => `cannot update the node ${name}: ${reason}`,
   },
+  'format-invalid': {
+    kind: 'invalid',
+    message: ({ reason, fields }: { reason: string; fields: string }) =>
+      `invalid --format: ${reason}; the fields are ${fields}`,
+  },
   'stack-name-required': {
     kind: 'invalid',
     message: () => 'to delete volumes without a prompt, name the stack: ruche stack rm --volumes --yes STACK',

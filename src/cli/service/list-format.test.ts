@@ -21,5 +21,5 @@ test('a table has a header and aligned columns', () => {
 });
 
 test('an unknown field is an error, even without rows', () => {
-  expect(() => formatRows('{{.Nmae}}', fields, [])).toThrow("can't evaluate field Nmae");
+  expect(() => formatRows('{{.Nmae}}', fields, [])).toThrow(/^invalid --format: expansion.*Nmae.*are Name, Error$/);
 });

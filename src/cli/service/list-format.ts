@@ -1,5 +1,7 @@
 /** The `--format` option of the lists of Docker and Compose. */
+import { messageOf } from '../../base/index.ts';
 import { expandFields } from '../../model/index.ts';
+import { cliError } from '../errors.ts';
 import { alignColumns, printable, printableJson } from '../output.ts';
 
 type Row = Readonly<Record<string, string>>;
@@ -8,7 +10,7 @@ type Row = Readonly<Record<string, string>>;
  * Returns the lines to print for rows. `format` is `json` for one object per line, a Go template, or `table` followed by a template
  * whose tabs separate the columns.
  *
- * @throws {RucheError} `template-invalid`, also if there are no rows.
+ * @throws {RucheError} `format-invalid`, also if there are no rows.
  */
 export function formatRows(format: string, fields: readonly string[], rows: readonly Row[]): string[] {
   if (/^(json|{{ *json +\. *}})$/.test(format)) return rows.map((row) => printableJson(JSON.stringify(row)));
@@ -16,8 +18,15 @@ export function formatRows(format: string, fields: readonly string[], rows: read
   const template = (isTable ? format.slice('table'.length).trim() : format)
     .replaceAll('\\t', '\t')
     .replaceAll('\\n', '\n');
-  const expand = (cellOf: (field: string) => string) =>
-    expandFields(template, 'row', Object.fromEntries(fields.map((field) => [field, cellOf(field)])));
+  const expand = (cellOf: (field: string) => string) => {
+    try {
+      return expandFields(template, 'row', Object.fromEntries(fields.map((field) => [field, cellOf(field)])));
+    } catch (error) {
+      // The start of the message imitates an error of Swarm's API.
+      const reason = messageOf(error).replace(/^.*?template: /, '');
+      throw cliError('format-invalid', { reason, fields: fields.join(', ') });
+    }
+  };
 
   const header = expand((field) => field.toUpperCase());
   const lines = rows.map((row) => expand((field) => printable(row[field] ?? '')));

@@ -29,8 +29,8 @@ volumes: {data: {}}
 let swarm: LabSwarm;
 let directory: string;
 
-function tryRuche(line: string, from = directory) {
-  const env = { DOCKER_HOST: `unix://${swarm.socketOf('node1')}` };
+function tryRuche(line: string, from = directory, variables = {}) {
+  const env = { ...variables, DOCKER_HOST: `unix://${swarm.socketOf('node1')}` };
   return run('env', ['-C', from, process.execPath, BUNDLE, ...line.split(' ')], { env });
 }
 
@@ -73,7 +73,9 @@ test('ps and logs accept the options of Compose', async () => {
   expect(await ruche('ps --format {{.Service}}:{{.State}}')).toBe('db:running\nmigrate:complete\nweb:running\n');
   expect(JSON.parse(await ruche('ps --format json web'))).toMatchObject({ Name: 'shop_web.1', Project: 'shop' });
   expect(await failure('ps --format yaml')).toContain('Use table, json or a template');
-  expect(await ruche('logs --tail all --no-color web')).toMatch(/^\d.* \| web started\n$/);
+  const withColors = async (line: string) => (await tryRuche(line, directory, { FORCE_COLOR: '1' })).stdout;
+  expect(await withColors('logs --tail 1 web')).toContain('\x1b[2m');
+  expect(await withColors('logs --tail all --no-color web')).toMatch(/^\d.* \| web started\n$/);
 });
 
 test('a node is updated only if all names exist, and a harmful drain needs confirmation', async () => {
