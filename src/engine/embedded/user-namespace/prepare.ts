@@ -26,6 +26,8 @@ import {
   toHostId,
 } from './stage.ts';
 
+const STAGED_PROC = join(STAGE, 'proc');
+
 /** The container's own settings are at fault, so another attempt would fail too. */
 export class StageError extends Error {
   /** The mount point of the source that cannot be idmapped, if that is the cause. */
@@ -72,6 +74,7 @@ export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => 
     for (const [path, mount] of mounts) attach(mount, path);
     for (const bind of plan.binds) if (bind.owners === 'copied') mountCopy(bind);
     mountKernelFileSystems();
+    mountProc();
     for (const [name, value] of Object.entries(plan.sysctls)) writeSysctl(name, value);
     mountRoot(plan.layerCount);
     return startMonitor();
@@ -137,10 +140,19 @@ function mountKernelFileSystems(): void {
   fs.chownSync(mqueue, toHostId(0), toHostId(0));
 }
 
+/**
+ * A node that is itself a container can have a read-only `/proc/sys`. The sysctls cannot be written there, and the kernel
+ * lets runc mount `/proc` in a user namespace only if it already sees one that nothing covers.
+ */
+function mountProc(): void {
+  fs.mkdirSync(STAGED_PROC, { mode: 0o700 });
+  mountSync('proc', STAGED_PROC, ['nosuid', 'nodev', 'noexec']);
+}
+
 /** `resolveSysctls` has checked that the name belongs to one of the container's namespaces. */
 function writeSysctl(name: string, value: string): void {
   try {
-    fs.writeFileSync(`/proc/sys/${name.replaceAll('.', '/')}`, value);
+    fs.writeFileSync(`${STAGED_PROC}/sys/${name.replaceAll('.', '/')}`, value);
   } catch (cause) {
     throw new StageError(`cannot set the sysctl ${name}: ${messageOf(cause)}`);
   }
