@@ -111,6 +111,16 @@ export {
   uploadRenewal,
   type VolumeOperationIo,
 } from './data/operations/index.ts';
+export {
+  findStandbyGroup,
+  type PassPlan,
+  planPass,
+  type StandbyGroup,
+  type StandbyIo,
+  type StandbyReport,
+  standbyReport,
+  templatesOfStandby,
+} from './data/standby/index.ts';
 export { controlError } from './errors.ts';
 export { createLeaderJobs, type LeaderIo, type NotificationIo, type VolumeIo } from './leader-jobs.ts';
 export { createLoops, serviceLoops } from './loops.ts';
@@ -290,6 +300,7 @@ export {
   withComposeStartup,
   withExistingVolumes,
   withoutVariables,
+  withStandbyGroups,
 } from './stacks/deployment/index.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './stacks/run/index.ts';

@@ -9,6 +9,7 @@ import {
   type VolumeOperationIo,
   volumeOperationJob,
 } from './data/operations/index.ts';
+import { type StandbyIo, standbyImageJob, standbyPassJob } from './data/standby/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
@@ -36,6 +37,7 @@ export interface VolumeIo {
   readonly checks: VolumeCheckIo;
   readonly takeSnapshots: TakeSnapshots;
   readonly sendHolders: SendHolders;
+  readonly standby: StandbyIo;
 }
 
 export interface NotificationIo {
@@ -64,6 +66,7 @@ function volumeJobs({
   checks,
   takeSnapshots,
   sendHolders,
+  standby,
 }: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
@@ -73,6 +76,8 @@ function volumeJobs({
     snapshotJob(takeSnapshots),
     releaseSnapshotJob(takeSnapshots),
     snapshotHoldJob(sendHolders),
+    standbyPassJob(standby),
+    standbyImageJob(standby),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -43,6 +43,7 @@ async function fetch(loadImages?: (archive: AsyncIterable<Uint8Array>) => Promis
     view: () =>
       ({
         count: () => 0,
+        find: () => [],
         tasksOfNode: () => (hasTask ? [{ ServiceID: 's', Internal: { SpecVersion: 1 } } as Task] : []),
         template: () => ({ Spec: { ContainerSpec: { Image: image } } }) as TaskTemplate,
       }) as unknown as View,

@@ -211,11 +211,15 @@ export const modelError = defineErrors({
       'the label ruche.backup.schedule has nothing to back up: mount a named, writable local volume, or set the label ruche.backup.command',
   ),
   'snapshots-global': invalidArgument(
-    () => 'the label ruche.volume.snapshots does not work with a global service: use the replicated mode',
+    ({ label }: { label: string }) => `the label ${label} does not work with a global service: use the replicated mode`,
   ),
   'snapshots-without-data': invalidArgument(
-    () =>
-      'the label ruche.volume.snapshots needs a named, writable local volume: host paths, network volumes and the volumes of plugins cannot have snapshots',
+    ({ label }: { label: string }) =>
+      `the label ${label} needs a named, writable local volume: host paths, network volumes and the volumes of plugins cannot have snapshots`,
+  ),
+  'standby-impossible': invalidArgument(
+    ({ obstacle }: { obstacle: string }) =>
+      `the label ruche.volume.standby does not work with a service that ${obstacle}`,
   ),
   'snapshots-driver-options': invalidArgument(
     ({ path }: { path: string }) =>

@@ -595,6 +595,7 @@ export {
   describeVolumes,
   hasRequiredData,
   hasSnapshots,
+  hasStandby,
   isHostPath,
   isIgnoredMount,
   isNodeLocal,
@@ -606,6 +607,7 @@ export {
   rebuildsVolumes,
   recordedMounts,
   snapshotMounts,
+  standbyObstacle,
   volumeAffinityOf,
   writtenDataNames,
 } from './service/local-volumes.ts';
@@ -854,6 +856,15 @@ export {
   type SnapshotHolder,
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
+export {
+  findCompleteCopy,
+  type StandbyAssignment,
+  type StandbyCopy,
+  type StandbyEntry,
+  type StandbyInventory,
+  type StandbyVolume,
+  standbyHolder,
+} from './volume/standby.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export type { VolumeLocation } from './volume/volume-location.ts';

@@ -10,6 +10,7 @@ import {
   exportVolume,
   hasArchivedState,
   isSnapshotRequest,
+  isStandbyRequest,
   type OpenImage,
   openFileSet,
   operationRunner,
@@ -19,6 +20,8 @@ import {
   type RunOperation,
   resultOf,
   SnapshotHost,
+  StandbyHost,
+  StandbyRunner,
   Subpaths,
   serveOperation,
   TaskMounts,
@@ -93,8 +96,10 @@ export async function openNodeVolumes(
   });
   const users = new TaskUsers(node.engine, node.volumes);
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
+  const standby = new StandbyHost({ pool, snapshots, marks: host.marks, clock, stateDirectory });
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
+    if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);
     // A Docker Engine does not report its limits.
     if (request.operation === 'ulimits') return node.engine.kind === 'embedded' ? await readFiniteCeilings() : [];
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
@@ -174,6 +179,7 @@ export async function openNodeVolumes(
       backups,
       operations: operationRunner(options),
       checks: transport,
+      standby: new StandbyRunner(options),
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
         const volumes = names.map((Name) => ({ Name, Labels: {} }));

@@ -89,6 +89,6 @@ export { inNewNamespaces, withFileSystemId } from './syscalls/namespaces.ts';
 export { SystemCallError } from './syscalls/native.ts';
 export { type FilterInstruction, NativeSocket, type SocketOptions } from './syscalls/socket.ts';
 export { Terminal } from './syscalls/terminal.ts';
-export { openInNetwork, readAttribute } from './syscalls/thread.ts';
+export { openInNetwork, readAttribute, readGenerations } from './syscalls/thread.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';
 export { createUserNamespace, findUserNamespaceObstacle, ID_MAPPING } from './user-namespaces.ts';

@@ -2,12 +2,14 @@
  * Moves, backs up and restores the data of volumes.
  * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
  * - `pool/` keeps the btrfs file system for volumes with snapshots, and `snapshot-host.ts` takes them.
+ * - `standby/` keeps copies of those volumes on other nodes.
  * - `project/` puts the files of Compose projects into volumes.
  * - `operation-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
  */
 
 export { BackupRunner } from './backups/backup-runner.ts';
 export { Restic } from './backups/restic.ts';
+export { volumeDataError } from './errors.ts';
 export { exportVolume } from './export.ts';
 export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
@@ -25,9 +27,12 @@ export { TaskMounts } from './project/task-mounts.ts';
 export { TaskUsers } from './project/task-users.ts';
 export { requireRecordedData } from './recorded-data.ts';
 export { SnapshotHost } from './snapshot-host.ts';
+export { StandbyHost } from './standby/host.ts';
+export { type LedgerState, StandbyLedger } from './standby/ledger.ts';
+export { StandbyRunner, type StandbyTransport } from './standby/runner.ts';
 export { resultOf } from './streams.ts';
 export { isInPool, takeSnapshots } from './take-snapshots.ts';
 export { prepareTask } from './task-preview.ts';
-export { isSnapshotRequest, type RunOperation } from './transport/operations.ts';
+export { isSnapshotRequest, isStandbyRequest, type RunOperation } from './transport/operations.ts';
 export { VolumeTransport } from './transport/transport.ts';
 export { serveOperation } from './transport/wire.ts';

@@ -1,8 +1,9 @@
 import { addAbortListener } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { type Clock, messageOf, type Random, RucheError, unreachable, wallTime, withTimeout } from '../base/index.ts';
+import { MAX_COMMENT_BYTES } from '../images/tar/index.ts';
 import {
   describeVolumes,
   LOCAL_SNAPSHOT_PREFIX,
@@ -16,7 +17,6 @@ import { failed, refused } from './errors.ts';
 import { pack } from './host/archive.ts';
 import { type HostEngines, requireDirectory } from './host/directories.ts';
 import { measure } from './host/rsync.ts';
-import { syncFileSystem } from './host/staging.ts';
 import type { VolumeHost } from './host/volume-host.ts';
 import { hasChangedSince } from './pool/btrfs.ts';
 import { initialHolds } from './pool/holds.ts';
@@ -66,7 +66,10 @@ export class SnapshotHost {
       case 'snapshot-take':
         return (await this.take(request.group, request.reason, signal)).map(toReport);
       case 'snapshot-list':
-        return this.#options.engines.pool.listSnapshots().map(toReport);
+        return this.#options.engines.pool
+          .listSnapshots()
+          .filter(({ isReceived }) => !isReceived)
+          .map(toReport);
       case 'snapshot-hold': {
         using held = new DisposableStack();
         for (const id of request.ids) held.use(await this.#store.open(id));
@@ -102,7 +105,7 @@ export class SnapshotHost {
       const members = await Array.fromAsync(group.volumes, (entry) => this.#locate(entry, signal));
       try {
         for (const member of members) await this.#saveProjectState(member, signal);
-        const renewed = reason === 'automatic' ? await this.#renew(members, group.retentionMs, signal) : undefined;
+        const renewed = reason === 'automatic' ? await this.#renew(members, group.retentionMs) : undefined;
         const snapshots = renewed ?? (await retryRaces(() => this.#create(members, reason, group.retentionMs, signal)));
         for (const { subvolume } of members) this.#store.failures.delete(subvolume);
         return snapshots;
@@ -132,11 +135,7 @@ export class SnapshotHost {
   }
 
   /** Extends the life of the newest snapshots and returns them, if they were taken together and still have the current data. */
-  async #renew(
-    members: readonly Member[],
-    retentionMs: number,
-    signal: AbortSignal,
-  ): Promise<LocalSnapshot[] | undefined> {
+  async #renew(members: readonly Member[], retentionMs: number): Promise<LocalSnapshot[] | undefined> {
     const history = this.#store.list().sort((a, b) => b.takenAt - a.takenAt);
     const newest = members.flatMap(
       ({ subvolume, recordId }) =>
@@ -146,9 +145,9 @@ export class SnapshotHost {
     const now = wallTime(this.#options.clock);
     // The pool may be about to delete an expired one.
     if (newest.some(({ expiresAt }) => expiresAt <= now)) return undefined;
-    await flush(members, signal);
+    await this.#options.engines.pool.flush();
     for (const snapshot of newest)
-      if (await hasChangedSince(snapshot.subvolume, this.#store.pathOf(snapshot), signal)) return undefined;
+      if (await hasChangedSince(snapshot.subvolume, this.#store.pathOf(snapshot))) return undefined;
     return await Array.fromAsync(newest, ({ id }) => this.#store.renew(id, now, now + retentionMs));
   }
 
@@ -166,7 +165,7 @@ export class SnapshotHost {
     });
     const whilePaused: WhilePaused = async (work) => {
       // A snapshot waits until all dirty data is written, and the tasks need not be paused for most of that.
-      await flush(members, signal);
+      await this.#options.engines.pool.flush();
       const deadline = { timeoutMs: MAX_PAUSE_MS, what: 'writing to the volume pool', signal };
       const takenAt = await host.whilePaused(
         names,
@@ -199,9 +198,17 @@ export class SnapshotHost {
   }
 }
 
-/** All members are in one file system. */
-async function flush([first]: readonly Member[], signal: AbortSignal): Promise<void> {
-  if (first !== undefined) await syncFileSystem(first.subvolume, signal);
+/**
+ * Checks a subvolume from another node. Ruche opens these two names outside any jail, and a clone's `data` is mounted into containers.
+ *
+ * @throws {RucheError} `volume-operation-refused` if one of them is a link, or anything else that a volume would not have.
+ */
+export async function requireSafeLayout(subvolume: string): Promise<void> {
+  const [data, state] = await Promise.all(
+    [dataOf(subvolume), join(subvolume, PROJECT_STATE)].map((path) => lstat(path).catch(undefinedIfNotFound)),
+  );
+  const isStateSafe = state === undefined || (state.isFile() && state.size <= MAX_COMMENT_BYTES);
+  if (!data?.isDirectory() || !isStateSafe) throw refused('the stream does not contain a volume');
 }
 
 async function retryRaces<T>(work: () => Promise<T>): Promise<T> {

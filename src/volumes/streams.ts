@@ -1,4 +1,4 @@
-import { type Clock, formatMs } from '../base/index.ts';
+import { type Clock, formatMs, sleep } from '../base/index.ts';
 import { failed } from './errors.ts';
 import { PAUSE_LEASE_MS } from './transport/operations.ts';
 
@@ -52,6 +52,25 @@ export async function withStallTimeout<T>(
     cancel();
     ended.abort(failed('the transfer has ended'));
   }
+}
+
+/** Returns a signal that also aborts once `check` rejects. The checks end with the signal, or when the result is disposed of. */
+export function watchWhile(
+  clock: Clock,
+  intervalMs: number,
+  check: () => Promise<unknown>,
+  signal: AbortSignal,
+): Disposable & { readonly signal: AbortSignal } {
+  const ended = new AbortController();
+  const combined = AbortSignal.any([signal, ended.signal]);
+  const watch = async () => {
+    while (!combined.aborted) {
+      await check();
+      await sleep(clock, intervalMs, combined);
+    }
+  };
+  watch().catch((error: unknown) => ended.abort(error));
+  return { signal: combined, [Symbol.dispose]: () => ended.abort() };
 }
 
 /** Yields once, to confirm a lease. It then lasts until the manager's heartbeats end, fail or are silent for too long. */

@@ -19,6 +19,7 @@ import {
   choiceType,
   durationType,
   meshType,
+  passIntervalType,
   pathListType,
   positiveDurationType,
   promotionType,
@@ -308,6 +309,14 @@ export const labelRegistry = {
     privilege: 'none',
     description:
       "Takes a snapshot of the service's volumes every five minutes, and keeps that history on their node for this long, such as 24h or 7d. Backups and exports then read a snapshot while the service runs. Adding or removing the label copies the data, with a short stop. It implies ruche.volume.affinity=require.",
+  },
+  'ruche.volume.standby': {
+    scope: 'service',
+    type: passIntervalType,
+    level: LEVEL_0_5,
+    privilege: 'none',
+    description:
+      "Is not finished, and does not protect a service yet. It updates a copy of the service's volumes on another node at this interval, but nothing can start from that copy. It implies ruche.volume.snapshots=24h.",
   },
   ...containerOptionLabels,
   ...portLabels,

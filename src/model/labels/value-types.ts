@@ -50,6 +50,18 @@ export const retentionType: LabelType<number> = {
   },
 };
 
+const MIN_PASS_INTERVAL_MS = 1_000;
+const MAX_PASS_INTERVAL_MS = 3_600_000;
+
+export const passIntervalType: LabelType<number> = {
+  name: 'duration',
+  expected: 'a duration from 1s to 1h, such as 10s',
+  parse(text) {
+    const intervalMs = durationType.parse(text) ?? 0;
+    return intervalMs >= MIN_PASS_INTERVAL_MS && intervalMs <= MAX_PASS_INTERVAL_MS ? intervalMs : undefined;
+  },
+};
+
 /** The slots of a canary are stored on the service and searched for each task. */
 export const MAX_CANARY_REPLICAS = 1_000;
 

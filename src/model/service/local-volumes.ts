@@ -133,7 +133,24 @@ export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
 
 /** Reports whether a service's volumes belong in the pool. See docs/design/snapshots.md. */
 export function hasSnapshots(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
-  return spec.Labels?.['ruche.volume.snapshots'] !== undefined;
+  return spec.Labels?.['ruche.volume.snapshots'] !== undefined || hasStandby(spec);
+}
+
+/** Reports whether a service asks for a copy of its volumes on another node. See docs/design/standby.md. */
+export function hasStandby(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
+  return spec.Labels?.['ruche.volume.standby'] !== undefined;
+}
+
+/** Returns why a standby could not have all data of a service, as a clause whose subject is the service. */
+export function standbyObstacle(spec: ServiceSpec): string | undefined {
+  if (rebuildsVolumes(spec)) return 'has replicas that copy their data from each other (ruche.volume.rebuild)';
+  const advice = 'use a plain named volume, or list that path in ruche.volume.ignore';
+  for (const { Type, Target, VolumeOptions } of potentialDataMounts(spec)) {
+    if (Type !== 'volume') return `has data in a host path at ${Target}: ${advice}`;
+    if (Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0)
+      return `has a volume with driver options at ${Target}: ${advice}`;
+  }
+  return undefined;
 }
 
 /** Returns the mounts of the volumes that a service keeps in the pool. */

@@ -15,7 +15,7 @@ import type { ContainerSpec, Healthcheck, ResourceRequirements } from './contain
 import { checkConversion } from './convert-checks.ts';
 import { checkExclusiveSpec } from './exclusive.ts';
 import { checkFeasible } from './feasibility.ts';
-import { hasSnapshots, localVolumeMounts, snapshotMounts } from './local-volumes.ts';
+import { hasSnapshots, hasStandby, localVolumeMounts, snapshotMounts, standbyObstacle } from './local-volumes.ts';
 import { forwardsPackets, hasNetAdmin } from './policies.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -200,9 +200,12 @@ function checkBackupLabels({ Labels = {}, TaskTemplate }: ServiceSpec): void {
 
 function checkSnapshotLabel(spec: ServiceSpec): void {
   if (!hasSnapshots(spec)) return;
-  if ((spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined) throw modelError('snapshots-global');
+  const label = hasStandby(spec) ? 'ruche.volume.standby' : 'ruche.volume.snapshots';
+  if ((spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined) throw modelError('snapshots-global', { label });
+  const obstacle = hasStandby(spec) ? standbyObstacle(spec) : undefined;
+  if (obstacle !== undefined) throw modelError('standby-impossible', { obstacle });
   const mounts = snapshotMounts(spec);
-  if (mounts.length === 0) throw modelError('snapshots-without-data');
+  if (mounts.length === 0) throw modelError('snapshots-without-data', { label });
   for (const { Target = '', VolumeOptions } of mounts)
     if (Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0)
       throw modelError('snapshots-driver-options', { path: Target });

@@ -7,6 +7,7 @@ import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes } from '../service/local-volumes.ts';
+import type { StandbyAssignment } from './standby.ts';
 
 /**
  * What a node must have before a task may use the volume.
@@ -82,6 +83,7 @@ export interface VolumeRecord extends Meta {
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   /** The data is in the node's pool, according to the last operation or check. */
   readonly IsPooled?: true | undefined;
+  readonly Standby?: StandbyAssignment | undefined;
   /** What the node has reported at its last check. */
   readonly Problem?: VolumeProblem | undefined;
   readonly Internal: InternalMeta;
@@ -141,13 +143,17 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
   }
 }
 
-export const volumeRecordKind: Kind<VolumeRecord, 'volume' | 'node' | 'oldCopy' | 'stack' | 'service' | 'slot'> = {
+export const volumeRecordKind: Kind<
+  VolumeRecord,
+  'volume' | 'node' | 'oldCopy' | 'standby' | 'stack' | 'service' | 'slot'
+> = {
   level: LEVEL_0_4,
   nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
   indexes: {
     volume: ({ Name }) => Name,
     node: ({ NodeID }) => NodeID,
     oldCopy: ({ OldCopies }) => distinctKeys(OldCopies),
+    standby: ({ Standby }) => Standby && distinctKeys([Standby.NodeID, Standby.FormerNodeID]),
     stack: ({ Stack }) => Stack,
     service: ({ Claims }) => distinctKeys(Claims.map(({ ServiceID }) => ServiceID)),
     slot: (record) => distinctKeys(record.Claims.map((claim) => claimKey(record, claim))),

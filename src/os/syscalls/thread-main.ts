@@ -3,6 +3,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { serveRequests } from '../helper-supervisor.ts';
 import { ifExists } from '../processes.ts';
+import { readGenerationsSync } from './btrfs.ts';
 import { readAttributeSync } from './files.ts';
 import { asSystemCallError, call, tryCall } from './native.ts';
 
@@ -13,6 +14,7 @@ const operations = {
     inNetwork(namespace, () => call('socket', family, type, protocol)),
   open: (namespace: string, paths: readonly string[]) => inNetwork(namespace, () => openAll(paths)),
   readAttribute: readAttributeSync,
+  readGenerations: readGenerationsSync,
 };
 
 export type Operations = typeof operations;

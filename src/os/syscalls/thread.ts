@@ -1,5 +1,6 @@
 import { startHelperThread } from '../helper-programs.ts';
 import { HelperSupervisor } from '../helper-supervisor.ts';
+import type { Generations } from './btrfs.ts';
 import { SystemCallError } from './native.ts';
 import type { Operations, ThreadRequest, ThreadResponse } from './thread-main.ts';
 
@@ -42,4 +43,9 @@ export function openInNetwork(namespace: string, paths: readonly string[]): Prom
 /** Returns an extended attribute of an open file as Latin-1 text, if the file has it. */
 export function readAttribute(fd: number, name: string): Promise<string | undefined> {
   return callOnThread('disk', 'readAttribute', fd, name);
+}
+
+/** Returns the generations of a btrfs subvolume, as of the last commit. */
+export function readGenerations(subvolume: string): Promise<Generations> {
+  return callOnThread('disk', 'readGenerations', subvolume);
 }

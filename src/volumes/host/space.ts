@@ -2,11 +2,12 @@
  * Keeps a copy from putting its node under disk pressure. The file system may also hold the node's state, and a full one stops
  * its tasks and its manager. The announced size is not enough for that, because it comes from another node or from an archive.
  */
-import { type Clock, formatBytes, sleep } from '../../base/index.ts';
+import { type Clock, formatBytes } from '../../base/index.ts';
 import { type DiskThresholds, findShortage, measureDisk } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { isPooled } from '../pool/pooled-data.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
+import { watchWhile } from '../streams.ts';
 
 /** A fast disk takes about 100 MB in this time, which is a small part of the default threshold. */
 export const SPACE_CHECK_MS = 100;
@@ -37,14 +38,5 @@ export function watchSpace(
   directory: string,
   signal: AbortSignal,
 ): Disposable & { readonly signal: AbortSignal } {
-  const ended = new AbortController();
-  const combined = AbortSignal.any([signal, ended.signal]);
-  const watch = async () => {
-    while (!combined.aborted) {
-      await requireSpace(limits, directory);
-      await sleep(limits.clock, SPACE_CHECK_MS, combined);
-    }
-  };
-  watch().catch((error: unknown) => ended.abort(error));
-  return { signal: combined, [Symbol.dispose]: () => ended.abort() };
+  return watchWhile(limits.clock, SPACE_CHECK_MS, () => requireSpace(limits, directory), signal);
 }

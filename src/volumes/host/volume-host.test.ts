@@ -17,7 +17,13 @@ import type { Restic } from '../backups/restic.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { operationRunner } from '../operation-runner.ts';
 import { resultOf } from '../streams.ts';
-import { isSnapshotRequest, PAUSE_LEASE_MS, type SyncPass, type VolumeRequest } from '../transport/operations.ts';
+import {
+  isSnapshotRequest,
+  isStandbyRequest,
+  PAUSE_LEASE_MS,
+  type SyncPass,
+  type VolumeRequest,
+} from '../transport/operations.ts';
 import { VolumeTransport } from '../transport/transport.ts';
 import type { HostEngines } from './directories.ts';
 import { SPACE_CHECK_MS } from './space.ts';
@@ -285,7 +291,8 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       selfId: () => end.NodeID,
       runLocally(request, input, signal) {
         if (request.operation === 'prepare' || request.operation === 'compare-files') return expect.unreachable();
-        if (isSnapshotRequest(request) || request.operation === 'ulimits') return expect.unreachable();
+        if (isSnapshotRequest(request) || isStandbyRequest(request) || request.operation === 'ulimits')
+          return expect.unreachable();
         if (request.operation === 'send') passes.push(request.pass);
         const { host } = ['measure', 'send', 'digest'].includes(request.operation) ? source : target;
         return host.run(request, input, signal);

@@ -1,14 +1,14 @@
 /** The calls of btrfs-progs, and what the kernel reports about a mounted btrfs. All paths are absolute, and the daemon chooses them. */
 import { existsSync } from 'node:fs';
-import { readdir, readFile, realpath } from 'node:fs/promises';
+import { lstat, readdir, readFile, realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { basename, join } from 'node:path';
-import { execOutput, readIfExists, TOOL_ENVIRONMENT, undefinedIfNotFound } from '../../os/index.ts';
+import { execOutput, readGenerations, readIfExists, TOOL_ENVIRONMENT, undefinedIfNotFound } from '../../os/index.ts';
 
 /** Most commands wait for a commit, which writes all dirty data of the pool. */
 const COMMAND_TIMEOUT_MS = 5 * 60_000;
 /** The top directory of every subvolume has this inode number. */
-const SUBVOLUME_INODE = '256';
+const SUBVOLUME_INODE = 256;
 const SYSFS = '/sys/fs/btrfs';
 
 export function runTool(program: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
@@ -76,22 +76,34 @@ export async function hasNestedSubvolumes(subvolume: string, signal?: AbortSigna
  * Reports whether a subvolume has changed since one of its snapshots. The caller must sync the pool first, because a generation counts
  * only committed writes. Even with `nodatacow`, the first write to a block that a snapshot shares changes the subvolume's tree.
  */
-export async function hasChangedSince(subvolume: string, snapshot: string, signal: AbortSignal): Promise<boolean> {
-  const show = (path: string) => runTool('btrfs', ['subvolume', 'show', path], signal);
-  const [, current] = /^\s+Generation:\s+(\d+)$/m.exec(await show(subvolume)) ?? [];
-  const [, atSnapshot] = /^\s+Gen at creation:\s+(\d+)$/m.exec(await show(snapshot)) ?? [];
-  return current === undefined || atSnapshot === undefined || BigInt(current) > BigInt(atSnapshot);
+export async function hasChangedSince(subvolume: string, snapshot: string): Promise<boolean> {
+  const [current, atSnapshot] = await Promise.all([readGenerations(subvolume), readGenerations(snapshot)]);
+  return current.latest > atSnapshot.atCreation;
+}
+
+/** It follows no link. */
+export async function isSubvolume(path: string): Promise<boolean> {
+  const stats = await lstat(path);
+  return stats.isDirectory() && stats.ino === SUBVOLUME_INODE;
+}
+
+/** Returns the arguments of the runs of `find` that delete all subvolumes below a directory. */
+export function nestedDeletion(directory: string): string[][] {
+  const isNested = ['-mindepth', '1', '-type', 'd', '-inum', String(SUBVOLUME_INODE)];
+  const forEach = [...isNested, '-execdir', 'btrfs', '-q'];
+  return [
+    // Most have no subvolumes of their own, and this spares visiting their files. `find` ignores the failures.
+    [directory, ...isNested, '-prune', '-execdir', 'btrfs', '-q', 'subvolume', 'delete', '{}', ';'],
+    // Nothing can be deleted from a subvolume that its owner has made read-only.
+    [directory, ...forEach, 'property', 'set', '-f', '-ts', '{}', 'ro', 'false', ';'],
+    [directory, '-depth', ...forEach, 'subvolume', 'delete', '{}', ';'],
+  ];
 }
 
 /** Deletes a subvolume that nothing uses, with any that are nested in it. It succeeds if there is none. The space returns later. */
 export async function deleteSubvolume(subvolume: string): Promise<void> {
   if (!existsSync(subvolume)) return;
-  if (await hasNestedSubvolumes(subvolume)) {
-    const forEachNested = ['-mindepth', '1', '-type', 'd', '-inum', SUBVOLUME_INODE, '-execdir', 'btrfs', '-q'];
-    // Nothing can be deleted from a subvolume that its owner has made read-only.
-    await runTool('find', [subvolume, ...forEachNested, 'property', 'set', '-f', '-ts', '{}', 'ro', 'false', ';']);
-    await runTool('find', [subvolume, '-depth', ...forEachNested, 'subvolume', 'delete', '{}', ';']);
-  }
+  if (await hasNestedSubvolumes(subvolume)) for (const args of nestedDeletion(subvolume)) await runTool('find', args);
   await runTool('btrfs', ['subvolume', 'delete', '--commit-after', subvolume]);
 }
 

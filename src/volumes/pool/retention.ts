@@ -4,6 +4,8 @@ import type { ReportedSnapshot } from '../../model/index.ts';
 export interface LocalSnapshot extends ReportedSnapshot {
   /** The path of the subvolume of which it was taken. */
   readonly subvolume: string;
+  /** It has come from another node, as part of a standby's copy. It does not belong to this node's history. */
+  readonly isReceived?: true;
   /** Who needs the snapshot, such as a standby or an operation. With a hold, neither its age nor a lack of space deletes it. */
   readonly holds: readonly string[];
 }

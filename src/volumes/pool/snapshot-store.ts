@@ -10,6 +10,8 @@ import { HoldReconciler } from './holds.ts';
 import type { LocalSnapshot } from './retention.ts';
 
 const SNAPSHOT_ID = /^[0-9a-z]{1,64}$/;
+/** A standby renews idle snapshots every few seconds. Renewals are written once in this time, which is half the shortest retention. */
+const RENEWAL_WRITE_MS = 5 * 60_000;
 
 type Times = Pick<LocalSnapshot, 'takenAt' | 'unchangedUntil' | 'expiresAt'>;
 /** Runs `work` while nothing writes to the volumes. A snapshot must have no write from after the time that this returns for it. */
@@ -120,12 +122,14 @@ export class SnapshotStore {
     }
   }
 
-  /** Notes that a snapshot still has the current data of its volume. It never shortens the snapshot's life. */
+  /** Notes that a snapshot still has the current data of its volume. It never shortens the snapshot's life, but a restart can undo it. */
   renew(id: string, unchangedUntil: number, expiresAt: number): Promise<LocalSnapshot> {
     return this.#lock.run(async () => {
       const snapshot = this.#require(id);
       const renewed = { ...snapshot, unchangedUntil, expiresAt: Math.max(expiresAt, snapshot.expiresAt) };
-      await this.#write(renewed);
+      const periodsOf = (each: LocalSnapshot) =>
+        [each.unchangedUntil, each.expiresAt].map((time) => Math.floor(time / RENEWAL_WRITE_MS)).join();
+      if (periodsOf(renewed) !== periodsOf(snapshot)) await this.#write(renewed);
       this.#snapshots.set(id, renewed);
       return renewed;
     });

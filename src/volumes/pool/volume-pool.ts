@@ -27,6 +27,7 @@ import {
 import { LoopFile } from './loop-file.ts';
 import { chooseForSpace, findObsolete, type LocalSnapshot } from './retention.ts';
 import { SnapshotStore } from './snapshot-store.ts';
+import { Inbox } from './streams.ts';
 
 const MIB = 1024 ** 2;
 /** The free space that a pool keeps. It must last until the next check has grown the pool. */
@@ -56,6 +57,7 @@ export interface VolumePoolOptions {
 /** The btrfs file system for this node's volumes with snapshots. It is created on first use. See docs/design/snapshots.md. */
 export class VolumePool {
   readonly snapshots: SnapshotStore;
+  readonly inbox: Inbox;
   readonly #options: VolumePoolOptions;
   /** Undefined if the operator provides the file system. */
   readonly #file: LoopFile | undefined;
@@ -65,6 +67,9 @@ export class VolumePool {
   readonly #lock = new Semaphore(1);
   readonly #closing = new AbortController();
   #watching: Promise<void> | undefined;
+  /** The flush in progress, and the one that waits for it. */
+  #flushing: Promise<unknown> = Promise.resolve();
+  #nextFlush: Promise<unknown> | undefined;
   #isLoaded = false;
   #sysfsDirectory: string | undefined;
   #problem: string | undefined;
@@ -80,6 +85,7 @@ export class VolumePool {
     this.#mountPoint = this.#file?.mountPoint ?? volumePool;
     this.#root = join(this.#mountPoint, 'ruche');
     this.snapshots = new SnapshotStore(this.#root);
+    this.inbox = new Inbox(this.#mountPoint, join(this.#root, 'incoming'));
   }
 
   /** Mounts the pool if the node has one. A failure becomes its `problem`, because the node's other tasks must still run. */
@@ -149,6 +155,43 @@ export class VolumePool {
     });
   }
 
+  /**
+   * Like `requireSpace`, for the copy of another node's data, and it returns the result of `measureSpareSpace`.
+   *
+   * @throws {RucheError} `volume-operation-refused` if there is not enough space.
+   */
+  async requireSpareSpace(sizeBytes: number): Promise<number> {
+    await this.requireSpace(0);
+    const spareBytes = await this.measureSpareSpace(sizeBytes);
+    await this.requireSpace(sizeBytes);
+    return spareBytes;
+  }
+
+  /**
+   * Returns how many bytes the pool can take while it keeps its headroom, its history and the host's reserve.
+   *
+   * @throws {RucheError} `volume-operation-refused` if that is less than `sizeBytes`.
+   */
+  async measureSpareSpace(sizeBytes: number): Promise<number> {
+    // The margin ends a stream before the pool gives up history for it.
+    const marginBytes = this.#headroomBytes(0) / 4;
+    const spareBytes = (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) - (await this.#missingBytes(marginBytes));
+    if (spareBytes < sizeBytes) throw lackOfSpace(sizeBytes - spareBytes);
+    return spareBytes;
+  }
+
+  /** Writes all data that is dirty at the time of the call. Concurrent callers share the work. */
+  async flush(): Promise<void> {
+    const start = () => {
+      this.#nextFlush = undefined;
+      this.#flushing = runTool('sync', ['--file-system', this.#mountPoint]);
+      return this.#flushing;
+    };
+    // The one in progress may have begun before the caller's data was written.
+    this.#nextFlush ??= this.#flushing.then(start, start);
+    await this.#nextFlush;
+  }
+
   /** Creates an empty subvolume, or a writable clone of the snapshot at a path. Returns its path. */
   async createSubvolume(snapshot?: string): Promise<string> {
     // A clone takes almost no space, and a restore must also work in a pool that is nearly full.
@@ -189,6 +232,7 @@ export class VolumePool {
     const isAllocated = await this.#repairFile(mount);
     if (isAllocated) await this.#grow(mount, 0, HOST_RESERVE_SHARE);
     await this.snapshots.prune(findObsolete(this.snapshots.list(), wallTime(clock)));
+    await this.inbox.sweep();
     await this.#dropHistory();
     if (isAllocated) await this.#grow(mount, 0, 0);
 

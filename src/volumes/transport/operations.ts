@@ -9,6 +9,8 @@ import {
   type SnapshotGroup,
   type SnapshotHolder,
   type SnapshotReason,
+  type StandbyInventory,
+  type StandbyVolume,
   VOLUME_NAME,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -110,6 +112,46 @@ export function isSnapshotRequest(request: NodeRequest): request is SnapshotRequ
   return request.operation.startsWith('snapshot-');
 }
 
+export interface TakeRequest {
+  readonly volumes: readonly StandbyVolume[];
+  readonly snapshots: SnapshotGroup;
+  /** The snapshots that the standby has, with the best parents first. */
+  readonly offeredIds: readonly string[];
+}
+
+/** Announces the stream of one snapshot. Without a parent, it is a full one. */
+export interface StreamRequest extends PassSnapshot {
+  readonly volume: StandbyVolume;
+  /** The standby refuses unless it can spare this much. */
+  readonly sizeBytes: number;
+}
+
+export interface CommitRequest {
+  readonly volumes: ReadonlyArray<StandbyVolume & { readonly snapshotId: string }>;
+  /** The sequence of an inventory from before the snapshots were taken. */
+  readonly afterSequence: number;
+  /** A store time from before the snapshots were taken. */
+  readonly confirmedAt: number;
+}
+
+export interface CommitResponse {
+  readonly isAccepted: boolean;
+  readonly inventory: StandbyInventory;
+}
+
+/** The requests that a node's `StandbyHost` serves. */
+export type StandbyRequest =
+  | { readonly operation: 'standby-describe'; readonly recordIds: readonly string[] }
+  | ({ readonly operation: 'standby-take' } & TakeRequest)
+  | { readonly operation: 'standby-send'; readonly id: string; readonly parentId?: string }
+  | ({ readonly operation: 'standby-receive' } & StreamRequest)
+  | ({ readonly operation: 'standby-commit' } & CommitRequest)
+  | { readonly operation: 'standby-fence'; readonly volumes: readonly StandbyVolume[] };
+
+export function isStandbyRequest(request: NodeRequest): request is StandbyRequest {
+  return request.operation.startsWith('standby-');
+}
+
 /** What a node checks before a task moves there. */
 export interface TaskPreview {
   readonly serviceName: string;
@@ -122,6 +164,7 @@ export interface TaskPreview {
 export type NodeRequest =
   | VolumeRequest
   | SnapshotRequest
+  | StandbyRequest
   | { readonly operation: 'ulimits' }
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
   | ({ readonly operation: 'compare-files' } & FileComparisonRequest);
@@ -183,9 +226,11 @@ export type SwapResponse = Type.Static<typeof swapResponseSchema>;
 const sizeSchema = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
 const wallTimeSchema = Type.Number({ minimum: 0, maximum: Date.UTC(9999, 0) });
 
+const snapshotIdSchema = Type.String({ pattern: `^${LOCAL_SNAPSHOT_PREFIX}[0-9a-f]{24}$` });
+
 const snapshotsSchema = Type.Array(
   Type.Object({
-    id: Type.String({ pattern: `^${LOCAL_SNAPSHOT_PREFIX}[0-9a-f]{24}$` }),
+    id: snapshotIdSchema,
     volume: text,
     recordId: text,
     stack: Type.Optional(text),
@@ -196,6 +241,30 @@ const snapshotsSchema = Type.Array(
   }),
   { maxItems: MAX_LISTED_SNAPSHOTS },
 );
+
+const passSnapshotSchema = Type.Object({
+  id: snapshotIdSchema,
+  takenAt: wallTimeSchema,
+  parentId: Type.Optional(snapshotIdSchema),
+});
+export type PassSnapshot = Type.Static<typeof passSnapshotSchema>;
+
+const counterSchema = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+
+const inventorySchema = Type.Object({
+  sequence: counterSchema,
+  entries: Type.Array(
+    Type.Object({
+      recordId: text,
+      snapshotId: snapshotIdSchema,
+      generation: counterSchema,
+      sequence: counterSchema,
+      confirmedAt: wallTimeSchema,
+    }),
+    { maxItems: MAX_LISTED_VOLUMES },
+  ),
+  snapshotIds: Type.Array(snapshotIdSchema, { maxItems: MAX_LISTED_SNAPSHOTS }),
+});
 
 /** The result of each operation that has one. */
 export const resultSchemas = {
@@ -222,5 +291,9 @@ export const resultSchemas = {
   'snapshot-list': snapshotsSchema,
   'snapshot-measure': sizeSchema,
   'snapshot-clone': receiptSchema,
+  'standby-describe': inventorySchema,
+  'standby-take': Type.Array(passSnapshotSchema, { maxItems: MAX_LISTED_VOLUMES }),
+  'standby-commit': Type.Object({ isAccepted: Type.Boolean(), inventory: inventorySchema }),
+  'standby-fence': inventorySchema,
 } satisfies Partial<Record<NodeRequest['operation'], Type.TSchema>>;
 export type VolumeResults = { [Name in keyof typeof resultSchemas]: Type.Static<(typeof resultSchemas)[Name]> };

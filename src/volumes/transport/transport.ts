@@ -29,29 +29,36 @@ import {
   type SnapshotGroup,
   type SnapshotHolder,
   type SnapshotReason,
+  type StandbyInventory,
+  type StandbyVolume,
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
 import { connectToNode } from '../../rpc/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
 import type { FileListing } from '../project/file-set.ts';
-import { resultOf } from '../streams.ts';
+import { counted, resultOf } from '../streams.ts';
 import {
   type AdoptionRequest,
+  type CommitRequest,
+  type CommitResponse,
   type LoadRequest,
   type NodeRequest,
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
+  type PassSnapshot,
   type RevertRequest,
   type RunOperation,
   resultSchemas,
   type SnapshotOptions,
   type Staging,
+  type StreamRequest,
   type SwapRequest,
   type SwapResponse,
   type SyncRequest,
   type SyncResponse,
+  type TakeRequest,
   type TaskPreview,
   UNCHECKED_PIPELINE,
   type VolumeResults,
@@ -236,6 +243,42 @@ export class VolumeTransport {
   /** Stages a clone of a snapshot in the same pool, and returns the receipt for `swap`. */
   cloneSnapshot(nodeId: NodeId, id: string, staging: Staging, signal: AbortSignal): Promise<string> {
     return this.#result(nodeId, { operation: 'snapshot-clone', id, ...staging }, signal);
+  }
+
+  /** Returns what a standby has of some volumes. Read it with `findCompleteCopy` or `standbyReport`. */
+  describeStandby(nodeId: NodeId, recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
+    return this.#result(nodeId, { operation: 'standby-describe', recordIds }, signal);
+  }
+
+  /** Has a primary take and hold the snapshots of a pass. They are in the order of the volumes. See `StandbyLedger.take`. */
+  takeForStandby(nodeId: NodeId, request: TakeRequest, signal: AbortSignal): Promise<PassSnapshot[]> {
+    return this.#result(nodeId, { operation: 'standby-take', ...request }, signal);
+  }
+
+  /**
+   * Relays the stream of a snapshot from a primary to its standby, which has it durably when this resolves.
+   *
+   * @param onBytes Receives the size of each chunk.
+   */
+  async relaySnapshot(
+    { from, to }: { readonly from: NodeId; readonly to: NodeId },
+    request: StreamRequest,
+    onBytes: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { id, parentId } = request;
+    const stream = this.#call(from, { operation: 'standby-send', id, ...(parentId && { parentId }) }, signal);
+    await resultOf(this.#call(to, { operation: 'standby-receive', ...request }, signal, counted(stream, onBytes)));
+  }
+
+  /** Completes a pass. See `StandbyLedger.commit`. */
+  commitStandby(nodeId: NodeId, request: CommitRequest, signal: AbortSignal): Promise<CommitResponse> {
+    return this.#result(nodeId, { operation: 'standby-commit', ...request }, signal);
+  }
+
+  /** Has a standby refuse all passes below these generations for good, and returns its final copy. See `StandbyLedger.fence`. */
+  fenceStandby(nodeId: NodeId, volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<StandbyInventory> {
+    return this.#result(nodeId, { operation: 'standby-fence', volumes }, signal);
   }
 
   /** Streams the output of a shell command in a container. It throws at the end unless there was output and the exit code is 0. */

@@ -16,6 +16,7 @@ import {
   servicesOfStack,
   withColocation,
   withComposeStartup,
+  withStandbyGroups,
 } from '../../../src/control/index.ts';
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import {
@@ -105,7 +106,10 @@ export class StackWorld extends World {
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
     return this.#submit(
-      (context) => withComposeStartup(withColocation(proposeRequest(this.view, { ...accepted, services }, context))),
+      (context) =>
+        withComposeStartup(
+          withStandbyGroups(withColocation(proposeRequest(this.view, { ...accepted, services }, context))),
+        ),
       timeoutMs,
     );
   }

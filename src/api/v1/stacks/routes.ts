@@ -16,6 +16,7 @@ import {
   withColocation,
   withComposeStartup,
   withExistingVolumes,
+  withStandbyGroups,
 } from '../../../control/index.ts';
 import {
   clockOffsetMs,
@@ -139,7 +140,8 @@ async function deploy(
       const proposed = proposeRequest(view, data?.request ?? request, context);
       const withData = data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context);
       const checked = { ...withData, conflict: withData.conflict ?? ignored?.conflict };
-      return withAuthors(withComposeStartup(withColocation(checked, localNode, hosts)), body, authorOf(exchange));
+      const placed = withStandbyGroups(withColocation(checked, localNode, hosts));
+      return withAuthors(withComposeStartup(placed), body, authorOf(exchange));
     },
   });
 }

@@ -6,7 +6,9 @@ import {
   type ReleaseSnapshot,
   type SnapshotHolder,
   type StoredStack,
+  standbyHolder,
   type VolumeOperation,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
@@ -47,11 +49,21 @@ function needsOfSnapshots(name: string, snapshots: readonly ReleaseSnapshot[]): 
   return snapshots.flatMap((one) => (one.State === 'taken' ? { name, nodeId: one.NodeID, ids: one.IDs } : []));
 }
 
+/** Only the nodes know which snapshots their passes need, so they add these holds themselves. */
+function needsOfRecord({ ID, NodeID, Standby }: VolumeRecord): Need[] {
+  if (Standby === undefined) return [];
+  const nodeIds = [NodeID, Standby.NodeID, Standby.FormerNodeID].filter((id) => id !== undefined);
+  return nodeIds.map((nodeId) => ({ name: standbyHolder(ID), nodeId, ids: [] }));
+}
+
 /** Returns everything in the stored state that needs snapshots on a node, sorted by name. */
 function snapshotHolders(view: View, nodeId: string): SnapshotHolder[] {
   const needs = [
     ...[...view.list('volumeOperation')].flatMap(needsOfOperation),
     ...[...view.list('stack')].flatMap(needsOfStack),
+    ...[...view.find('volumeRecord', 'node', nodeId), ...view.find('volumeRecord', 'standby', nodeId)].flatMap(
+      needsOfRecord,
+    ),
   ].filter((need) => need.nodeId === nodeId);
   const holders = Array.from(
     Map.groupBy(needs, ({ name }) => name),
@@ -79,6 +91,7 @@ export function snapshotHoldJob(send: SendHolders): LeaderJob<{ nodeId: NodeId; 
         if (table === 'node' && [before, after].some((node) => node?.Description?.Internal?.HasPool)) yield id;
         if (table === 'stack') yield* nodesOf([before, after], needsOfStack);
         if (table === 'volumeOperation') yield* nodesOf([before, after], needsOfOperation);
+        if (table === 'volumeRecord') yield* nodesOf([before, after], needsOfRecord);
       }
     },
     input(view, id) {

@@ -6,6 +6,7 @@ import {
   desiredReplicas,
   hasRequiredData,
   hasSnapshots,
+  hasStandby,
   haveSameTaskEffects,
   isEquivalentSpec,
   isIgnoredMount,
@@ -49,6 +50,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     ...backupWarnings(spec),
     ...pauseWarnings(spec),
     ...snapshotWarnings(spec),
+    ...standbyWarnings(spec),
     ...restoreWarnings(spec),
     ...attachmentWarnings(spec),
     ...logWarnings(spec),
@@ -191,6 +193,13 @@ function snapshotWarnings(spec: ServiceSpec): readonly string[] {
     .map(({ Target = '' }) => Target);
   if (omitted.length === 0) return [];
   return [`snapshots do not include ${formatList(omitted)}, because only named local volumes can have them`];
+}
+
+function standbyWarnings(spec: ServiceSpec): readonly string[] {
+  if (!hasStandby(spec)) return [];
+  return [
+    'ruche.volume.standby is not finished: it copies the data to another node, but the service does not fail over, and no command can use that copy',
+  ];
 }
 
 function volumeWarnings(spec: ServiceSpec): readonly string[] {

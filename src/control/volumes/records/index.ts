@@ -92,5 +92,12 @@ export {
   replicasWithVolumes,
   volumeMountsOn,
 } from './replicas.ts';
-export { canSnapshot, snapshotGroupOf, snapshotJob, type TakeSnapshots } from './snapshot-job.ts';
+export {
+  affectedNodes,
+  canSnapshot,
+  isBeingReplaced,
+  snapshotGroupOf,
+  snapshotJob,
+  type TakeSnapshots,
+} from './snapshot-job.ts';
 export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';

@@ -137,12 +137,13 @@ export class RecordWrites {
    */
   update({ ID }: VolumeRecord, change: Partial<VolumeRecord>): VolumeRecord {
     const before = this.#current(ID);
-    const { Released, Problem, IsPooled, ...rest } = { ...before, ...change };
+    const { Released, Problem, IsPooled, Standby, ...rest } = { ...before, ...change };
     const after = {
       ...rest,
       ...(Released && { Released }),
       ...(Problem && { Problem }),
       ...(IsPooled && { IsPooled }),
+      ...(Standby && { Standby }),
     };
     if (equalCanonical(before, after)) return before;
     const write = putIfUnchanged('volumeRecord', after);

@@ -3,6 +3,7 @@ import {
   type Node,
   type NodeId,
   STACK_LABEL,
+  type StandbyAssignment,
   type VolumeOperation,
   type VolumeRecord,
   type VolumeReference,
@@ -80,8 +81,15 @@ function recordRelocation(writes: RecordWrites, { volume, record, formerId }: Re
     OldCopies,
     Problem: undefined,
     IsPooled: volume.IsPooled,
+    Standby: standbyAfter(record, node),
     // Disaster recovery also restores the volumes of replicas that were scaled away. They stay released, so that the
     // scheduler prefers the data that was in use.
     Released: isInRecovery(writes.view, record) ? record.Released : undefined,
   });
+}
+
+/** No standby has the new generation yet. If the data has gone to its standby, the two nodes exchange their roles. */
+function standbyAfter({ NodeID, Standby }: VolumeRecord, target: Node): StandbyAssignment | undefined {
+  if (Standby?.NodeID === undefined) return undefined;
+  return { NodeID: Standby.NodeID === target.ID ? NodeID : Standby.NodeID };
 }

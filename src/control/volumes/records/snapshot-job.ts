@@ -18,7 +18,7 @@ import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { changedOperation, findLockHolder } from './operations.ts';
 
 const INTERVAL_MS = 5 * 60_000;
-/** It applies to a volume that is still in the pool, although no service with the label writes to it. */
+/** It applies with only a standby, and to a volume that is still in the pool although no service with a label writes to it. */
 const DEFAULT_RETENTION_MS = 24 * 3_600_000;
 
 /** Has a node take snapshots of some volumes at one instant. */
@@ -32,6 +32,12 @@ export type TakeSnapshots = (
 /** Reports whether the data of a record is known to be in its node's pool. */
 export function canSnapshot({ IsPooled, State, Problem }: VolumeRecord): boolean {
   return IsPooled === true && State !== 'new' && Problem === undefined;
+}
+
+/** From the stop on, an operation may have replaced only some volumes of a group, or loaded half of a dump. */
+export function isBeingReplaced(view: View, { NodeID, Name }: VolumeRecord): boolean {
+  const operation = findLockHolder(view, [volumeLock(NodeID, Name)]);
+  return operation !== undefined && operation.Status.Phase !== 'staging';
 }
 
 const writersOf = (view: View, { Claims }: VolumeRecord) =>
@@ -50,7 +56,9 @@ export function snapshotGroupOf(view: View, records: readonly VolumeRecord[]): S
   }
   const sorted = [...members.values()].sort((a, b) => compareText(a.Name, b.Name));
   const writers = sorted.flatMap((record) => writersOf(view, record));
-  const retentions = writers.flatMap((spec) => labelValue(spec, 'ruche.volume.snapshots') ?? []);
+  const retentions = writers
+    .filter(hasSnapshots)
+    .map((spec) => labelValue(spec, 'ruche.volume.snapshots') ?? DEFAULT_RETENTION_MS);
   const untracked = writers.flatMap((spec) => labelValue(spec, UNTRACKED_FILES_LABEL)?.split(',') ?? []);
   return {
     volumes: sorted.map(({ ID, Name }) => ({
@@ -89,12 +97,7 @@ export function snapshotJob(take: TakeSnapshots): LeaderJob<{ nodeId: NodeId; gr
       if (group.volumes[0]?.recordId !== id) return undefined;
       const members = group.volumes.flatMap(({ recordId }) => view.get('volumeRecord', recordId) ?? []);
       if (!members.some((member) => writersOf(view, member).some(hasSnapshots))) return undefined;
-      // From the stop on, an operation may have replaced only some of the volumes, or loaded half of a dump.
-      const isChanging = members.some(({ Name }) => {
-        const operation = findLockHolder(view, [volumeLock(nodeId, Name)]);
-        return operation !== undefined && operation.Status.Phase !== 'staging';
-      });
-      return isChanging ? undefined : { nodeId, group };
+      return members.some((member) => isBeingReplaced(view, member)) ? undefined : { nodeId, group };
     },
     dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + INTERVAL_MS),
     perform: ({ nodeId, group }, signal) =>
@@ -112,7 +115,8 @@ function pooledIds(records: Iterable<VolumeRecord>): string[] {
   return [...records].filter(({ IsPooled }) => IsPooled).map(({ ID }) => ID);
 }
 
-function affectedNodes(view: View, changed: Changed): string[] {
+/** Returns the nodes on which a change can affect the groups of pooled volumes. */
+export function affectedNodes(view: View, changed: Changed): string[] {
   const { table, id, before, after } = changed;
   if (table === 'node') return [id];
   if (table === 'volumeRecord') return [before, after].flatMap((record) => (record?.IsPooled ? record.NodeID : []));

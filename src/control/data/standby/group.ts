@@ -1,0 +1,110 @@
+import { compareText } from '../../../base/index.ts';
+import {
+  isHostPath,
+  labelValue,
+  type NodeId,
+  type Service,
+  type SnapshotGroup,
+  type StandbyVolume,
+  type TaskTemplate,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { relationsOf, servicesRunningWith } from '../../placement/affinity/index.ts';
+import { canSnapshot, snapshotGroupOf } from '../../volumes/records/index.ts';
+
+/** The services and the volumes on one node that can only change their node together. */
+export interface StandbyGroup {
+  /** The node with the data, which is called the primary. */
+  readonly nodeId: NodeId;
+  /** They are sorted by name. A volume with which no task has run yet has nothing to copy, so it is left out. */
+  readonly records: readonly VolumeRecord[];
+  /** They include the services without data. */
+  readonly services: readonly Service[];
+  /** The shortest interval that a service asks for. */
+  readonly intervalMs: number;
+}
+
+/** What one pass copies. It is plain data. */
+export interface PassPlan {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  /** They are in the order of `snapshots.volumes`. */
+  readonly volumes: readonly StandbyVolume[];
+  readonly snapshots: SnapshotGroup;
+}
+
+/** Returns the group of a volume, or `undefined` if none of its services has the label `ruche.volume.standby`. */
+export function findStandbyGroup(view: View, record: VolumeRecord): StandbyGroup | undefined {
+  const nodeId = record.NodeID;
+  const writersOf = ({ Claims }: VolumeRecord) =>
+    Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+  const members = new Set(writersOf(record).filter(canMove));
+  const found = new Map<string, VolumeRecord>();
+  // The iterator also visits the members that the loop adds.
+  for (const service of members) {
+    const own = [...view.find('volumeRecord', 'service', service.ID)].filter(({ NodeID }) => NodeID === nodeId);
+    for (const each of own) found.set(each.ID, each);
+    for (const other of [...companionsOf(view, service), ...own.flatMap(writersOf)])
+      if (canMove(other)) members.add(other);
+  }
+  const services = [...members].sort((a, b) => compareText(a.ID, b.ID));
+  const intervals = services.flatMap(({ Spec }) => labelValue(Spec, 'ruche.volume.standby') ?? []);
+  const records = [...found.values()]
+    .filter(({ Name, State }) => State !== 'new' && !isHostPath(Name))
+    .sort((a, b) => compareText(a.Name, b.Name));
+  if (intervals.length === 0 || !records.some(({ ID }) => ID === record.ID)) return undefined;
+  return { nodeId, records, services, intervalMs: Math.min(...intervals) };
+}
+
+/** A global service already runs on the standby, and a one-off task is never replaced. */
+function canMove({ Spec, Internal }: Service): boolean {
+  return (Spec.Mode?.Global ?? Spec.Mode?.GlobalJob) === undefined && Internal.Run === undefined;
+}
+
+/** Neither side of a rule that requires the same node can change its node alone. */
+function companionsOf(view: View, service: Service): Service[] {
+  const { outgoing = [], incoming = [] } = relationsOf(view, service) ?? {};
+  const links = [...outgoing, ...incoming].filter(
+    ({ rule }) => rule.kind === 'with' && rule.isRequired && rule.topology === undefined,
+  );
+  return [...servicesRunningWith(view, service), ...links.flatMap(({ owner, target }) => [owner, target])];
+}
+
+/** Returns the standby of a group. It is `undefined` while the records disagree, as after a volume has joined the group. */
+export function standbyNodeOf({ records }: StandbyGroup): NodeId | undefined {
+  const [nodeId, ...others] = new Set(records.map(({ Standby }) => Standby?.NodeID));
+  return others.length === 0 ? nodeId : undefined;
+}
+
+/**
+ * Returns what a pass would copy now, or `undefined` if the group has no usable standby, or its primary is not known to have the data.
+ * It ignores volume operations, so that one can send a final pass.
+ */
+export function planPass(view: View, group: StandbyGroup): PassPlan | undefined {
+  const { nodeId: from, records } = group;
+  const to = standbyNodeOf(group);
+  if (to === undefined || [from, to].some((id) => view.get('node', id)?.Status.State !== 'ready')) return undefined;
+  const isReady = (record: VolumeRecord) =>
+    canSnapshot(record) && record.State === 'marked' && record.Standby?.Obstacle === undefined;
+  if (!records.every(isReady)) return undefined;
+  const { volumes: related, retentionMs } = snapshotGroupOf(view, records);
+  const snapshots = {
+    volumes: related.filter(({ recordId }) => records.some(({ ID }) => ID === recordId)),
+    retentionMs,
+  };
+  const volumes = records.map(({ ID, Name, Generation }) => ({ recordId: ID, name: Name, generation: Generation }));
+  return { from, to, volumes, snapshots };
+}
+
+/** Returns the templates of the tasks that would start on the standby. */
+export function templatesOfGroup(view: View, { services }: StandbyGroup): TaskTemplate[] {
+  return services.flatMap(({ ID, Internal }) => view.template(ID, Internal.SpecVersion) ?? []);
+}
+
+/** Returns the templates of all groups whose standby is a node. */
+export function templatesOfStandby(view: View, nodeId: NodeId): TaskTemplate[] {
+  const records = [...view.find('volumeRecord', 'standby', nodeId)].filter(({ Standby }) => Standby?.NodeID === nodeId);
+  const groups = records.flatMap((record) => findStandbyGroup(view, record) ?? []);
+  return groups.flatMap((group) => templatesOfGroup(view, group));
+}

@@ -1,0 +1,146 @@
+/** The leader's jobs for standbys. The key of a group is the ID of its first record. */
+import type { Instant } from '../../../base/index.ts';
+import type { NodeId, StandbyAssignment, TaskTemplate, VolumeRecord } from '../../../model/index.ts';
+import type { Commit, Transaction, View } from '../../../store/index.ts';
+import { servicesRunningWith } from '../../placement/affinity/index.ts';
+import type { LeaderJob } from '../../runtime/leader-job.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { affectedNodes, isBeingReplaced, RecordWrites } from '../../volumes/records/index.ts';
+import { storedError } from '../backups/index.ts';
+import {
+  findStandbyGroup,
+  type PassPlan,
+  planPass,
+  type StandbyGroup,
+  standbyNodeOf,
+  templatesOfGroup,
+} from './group.ts';
+
+/** A first copy can take hours. The I/O ends one that makes no progress. */
+const PASS_TIMEOUT_MS = 48 * 3_600_000;
+/** Most passes wait or transfer nothing, and `StandbyRunner` limits the streams. */
+const MAX_CONCURRENT_PASSES = 256;
+/** After a long pass, the application has its disk to itself for at least this share of the interval. */
+const REST_SHARE = 0.25;
+/** Fewer failures are normal while a node restarts. */
+const REPORTED_FAILURES = 3;
+/** A node can remove an image that none of its tasks uses. */
+const PULL_INTERVAL_MS = 30 * 60_000;
+/** This is longer than the node's own limit for a pull, which has the better error. */
+const PULL_TIMEOUT_MS = 70 * 60_000;
+
+/** Both methods are safe to repeat. */
+export interface StandbyIo {
+  /** Resolves when the standby durably has every write from before the call. */
+  pass(plan: PassPlan, signal: AbortSignal): Promise<unknown>;
+  /** Has a node get the images of future tasks. It rejects if the node could not start one of them. */
+  prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void>;
+}
+
+/** Updates each standby at its interval. It writes to the store only after the first copy, and when passes begin or cease to fail. */
+export function standbyPassJob(io: StandbyIo): LeaderJob<PassPlan> {
+  return {
+    name: 'standby-passes',
+    timeoutMs: PASS_TIMEOUT_MS,
+    // Each attempt can pause the tasks.
+    backoff: { initialMs: 500, maxMs: 30_000 },
+    concurrency: MAX_CONCURRENT_PASSES,
+    keys,
+    changedKeys,
+    input(view, id) {
+      const group = groupOfKey(view, id);
+      if (group === undefined || group.records.some((record) => isBeingReplaced(view, record))) return undefined;
+      return planPass(view, group);
+    },
+    dueAt(view, id, lastSuccessAt) {
+      const group = groupOfKey(view, id);
+      return group && (lastSuccessAt === undefined ? 0 : nextPassAt(group, lastSuccessAt));
+    },
+    perform: (plan, signal) => io.pass(plan, signal),
+    record(view, id, outcome, context) {
+      if (outcome.kind === 'succeeded')
+        return changeAssignment(view, id, context, ({ PassError: _error, FormerNodeID: _former, ...rest }) => ({
+          ...rest,
+          HasCopy: true,
+        }));
+      // Messages can differ in each attempt, so later ones do not replace the stored one.
+      if (outcome.failures !== REPORTED_FAILURES) return undefined;
+      return changeAssignment(view, id, context, (stored) => ({ ...stored, PassError: storedError(outcome.error) }));
+    },
+  };
+}
+
+/** The passes of one primary start together, so that they can share a flush of its pool. Those of different nodes are spread. */
+function nextPassAt({ nodeId, intervalMs }: StandbyGroup, lastEndAt: Instant): Instant {
+  const phaseMs = [...nodeId].reduce((hash, character) => (hash * 31 + character.charCodeAt(0)) % intervalMs, 0);
+  const earliest = lastEndAt + intervalMs * REST_SHARE;
+  return Math.ceil((earliest - phaseMs) / intervalMs) * intervalMs + phaseMs;
+}
+
+/** Has each standby get the images of its group. It is a job of its own, so that a release does not interrupt a first copy. */
+export function standbyImageJob(io: StandbyIo): LeaderJob<{ nodeId: NodeId; templates: TaskTemplate[] }> {
+  return {
+    name: 'standby-images',
+    timeoutMs: PULL_TIMEOUT_MS,
+    backoff: { initialMs: 2_000, maxMs: 5 * 60_000 },
+    concurrency: 16,
+    keys,
+    changedKeys,
+    input(view, id) {
+      const group = groupOfKey(view, id);
+      const nodeId = group && standbyNodeOf(group);
+      if (group === undefined || nodeId === undefined) return undefined;
+      if (view.get('node', nodeId)?.Status.State !== 'ready') return undefined;
+      return { nodeId, templates: templatesOfGroup(view, group) };
+    },
+    dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + PULL_INTERVAL_MS),
+    perform: ({ nodeId, templates }, signal) => io.prepare(nodeId, templates, signal),
+    record(view, id, outcome, context) {
+      if (outcome.kind === 'succeeded')
+        return changeAssignment(view, id, context, ({ StartError: _error, ...rest }) => rest);
+      if (outcome.failures !== REPORTED_FAILURES) return undefined;
+      return changeAssignment(view, id, context, (stored) => ({ ...stored, StartError: storedError(outcome.error) }));
+    },
+  };
+}
+
+function groupOfKey(view: View, id: string): StandbyGroup | undefined {
+  const record = view.get('volumeRecord', id);
+  const group = record?.Standby && findStandbyGroup(view, record);
+  return group?.records[0]?.ID === id ? group : undefined;
+}
+
+function changeAssignment(
+  view: View,
+  id: string,
+  context: WriteContext,
+  change: (stored: StandbyAssignment) => StandbyAssignment,
+): Transaction | undefined {
+  const writes = new RecordWrites(view, context);
+  for (const record of groupOfKey(view, id)?.records ?? [])
+    writes.update(record, { Standby: record.Standby && change(record.Standby) });
+  return writes.transactions()[0];
+}
+
+function idsWithStandby(records: Iterable<VolumeRecord>): string[] {
+  return [...records].filter(({ Standby }) => Standby !== undefined).map(({ ID }) => ID);
+}
+
+function keys(view: View): string[] {
+  return idsWithStandby(view.list('volumeRecord'));
+}
+
+function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
+  for (const { table, id, before } of changes) if (table === 'volumeRecord' && before?.Standby !== undefined) yield id;
+  if (view.count('volumeRecord') === 0) return;
+  const nodeIds = new Set(changes.flatMap((changed) => affectedNodes(view, changed)));
+  for (const { table, id, after } of changes) {
+    if (table === 'node') yield* idsWithStandby(view.find('volumeRecord', 'standby', id));
+    if (table === 'volumeRecord' && after !== undefined) nodeIds.add(after.NodeID);
+    // A member without data has no records by which its group could be found.
+    if (table === 'service' && after !== undefined)
+      for (const member of servicesRunningWith(view, after))
+        for (const { NodeID } of view.find('volumeRecord', 'service', member.ID)) nodeIds.add(NodeID);
+  }
+  for (const nodeId of nodeIds) yield* idsWithStandby(view.find('volumeRecord', 'node', nodeId));
+}

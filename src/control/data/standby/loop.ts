@@ -1,0 +1,150 @@
+/** Chooses the standby of each group, and stores it in the group's volume records. */
+import {
+  isJob,
+  type Node,
+  type NodeId,
+  nameOf,
+  type Service,
+  type StandbyAssignment,
+  standbyObstacle,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findRejection } from '../../placement/scheduler/index.ts';
+import { isLive } from '../../replicas/tasks/index.ts';
+import { keyedLoop } from '../../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps } from '../../runtime/steps.ts';
+import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
+import { findVolumeRecord, hasVolumeHost, isLeftBehind, RecordWrites } from '../../volumes/records/index.ts';
+import { findStandbyGroup, type StandbyGroup } from './group.ts';
+
+/** Whether a node fits depends on all its tasks, so a group is examined at this interval instead of after each change. */
+const RECHECK_MS = 15_000;
+/** A new standby needs a full copy, so the old one gets the time for a reboot or an upgrade. */
+const REPLACEMENT_DELAY_MS = 5 * 60_000;
+
+const NO_NODE = 'no other node could run all its services; a standby needs btrfs and the embedded engine';
+
+/** Only these records are examined. The others get their assignment from the pooled ones of their group. */
+const isTracked = ({ IsPooled, Standby }: VolumeRecord) => IsPooled === true || Standby !== undefined;
+
+export function standbyLoop(): Loop {
+  const keys = new Worklist<string>('standby');
+  const services = new Set<string>();
+  const loop = keyedLoop({
+    name: 'standby',
+    keys,
+    start: (view) => eachInSteps(view.list('volumeRecord'), ({ ID }) => keys.mark(ID)),
+    mark({ table, id, after }) {
+      if (table === 'service') services.add(id);
+      if (table === 'volumeRecord') for (const { ServiceID } of after?.Claims ?? []) services.add(ServiceID);
+      if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(id);
+    },
+    decide,
+  });
+  return {
+    ...loop,
+    reconcile(view, context) {
+      for (const id of services)
+        for (const record of view.find('volumeRecord', 'service', id)) if (isTracked(record)) keys.mark(record.ID);
+      services.clear();
+      return loop.reconcile(view, context);
+    },
+    dependsOn: ({ table }) => table === 'service' || table === 'volumeRecord',
+  };
+}
+
+function decide(view: View, id: string, context: LoopContext): Decision {
+  const record = view.get('volumeRecord', id);
+  if (record === undefined || !isTracked(record)) return settled;
+  const group = findStandbyGroup(view, record);
+  if (group === undefined && record.Standby === undefined) return settled;
+  const recheckAt = context.now + RECHECK_MS;
+  const records = group?.records ?? [record];
+  // One record decides for its group.
+  if (records.find(isTracked)?.ID !== id) return { transactions: [], recheckAt };
+  // The copy may be all that is left of the data, so nothing takes it away, unless a user has given that data up.
+  const isInDoubt = view.get('node', record.NodeID)?.Status.State !== 'ready' || records.some(({ Problem }) => Problem);
+  if (isInDoubt && !isLeftBehind(record)) return { transactions: [], recheckAt };
+
+  const Standby = group && assign(view, group, context);
+  const writes = new RecordWrites(view, context);
+  for (const member of records) writes.update(member, { Standby });
+  return { transactions: writes.transactions(), recheckAt };
+}
+
+function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyAssignment {
+  const { Obstacle: _obstacle, UnfitSince = context.now, ...current } = currentAssignment(view, group);
+  const Obstacle = findObstacle(group);
+  if (Obstacle !== undefined) return { ...current, Obstacle };
+
+  const node = view.get('node', current.NodeID ?? '');
+  const tasks = tasksOf(view, group);
+  if (node !== undefined && fits(view, group, tasks, node)) return current;
+  const isDue = node === undefined || context.now >= UnfitSince + REPLACEMENT_DELAY_MS;
+  const successor = isDue ? chooseNode(view, group, tasks, context) : undefined;
+  if (successor === undefined) return node === undefined ? { Obstacle: NO_NODE } : { ...current, UnfitSince };
+  const FormerNodeID = current.HasCopy ? current.NodeID : current.FormerNodeID;
+  return { NodeID: successor, ...(FormerNodeID !== undefined && FormerNodeID !== successor && { FormerNodeID }) };
+}
+
+/** When groups merge or a volume joins one, the node with a copy stays the standby, but that copy is no longer complete. */
+function currentAssignment(view: View, { nodeId, records }: StandbyGroup): StandbyAssignment {
+  const isUsable = ({ NodeID = nodeId }: StandbyAssignment) =>
+    NodeID !== nodeId && view.get('node', NodeID) !== undefined;
+  const stored = records.flatMap(({ Standby }) => Standby ?? []).filter(isUsable);
+  const { HasCopy: _hasCopy, ...chosen } = stored.find(({ HasCopy }) => HasCopy) ?? stored[0] ?? {};
+  const isComplete = records.every(({ Standby }) => Standby?.HasCopy && Standby.NodeID === chosen.NodeID);
+  return isComplete ? { ...chosen, HasCopy: true } : chosen;
+}
+
+/** A deployment refuses these cases or adds the label, but services can also be created one by one. */
+function findObstacle({ records, services }: StandbyGroup): string | undefined {
+  for (const service of services) {
+    const obstacle = standbyObstacle(service.Spec);
+    if (obstacle !== undefined) return `${nameOf('service', service)} must run on the same node, and it ${obstacle}`;
+  }
+  const plain = records.find(({ IsPooled }) => !IsPooled);
+  return plain && `volume ${plain.Name} is not in the volume pool yet; its service needs the label too`;
+}
+
+/** Returns a service for each task that the standby would have to run. */
+function tasksOf(view: View, { nodeId, services }: StandbyGroup): Service[] {
+  return services.flatMap((service) => {
+    const local = [...view.tasksOfService(service.ID)].filter((task) => isLive(task) && task.NodeID === nodeId);
+    const slots = isJob(service.Spec) ? 1 : new Set(local.map(({ Slot }) => Slot)).size;
+    return Array<Service>(Math.max(1, slots)).fill(service);
+  });
+}
+
+function fits(view: View, { nodeId, records }: StandbyGroup, tasks: readonly Service[], node: Node): boolean {
+  if (node.ID === nodeId || !hasVolumeHost(node)) return false;
+  // A node has one volume of each name, so the group could not start where other data has or may get that name.
+  const isNameTaken = ({ ID, Name }: VolumeRecord) => {
+    const occupant = findVolumeRecord(view, node.ID, Name);
+    if (occupant !== undefined && !isLeftBehind(occupant)) return true;
+    return [...view.find('volumeRecord', 'volume', Name)].some(
+      (other) => other.ID !== ID && other.Standby?.NodeID === node.ID,
+    );
+  };
+  return !records.some(isNameTaken) && findRejection(view, node, tasks) === undefined;
+}
+
+/** Prefers the node with the fewest copies. Chance decides between equals, because groups that are decided together see the same counts. */
+function chooseNode(
+  view: View,
+  group: StandbyGroup,
+  tasks: readonly Service[],
+  { random }: LoopContext,
+): NodeId | undefined {
+  const candidates = [...view.list('node')]
+    .filter(({ Status, Description }) => Status.State === 'ready' && !Description?.Internal?.PoolProblem)
+    .map((node) => ({
+      node,
+      copies: [...view.find('volumeRecord', 'standby', node.ID)].length,
+      lot: random.below(2 ** 20),
+    }))
+    .sort((a, b) => a.copies - b.copies || a.lot - b.lot);
+  return candidates.find(({ node }) => fits(view, group, tasks, node))?.node.ID;
+}

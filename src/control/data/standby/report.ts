@@ -1,0 +1,58 @@
+import type { Instant } from '../../../base/index.ts';
+import { findCompleteCopy, type NodeId, type StandbyCopy, type StandbyInventory } from '../../../model/index.ts';
+import { type StandbyGroup, standbyNodeOf } from './group.ts';
+
+const MIN_AGE_LIMIT_MS = 60_000;
+const INTERVALS_PER_AGE_LIMIT = 6;
+/** The store times of two managers differ by the delay of a Raft entry, and by drift. */
+const CLOCK_TOLERANCE_MS = 5_000;
+
+/** The state of a group's standby. Its records say why it is in that state; see `StandbyAssignment`. */
+export type StandbyReport =
+  | { readonly state: 'unassigned' }
+  /**
+   * - `unreachable`: the node has not said what it has.
+   * - `incomplete`: no single pass has brought all volumes of the group.
+   */
+  | { readonly state: 'unreachable' | 'incomplete'; readonly nodeId: NodeId }
+  /**
+   * The copy is of another generation, as after a restore, or it was confirmed in the future, as after the cluster's state was restored.
+   * Its age says nothing about what it lacks.
+   */
+  | { readonly state: 'mismatched'; readonly nodeId: NodeId; readonly copy: StandbyCopy }
+  /** A copy is `current` up to the larger of 60 seconds and six intervals. */
+  | {
+      readonly state: 'current' | 'behind';
+      readonly nodeId: NodeId;
+      readonly copy: StandbyCopy;
+      readonly ageMs: number;
+    };
+
+/**
+ * Judges what a standby has.
+ *
+ * @param inventory The standby's response, if it has sent one.
+ * @param now The current store time.
+ * @param at The store time against which the age is measured: now, or the last sign that the primary ran.
+ */
+export function standbyReport(
+  group: StandbyGroup,
+  inventory: StandbyInventory | undefined,
+  now: Instant,
+  at: Instant = now,
+): StandbyReport {
+  const { records, intervalMs } = group;
+  const nodeId = standbyNodeOf(group);
+  if (nodeId === undefined) return { state: 'unassigned' };
+  if (inventory === undefined) return { state: 'unreachable', nodeId };
+  const copy = findCompleteCopy(
+    inventory,
+    records.map(({ ID }) => ID),
+  );
+  if (copy === undefined) return { state: 'incomplete', nodeId };
+  const hasGenerations = records.every(({ Generation }, index) => Generation === copy.generations[index]);
+  if (!hasGenerations || copy.confirmedAt > now + CLOCK_TOLERANCE_MS) return { state: 'mismatched', nodeId, copy };
+  const ageMs = Math.max(0, at - copy.confirmedAt);
+  const limitMs = Math.max(MIN_AGE_LIMIT_MS, INTERVALS_PER_AGE_LIMIT * intervalMs);
+  return { state: ageMs <= limitMs ? 'current' : 'behind', nodeId, copy, ageMs };
+}

@@ -1,0 +1,188 @@
+import { expect, test } from 'vitest';
+import { globalWeb, web } from '../../../../test/support/control/specs.ts';
+import { World } from '../../../../test/support/control/world.ts';
+import { acceptServiceSpec, LEVEL_0_5, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
+import type { JobOutcome } from '../../runtime/leader-job.ts';
+import { dataRelocation, findVolumeRecord, volumeCheckJob } from '../../volumes/records/index.ts';
+import { snapshotHoldJob } from '../operations/index.ts';
+import { findStandbyGroup, standbyPassJob, standbyReport, templatesOfStandby } from './index.ts';
+
+const STANDBY = { 'ruche.volume.standby': '10s' };
+const volume = (Source: string): Mount => ({ Type: 'volume', Source, Target: `/${Source}` });
+const hostPath: Mount = { Type: 'bind', Source: '/srv/files', Target: '/files' };
+const unused = () => expect.unreachable();
+const passes = standbyPassJob({ pass: unused, prepare: unused });
+
+function specOf(
+  Name: string,
+  Labels: Record<string, string>,
+  Mounts: Mount[],
+  Constraints: string[] = [],
+): ServiceSpec {
+  const TaskTemplate = { ContainerSpec: { Image: 'web:1', Mounts }, Placement: { Constraints } };
+  return web(1, { Name, Labels, TaskTemplate });
+}
+
+/** Starts services on the only node. The first one has the volume `data`. */
+function start(first = specOf('db', STANDBY, [volume('data')]), ...others: ServiceSpec[]) {
+  const world = new World();
+  world.setFeatureLevel(LEVEL_0_5);
+  const primary = world.addNode({ labels: { disk: 'ssd' } }).ID;
+  const db = world.createService(first).ID;
+  for (const spec of others) world.createService(spec);
+  const context = () => ({ now: world.clock.now(), random: world.random });
+  const check = (nodeId = primary, isPooled = (_name: string) => true) => {
+    world.run(10);
+    const job = volumeCheckJob({ check: unused, supersede: unused });
+    const result =
+      job.input(world.view, nodeId)?.current.map(({ Name }) => (isPooled(Name) ? { isPooled: true as const } : {})) ??
+      [];
+    const write = job.record(world.view, nodeId, { kind: 'succeeded', result }, context());
+    if (write !== undefined) world.apply([write]);
+    world.run(1);
+  };
+  check();
+  const { ID } = findVolumeRecord(world.view, primary, 'data') ?? expect.unreachable();
+  const record = () => world.view.get('volumeRecord', ID) ?? expect.unreachable();
+  const addNode = (disk = 'ssd') => {
+    const node = world.addNode({ labels: { disk } }).ID;
+    world.run(20);
+    return node;
+  };
+  /** Returns whether the outcome was stored. */
+  const finishPass = (outcome: JobOutcome<unknown> = { kind: 'succeeded', result: undefined }) => {
+    const write = passes.record(world.view, ID, outcome, context());
+    if (write !== undefined) world.apply([write]);
+    return write !== undefined;
+  };
+  const holdersOn = (id: NodeId) => snapshotHoldJob(unused).input(world.view, id)?.holders.length ?? 0;
+  const plan = () => passes.input(world.view, ID);
+  return { world, primary, db, context, check, record, addNode, finishPass, holdersOn, plan };
+}
+
+test('refuses the label where a standby could not have the data', () => {
+  const accepting = (spec: ServiceSpec) => () => acceptServiceSpec(spec);
+  const { TaskTemplate = {} } = specOf('db', {}, [volume('data')]);
+  expect(accepting(globalWeb({ Labels: STANDBY, TaskTemplate }))).toThrow('standby does not work with a global');
+  expect(accepting(specOf('db', STANDBY, []))).toThrow('standby needs a named, writable local volume');
+  expect(accepting(specOf('db', { ...STANDBY, 'ruche.volume.rebuild': 'true' }, [volume('data')]))).toThrow(
+    'from each other',
+  );
+  expect(accepting(specOf('db', STANDBY, [volume('data'), hostPath]))).toThrow('host path at /files');
+  expect(
+    accepting(specOf('db', { ...STANDBY, 'ruche.volume.ignore': '/files' }, [volume('data'), hostPath])),
+  ).not.toThrow();
+  expect(accepting(specOf('db', { 'ruche.volume.standby': '10ms' }, [volume('data')]))).toThrow('from 1s to 1h');
+});
+
+test('chooses one node on which all services of the group could run', () => {
+  const together = { 'ruche.placement.with': 'db,files,proxy' };
+  const { world, primary, record, addNode, plan } = start(
+    specOf('db', { ...STANDBY, ...together }, [volume('data')]),
+    specOf('files', { 'ruche.volume.snapshots': '48h', ...together }, [volume('uploads')]),
+    specOf('proxy', together, [], ['node.labels.disk==ssd']),
+  );
+  const unfit = addNode('hdd');
+  expect(record().Standby).toEqual({ Obstacle: expect.stringContaining('no other node') });
+  const standby = addNode();
+  expect(findVolumeRecord(world.view, primary, 'uploads')?.Standby).toEqual({ NodeID: standby });
+  expect(plan()).toMatchObject({
+    from: primary,
+    to: standby,
+    volumes: [{ name: 'data' }, { name: 'uploads' }],
+    snapshots: { retentionMs: 48 * 3_600_000 },
+  });
+  const servicesOf = (id: NodeId) => new Set(templatesOfStandby(world.view, id).map(({ ServiceName }) => ServiceName));
+  expect([servicesOf(standby), servicesOf(unfit)]).toEqual([new Set(['db', 'files', 'proxy']), new Set()]);
+});
+
+test('stops the passes and says why if a companion has data outside the pool', () => {
+  const { world, primary, check, record, addNode, finishPass, plan } = start();
+  const standby = addNode();
+  finishPass();
+  world.createService(specOf('files', { 'ruche.placement.with': 'db' }, [volume('uploads')]));
+  check(primary, (name) => name === 'data');
+  world.run(20);
+  expect(record().Standby).toEqual({ NodeID: standby, Obstacle: expect.stringContaining('volume uploads is not in') });
+  expect(plan()).toBeUndefined();
+});
+
+test('writes to the store only after the first copy, and when passes begin or cease to fail', () => {
+  const { record, addNode, finishPass, plan } = start();
+  const standby = addNode();
+  const before = plan();
+  const fail = (failures: number) => finishPass({ kind: 'failed', error: new Error(`full ${failures}`), failures });
+  expect([finishPass(), finishPass(), ...[1, 2, 3, 4].map(fail)]).toEqual([true, false, false, false, true, false]);
+  expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true, PassError: 'full 3' });
+  expect(plan()).toEqual(before);
+  finishPass();
+  expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true });
+});
+
+test('starts a pass at every interval, and rests after a long one', () => {
+  const { world, record, addNode } = start();
+  addNode();
+  const dueAfter = (endedAt: number) => passes.dueAt(world.view, record().ID, endedAt) ?? expect.unreachable();
+  const startedAt = dueAfter(world.clock.now());
+  expect([100, 7_000, 9_000].map((ms) => dueAfter(startedAt + ms) - startedAt)).toEqual([10_000, 10_000, 20_000]);
+});
+
+test('replaces a standby five minutes after it fails, and keeps its copy until the next one is complete', () => {
+  const { world, record, addNode, finishPass, holdersOn } = start();
+  const [first, second] = [addNode(), addNode()];
+  finishPass();
+  world.setAvailability(first, 'drain');
+  world.run(200);
+  world.setAvailability(first, 'active');
+  world.run(200);
+  expect(record().Standby).toEqual({ NodeID: first, HasCopy: true });
+  world.setAvailability(first, 'drain');
+  world.run(340);
+  expect(record().Standby).toEqual({ NodeID: second, FormerNodeID: first });
+  expect(holdersOn(first)).toBe(1);
+  finishPass();
+  expect([holdersOn(first), holdersOn(second)]).toEqual([0, 1]);
+});
+
+test('nothing takes the copy away while the primary is down', () => {
+  const { world, primary, db, record, addNode, finishPass } = start();
+  const [standby] = [addNode(), addNode()];
+  finishPass();
+  world.loseNode(primary);
+  world.setAvailability(standby, 'pause');
+  world.run(400);
+  world.removeService(db);
+  world.run(30);
+  expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true });
+});
+
+test.each(['label', 'service'])('the standby ends with its %s', (what) => {
+  const { world, primary, db, record, addNode, holdersOn, plan } = start();
+  const standby = addNode();
+  if (what === 'service') world.removeService(db);
+  else world.updateService(db, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '24h' } }));
+  world.run(30);
+  expect([record().Standby, plan(), holdersOn(primary), holdersOn(standby)]).toEqual([undefined, undefined, 0, 0]);
+});
+
+test('the nodes exchange their roles when the data goes to the standby', () => {
+  const { world, primary, context, record, addNode, finishPass } = start();
+  const nodeId = addNode();
+  finishPass();
+  const relocated = [{ volume: { Name: 'data', Labels: {}, IsPooled: true as const }, record: record() }];
+  world.apply([dataRelocation(world.view, { nodeId, relocated, slots: [] }, context())]);
+  expect(record().Standby).toEqual({ NodeID: primary });
+});
+
+test('a report trusts the age of a copy only in the current generation', () => {
+  const { world, record, addNode } = start();
+  addNode();
+  const group = findStandbyGroup(world.view, record()) ?? expect.unreachable();
+  const entry = { recordId: record().ID, snapshotId: 's1', generation: 1, sequence: 1, confirmedAt: 100_000 };
+  const stateAt = (now: number, change = {}, at?: number) =>
+    standbyReport(group, { sequence: 1, entries: [{ ...entry, ...change }], snapshotIds: [] }, now, at).state;
+  expect([stateAt(160_000), stateAt(160_001), stateAt(900_000, {}, 110_000)]).toEqual(['current', 'behind', 'current']);
+  expect([stateAt(50_000), stateAt(100_000, { generation: 2 })]).toEqual(['mismatched', 'mismatched']);
+  expect(stateAt(100_000, { recordId: 'other' })).toBe('incomplete');
+  expect(standbyReport(group, undefined, 0).state).toBe('unreachable');
+});

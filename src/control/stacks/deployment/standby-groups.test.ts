@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { stackOf } from '../../../../test/support/compose-model.ts';
+import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
+import { stackRequestOf } from '../../../compose/index.ts';
+import { runToCompletion } from '../../runtime/steps.ts';
+import { proposeRequest } from './proposed-revision.ts';
+import { acceptStackRequest } from './request.ts';
+import { withStandbyGroups } from './standby-groups.ts';
+
+const LABEL = 'ruche.volume.standby';
+const service = (volumes: string[], labels = {}) => ({ image: 'app:1', volumes, deploy: { labels } });
+const app = service(['files:/files'], { [LABEL]: '10s' });
+
+function plan(services: object) {
+  const world = new OperationWorld();
+  const file = JSON.stringify({ services, volumes: { data: {}, files: {}, cache: {}, other: {} } });
+  const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
+  const context = { ...world.context, permissions: undefined, visible: () => world.view };
+  const accepted = runToCompletion(acceptStackRequest('shop', request));
+  const { content, placement } = withStandbyGroups(proposeRequest(world.view, accepted, context));
+  const labeled = content.Services.filter(({ Spec }) => Spec.Labels?.[LABEL] === '10s');
+  return { labeled: labeled.map(({ Spec }) => Spec.Name).sort(), notes: placement?.notes };
+}
+
+test('the label extends to the services with data that must run on the same node', () => {
+  const { labeled, notes } = plan({
+    app,
+    worker: service(['files:/files:ro', 'cache:/cache']),
+    db: service(['data:/data'], { 'ruche.placement.with': 'worker' }),
+    reader: service(['files:/files:ro']),
+    unrelated: service(['other:/other']),
+  });
+  expect(labeled).toEqual(['shop_app', 'shop_db', 'shop_worker']);
+  expect(notes).toEqual([expect.stringContaining(`also given ${LABEL}, to stay beside shop_app`)]);
+});
+
+test('a deployment is refused if such a service has data that no standby can have', () => {
+  expect(() => plan({ app, worker: service(['files:/files', '/srv/cache:/cache']) })).toThrow(
+    'must run beside shop_worker, which has data in a host path at /cache',
+  );
+});

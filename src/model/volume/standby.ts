@@ -1,0 +1,72 @@
+/** The copy of a group of volumes on another node. See docs/design/standby.md. */
+import type { Instant } from '../../base/index.ts';
+import type { NodeId } from '../ids.ts';
+
+/** Where the copy of a volume belongs. All records of a group have the same value, and an ordinary pass does not change it. */
+export interface StandbyAssignment {
+  /** It is absent only together with an `Obstacle`. */
+  readonly NodeID?: NodeId;
+  /** Why there are no passes. */
+  readonly Obstacle?: string;
+  /** The store time since which the group could not have run on that node. */
+  readonly UnfitSince?: Instant;
+  /** A pass of the current generation has reached that node. Only the node knows how old its copy is. */
+  readonly HasCopy?: true;
+  /** The previous standby, which keeps its copy until the new one has one. */
+  readonly FormerNodeID?: NodeId;
+  /** Why several passes in a row have failed. */
+  readonly PassError?: string;
+  /** Why the node could not start the tasks, such as an image that it cannot pull. */
+  readonly StartError?: string;
+}
+
+/** A volume record as both nodes of a pass see it. */
+export interface StandbyVolume {
+  readonly recordId: string;
+  readonly name: string;
+  readonly generation: number;
+}
+
+/** What a standby has stored about one volume at the end of a pass. */
+export interface StandbyEntry {
+  readonly recordId: string;
+  readonly snapshotId: string;
+  readonly generation: number;
+  /** The number that the standby has given to the pass. Entries with the same number show one instant. */
+  readonly sequence: number;
+  /** A store time. The snapshot has every write from before it. */
+  readonly confirmedAt: Instant;
+}
+
+/** What a node has of some volumes. */
+export interface StandbyInventory {
+  /** The number of the last pass that the node has completed, for any volume. */
+  readonly sequence: number;
+  readonly entries: readonly StandbyEntry[];
+  /** The newest snapshots of each volume. They need not be sent, and they can be the parents of incremental streams. */
+  readonly snapshotIds: readonly string[];
+}
+
+/** Snapshots on a standby that show all volumes of a group at one instant. The lists are in the order of the volumes. */
+export interface StandbyCopy {
+  readonly snapshotIds: readonly string[];
+  readonly generations: readonly number[];
+  /** A store time. The copy has every write from before it. */
+  readonly confirmedAt: Instant;
+}
+
+/** Returns the copy of exactly these volumes, or `undefined` if no single pass has brought all of them. */
+export function findCompleteCopy({ entries }: StandbyInventory, recordIds: readonly string[]): StandbyCopy | undefined {
+  const found = recordIds.flatMap((id) => entries.find(({ recordId }) => recordId === id) ?? []);
+  const [first] = found;
+  if (first === undefined || found.length < recordIds.length) return undefined;
+  if (found.some(({ sequence }) => sequence !== first.sequence)) return undefined;
+  return {
+    snapshotIds: found.map(({ snapshotId }) => snapshotId),
+    generations: found.map(({ generation }) => generation),
+    confirmedAt: first.confirmedAt,
+  };
+}
+
+/** Returns the name under which both nodes hold the snapshots that the passes of a volume need. */
+export const standbyHolder = (recordId: string): string => `standby/${recordId}`;

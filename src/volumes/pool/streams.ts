@@ -1,0 +1,142 @@
+/** Runs `btrfs send` and `btrfs receive`. A stream is as untrusted as the node that it comes from. See docs/design/standby.md. */
+import { lstat, mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { Semaphore } from '../../base/index.ts';
+import {
+  describeExit,
+  type JailMount,
+  jailCommand,
+  streamProgram,
+  TOOL_ENVIRONMENT,
+  undefinedIfNotFound,
+} from '../../os/index.ts';
+import { failed } from '../errors.ts';
+import { resultOf } from '../streams.ts';
+import { deleteSubvolume, isSubvolume, nestedDeletion, runTool } from './btrfs.ts';
+
+/** The tasks of the node come first. The idle class could starve a program that holds a lock of the file system. */
+const LOW_PRIORITY = ['-n', '10', 'ionice', '--class', 'best-effort', '--classdata', '7'];
+/** The pool's mount point as the jail sees it, and its only writable directory. */
+const JAIL_POOL = '/pool';
+const WRITABLE = 'new';
+/** The root of a jail is a tmpfs, with which a stream could fill the node's memory. */
+const READ_ONLY_ROOT = ['/bin/sh', '-c', 'mount -n -o remount,bind,ro / && exec "$@"', 'sh'];
+
+/** Streams a snapshot, or its differences from a parent. */
+export async function* sendSnapshot(
+  path: string,
+  parentPath: string | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const command = ['btrfs', '-q', 'send', ...(parentPath === undefined ? [] : ['-p', parentPath]), path];
+  const status = yield* streamProgram(['nice', [...LOW_PRIORITY, ...command]], { env: TOOL_ENVIRONMENT, signal });
+  if (status.code !== 0) throw failed(`sending the snapshot failed: ${describeExit(status)}`);
+}
+
+interface IncomingStream {
+  /** The name that the subvolume in the stream must have. */
+  readonly name: string;
+  readonly parentPath: string | undefined;
+  readonly input: AsyncIterable<Uint8Array>;
+}
+
+/** Gives each stream a new directory in the pool, and a jail in which it can write to nothing else. */
+export class Inbox {
+  readonly #mountPoint: string;
+  readonly #root: string;
+  readonly #inUse = new Set<string>();
+  /** Keeps a sweep from deleting a directory that is being created. */
+  readonly #lock = new Semaphore(1);
+
+  constructor(mountPoint: string, root: string) {
+    this.#mountPoint = mountPoint;
+    this.#root = root;
+  }
+
+  /**
+   * Receives a stream, and passes the path of its subvolume to `keep`, which must take a snapshot of it. That snapshot inherits the
+   * identity by which later streams refer to their parent. Everything else is deleted.
+   *
+   * @throws {RucheError} `volume-operation-failed` if the stream is invalid or incomplete.
+   */
+  async receive(
+    stream: IncomingStream,
+    signal: AbortSignal,
+    keep: (subvolume: string) => Promise<void>,
+  ): Promise<void> {
+    // `btrfs receive` would find a leftover of a crash instead of the parent, which has the same identity.
+    await this.sweep();
+    const directory = await this.#lock.run(async () => {
+      await mkdir(this.#root, { recursive: true, mode: 0o700 });
+      const created = await mkdtemp(`${this.#root}/`);
+      this.#inUse.add(created);
+      return created;
+    });
+    try {
+      const subvolume = await this.#unpack(directory, stream, signal);
+      await keep(subvolume);
+      // No process of the jail is left, and `#unpack` has checked what the directory contains.
+      await deleteSubvolume(subvolume);
+      await rm(directory, { recursive: true });
+    } finally {
+      // After a failure, the pool's next sweep deletes the directory.
+      this.#inUse.delete(directory);
+    }
+  }
+
+  /** Deletes what failed streams have left. That runs in a jail too, because a killed receiver can still be changing its files. */
+  sweep(): Promise<void> {
+    return this.#lock.run(async () => {
+      const names = (await readdir(this.#root).catch(undefinedIfNotFound)) ?? [];
+      const unused = names.map((name) => join(this.#root, name)).filter((path) => !this.#inUse.has(path));
+      for (const directory of unused) {
+        const mounts = [{ kind: 'bind', source: directory, target: JAIL_POOL, readOnly: false } as const];
+        // A stream that has just ended may have deleted its directory since the listing.
+        if ((await lstat(directory).catch(undefinedIfNotFound)) === undefined) continue;
+        for (const args of [...nestedDeletion(JAIL_POOL), [JAIL_POOL, '-mindepth', '1', '-delete']])
+          await runTool(...inJail(mounts, ['find', ...args]));
+        await rm(directory, { recursive: true });
+      }
+    });
+  }
+
+  async #unpack(directory: string, { name, parentPath, input }: IncomingStream, signal: AbortSignal): Promise<string> {
+    const [destination, target] = [join(directory, WRITABLE), join(JAIL_POOL, WRITABLE)];
+    await mkdir(destination);
+    // The program looks up the UUIDs in a stream in the whole pool, and opens the paths that it finds below `JAIL_POOL`. Only the
+    // parent is there, and the stream cannot put anything at another such path.
+    const mounts: JailMount[] = [
+      { kind: 'bind', source: directory, target: JAIL_POOL, readOnly: true },
+      { kind: 'bind', source: destination, target, readOnly: false },
+    ];
+    if (parentPath !== undefined) {
+      const pathInPool = relative(this.#mountPoint, parentPath);
+      await mkdir(join(directory, pathInPool), { recursive: true });
+      mounts.push({ kind: 'bind', source: parentPath, target: join(JAIL_POOL, pathInPool), readOnly: true });
+    }
+    const command = [
+      ...READ_ONLY_ROOT,
+      'nice',
+      ...LOW_PRIORITY,
+      'btrfs',
+      '-q',
+      'receive',
+      '-e',
+      '-m',
+      JAIL_POOL,
+      target,
+    ];
+    const status = await resultOf(streamProgram(inJail(mounts, command), { env: TOOL_ENVIRONMENT, input, signal }));
+    if (status.code !== 0) throw failed(`receiving the snapshot failed: ${describeExit(status)}`);
+    const [only, ...others] = await readdir(destination);
+    const subvolume = join(destination, name);
+    if (only !== name || others.length > 0 || !(await isSubvolume(subvolume)))
+      throw failed('the stream does not contain exactly the announced snapshot');
+    return subvolume;
+  }
+}
+
+/** btrfs requires CAP_SYS_ADMIN to look up and to delete subvolumes. */
+function inJail(mounts: readonly JailMount[], command: readonly string[]) {
+  return jailCommand({ mounts, extraCapabilities: ['sys_admin'] }, command);
+}

@@ -1,0 +1,142 @@
+import { addAbortListener } from 'node:events';
+import { lstat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Clock, Semaphore, unreachable } from '../../base/index.ts';
+import { standbyHolder } from '../../model/index.ts';
+import { readIfExists, replaceFile } from '../../os/index.ts';
+import { refused } from '../errors.ts';
+import type { VolumeMarks } from '../host/marks.ts';
+import { SPACE_CHECK_MS } from '../host/space.ts';
+import { dataOf } from '../pool/pooled-data.ts';
+import type { LocalSnapshot } from '../pool/retention.ts';
+import { sendSnapshot } from '../pool/streams.ts';
+import type { VolumePool } from '../pool/volume-pool.ts';
+import { requireSafeLayout, type SnapshotHost } from '../snapshot-host.ts';
+import { counted, watchWhile } from '../streams.ts';
+import type { OperationStream, StandbyRequest, StreamRequest } from '../transport/operations.ts';
+import { type LedgerState, StandbyLedger } from './ledger.ts';
+
+export interface StandbyHostOptions {
+  readonly pool: VolumePool;
+  readonly snapshots: Pick<SnapshotHost, 'take'>;
+  readonly marks: VolumeMarks;
+  readonly clock: Clock;
+  readonly stateDirectory: string;
+}
+
+/** Serves this node's part of each pass, as the primary or as the standby. See docs/design/standby.md. */
+export class StandbyHost {
+  readonly #options: StandbyHostOptions;
+  readonly #ledger: StandbyLedger;
+  /** A canceled stream can still be finishing when the next one of its volume arrives. */
+  readonly #receiving = new Map<string, Semaphore>();
+
+  constructor(options: StandbyHostOptions) {
+    const { pool, marks, stateDirectory } = options;
+    // Outside the pool, a confirmation does not make the next flush of the pool commit a transaction.
+    const file = join(stateDirectory, 'standby.json');
+    let state: LedgerState | undefined;
+    const storage = {
+      async read() {
+        const stored: LedgerState | undefined = state ?? JSON.parse((await readIfExists(file)) ?? 'null') ?? undefined;
+        state ??= stored;
+        return state;
+      },
+      async write(next: LedgerState) {
+        try {
+          await replaceFile(file, JSON.stringify(next));
+          state = next;
+        } catch (error) {
+          // The file can have either content now.
+          state = undefined;
+          throw error;
+        }
+      },
+      listSnapshots: () => pool.listSnapshots(),
+      setHold: (id: string, holder: string, isHeld: boolean) => pool.snapshots.setHold(id, holder, isHeld),
+      areRelated: async (a: LocalSnapshot, b: LocalSnapshot) =>
+        (await lineageOf(pool, a)) === (await lineageOf(pool, b)),
+    };
+    this.#options = options;
+    this.#ledger = new StandbyLedger(storage, marks);
+  }
+
+  /** Runs a manager's request. They are documented in `transport/transport.ts`. */
+  async *run(request: StandbyRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): OperationStream {
+    switch (request.operation) {
+      case 'standby-describe':
+        return await this.#ledger.describe(request.recordIds, signal);
+      case 'standby-take': {
+        const take = () => this.#options.snapshots.take(request.snapshots, 'automatic', signal);
+        return await this.#ledger.take(request.volumes, request.offeredIds, take, signal);
+      }
+      case 'standby-send':
+        return yield* this.#send(request.id, request.parentId, signal);
+      case 'standby-receive': {
+        const { recordId } = request.volume;
+        const lock = this.#receiving.getOrInsertComputed(recordId, () => new Semaphore(1));
+        return await lock.run(() => this.#receive(request, input, signal), signal);
+      }
+      case 'standby-commit':
+        return await this.#ledger.commit(request, signal);
+      case 'standby-fence':
+        return await this.#ledger.fence(request.volumes, signal);
+      default:
+        return unreachable(request);
+    }
+  }
+
+  async *#send(id: string, parentId: string | undefined, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const store = this.#options.pool.snapshots;
+    using held = new DisposableStack();
+    const snapshot = held.use(await store.open(id));
+    const parent = parentId === undefined ? undefined : held.use(await store.open(parentId));
+    // A stream whose reader is gone never continues.
+    using _listener = addAbortListener(signal, () => held.dispose());
+    yield* sendSnapshot(snapshot.path, parent?.path, signal);
+  }
+
+  async #receive(request: StreamRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const { pool } = this.#options;
+    const { volume, id, parentId } = request;
+    await this.#ledger.admit(volume, signal);
+    // A failed attempt may have left a record with this ID.
+    await pool.snapshots.prune([]);
+    // The primary chooses both IDs, so they must not name the snapshots of another volume.
+    const isOfVolume = (wanted: string) =>
+      pool.listSnapshots().some((each) => each.id === wanted && each.recordId === volume.recordId);
+    if (parentId !== undefined && !isOfVolume(parentId)) throw refused(`snapshot ${parentId} no longer exists`);
+    if (!isOfVolume(id)) await this.#store(request, input, signal);
+    await this.#ledger.noteArrival(volume, id, signal);
+  }
+
+  async #store(request: StreamRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const { pool, clock } = this.#options;
+    const { volume, id, parentId, takenAt, sizeBytes } = request;
+    const limitBytes = await pool.requireSpareSpace(sizeBytes);
+    let receivedBytes = 0;
+    const bounded = counted(input, (bytes) => {
+      receivedBytes += bytes;
+      if (receivedBytes > limitBytes)
+        throw refused('the stream is larger than the space that the volume pool can spare');
+    });
+    // A few bytes of a stream can allocate much space, and the node's own tasks write to the pool too.
+    using watch = watchWhile(clock, SPACE_CHECK_MS, () => pool.measureSpareSpace(0), signal);
+    using parent = parentId === undefined ? undefined : await pool.snapshots.open(parentId);
+    const stream = { name: id, parentPath: parent?.path, input: bounded };
+    await pool.inbox.receive(stream, watch.signal, async (subvolume) => {
+      await requireSafeLayout(subvolume);
+      const { recordId, name } = volume;
+      const holds = [standbyHolder(recordId)];
+      const snapshot = { id, volume: name, recordId, subvolume, reason: 'automatic', holds, isReceived: true } as const;
+      // It has no history to serve, so it is deleted as soon as it has no hold.
+      const times = { takenAt, unchangedUntil: takenAt, expiresAt: 0 };
+      await pool.snapshots.take([snapshot], (work) => work(signal).then(() => times), signal);
+    });
+  }
+}
+
+/** Snapshots and clones keep the birth time of the volume's directory. */
+async function lineageOf(pool: VolumePool, snapshot: LocalSnapshot): Promise<bigint> {
+  return (await lstat(dataOf(pool.snapshots.pathOf(snapshot)), { bigint: true })).birthtimeNs;
+}

@@ -1,0 +1,216 @@
+import { Semaphore } from '../../base/index.ts';
+import { type StandbyEntry, type StandbyInventory, type StandbyVolume, standbyHolder } from '../../model/index.ts';
+import { refused } from '../errors.ts';
+import type { VolumeMarks } from '../host/marks.ts';
+import type { LocalSnapshot } from '../pool/retention.ts';
+import type { CommitRequest, CommitResponse, PassSnapshot } from '../transport/operations.ts';
+
+/** The snapshot of the last pass and one of an interrupted pass are enough. The others help after an exchange of roles. */
+const MAX_OFFERED_SNAPSHOTS = 4;
+
+export interface LedgerState {
+  readonly sequence: number;
+  /** `minGeneration` is set by a fence. */
+  readonly entries: ReadonlyArray<StandbyEntry & { readonly minGeneration?: number }>;
+}
+
+/** The I/O of `StandbyLedger`. A write is durable when it resolves. */
+export interface LedgerStorage {
+  read(): Promise<LedgerState | undefined>;
+  write(state: LedgerState): Promise<void>;
+  /** It throws if the pool is not mounted. */
+  listSnapshots(): readonly LocalSnapshot[];
+  setHold(id: string, holder: string, isHeld: boolean): Promise<void>;
+  /** Reports whether two snapshots descend from the same subvolume. */
+  areRelated(a: LocalSnapshot, b: LocalSnapshot): Promise<boolean>;
+}
+
+/**
+ * Decides, for both ends of a pass, which snapshots a node keeps, and which passes it refuses. The simulator runs it too. See
+ * docs/design/standby.md.
+ */
+export class StandbyLedger {
+  readonly #storage: LedgerStorage;
+  readonly #marks: VolumeMarks;
+  /** Guards the state and the holds. */
+  readonly #lock = new Semaphore(1);
+
+  constructor(storage: LedgerStorage, marks: VolumeMarks) {
+    this.#storage = storage;
+    this.#marks = marks;
+  }
+
+  /** Returns what this node has of some volumes. */
+  describe(recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
+    return this.#lock.run(async () => this.#inventory(await this.#read(), recordIds), signal);
+  }
+
+  /**
+   * Runs on the primary. It holds the snapshots that `take` returns for the volumes, and finds a parent for each among `offeredIds`.
+   *
+   * @throws {RucheError} `volume-operation-refused` unless this node has exactly these generations.
+   */
+  async take(
+    volumes: readonly StandbyVolume[],
+    offeredIds: readonly string[],
+    take: () => Promise<readonly LocalSnapshot[]>,
+    signal: AbortSignal,
+  ): Promise<PassSnapshot[]> {
+    await this.#requireOriginals(volumes, signal);
+    const taken = await take();
+    return await this.#lock.run(async () => {
+      // An operation may have replaced a volume meanwhile.
+      await this.#requireOriginals(volumes, signal);
+      return await Array.fromAsync(taken, async (snapshot) => {
+        const { id, recordId, takenAt } = snapshot;
+        const own = this.#snapshotsOf(recordId);
+        const common = offeredIds.flatMap((offered) => own.find((each) => each.id === offered) ?? []);
+        const parentId = offeredIds.includes(id) ? undefined : await this.#findParent(snapshot, common);
+        // Either of the first two can be the standby's copy, which is the parent if the nodes exchange their roles.
+        await this.#holdOnly(recordId, [id, ...common.slice(0, 2).map((each) => each.id), parentId]);
+        return { id, takenAt, ...(parentId !== undefined && { parentId }) };
+      });
+    }, signal);
+  }
+
+  /**
+   * Runs on the standby, before a stream is read.
+   *
+   * @throws {RucheError} `volume-operation-refused` if the volume's generation has been deposed.
+   */
+  admit(volume: StandbyVolume, signal: AbortSignal): Promise<void> {
+    return this.#lock.run(async () => this.#requireNotDeposed(await this.#read(), volume, signal), signal);
+  }
+
+  /** Holds a snapshot that has arrived. It replaces one from an interrupted pass, but never the complete copy. */
+  noteArrival({ recordId }: StandbyVolume, id: string, signal: AbortSignal): Promise<void> {
+    return this.#lock.run(async () => {
+      const complete = entryOf(await this.#read(), recordId);
+      await this.#holdOnly(recordId, [id, complete?.snapshotId]);
+    }, signal);
+  }
+
+  /**
+   * Makes the snapshots of a pass the complete copy of their volumes, in one durable write.
+   *
+   * It is not accepted if another pass has completed since this one has read the inventory, because its snapshots could be older.
+   *
+   * @throws {RucheError} `volume-operation-refused` if a generation has been deposed, or a snapshot is missing.
+   */
+  commit({ volumes, afterSequence, confirmedAt }: CommitRequest, signal: AbortSignal): Promise<CommitResponse> {
+    const recordIds = volumes.map(({ recordId }) => recordId);
+    return this.#lock.run(async () => {
+      const state = await this.#read();
+      for (const volume of volumes) await this.#requireNotDeposed(state, volume, signal);
+      const isOvertaken = recordIds.some((id) => (entryOf(state, id)?.sequence ?? 0) > afterSequence);
+      if (isOvertaken) return { isAccepted: false, inventory: this.#inventory(state, recordIds) };
+
+      for (const { recordId, snapshotId } of volumes) await this.#hold(recordId, snapshotId);
+      const sequence = state.sequence + 1;
+      const added = volumes.map(({ recordId, snapshotId, generation }) => {
+        return { recordId, snapshotId, generation, sequence, confirmedAt };
+      });
+      const others = state.entries.filter(({ recordId }) => !recordIds.includes(recordId));
+      const next = { sequence, entries: [...others, ...added] };
+      await this.#storage.write(next);
+      for (const { recordId, snapshotId } of volumes) await this.#holdOnly(recordId, [snapshotId]);
+      return { isAccepted: true, inventory: this.#inventory(next, recordIds) };
+    }, signal);
+  }
+
+  /** Durably refuses all passes below the given generations, so that the copy in the result stays as it is. Nothing lifts a fence. */
+  fence(volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<StandbyInventory> {
+    return this.#lock.run(async () => {
+      const state = await this.#read();
+      const entries = state.entries.map((entry) => {
+        const volume = volumes.find(({ recordId }) => recordId === entry.recordId);
+        return volume === undefined
+          ? entry
+          : { ...entry, minGeneration: Math.max(volume.generation, lowestAccepted(entry)) };
+      });
+      await this.#storage.write({ ...state, entries });
+      return this.#inventory(
+        state,
+        volumes.map(({ recordId }) => recordId),
+      );
+    }, signal);
+  }
+
+  /** An entry ends with its snapshot, which the pool deletes once the leader no longer lists its holder. */
+  async #read(): Promise<LedgerState> {
+    const { sequence = 0, entries = [] } = (await this.#storage.read()) ?? {};
+    const existing = new Set(this.#storage.listSnapshots().map(({ id }) => id));
+    return { sequence, entries: entries.filter(({ snapshotId }) => existing.has(snapshotId)) };
+  }
+
+  #inventory({ sequence, entries }: LedgerState, recordIds: readonly string[]): StandbyInventory {
+    const offered = recordIds.flatMap((recordId) => {
+      const isHeld = ({ holds }: LocalSnapshot) => Number(holds.includes(standbyHolder(recordId)));
+      // A received snapshot without a hold is about to be deleted.
+      const usable = this.#snapshotsOf(recordId).filter((each) => isHeld(each) || !each.isReceived);
+      return usable.sort((a, b) => isHeld(b) - isHeld(a) || b.takenAt - a.takenAt).slice(0, MAX_OFFERED_SNAPSHOTS);
+    });
+    return {
+      sequence,
+      entries: entries
+        .filter(({ recordId }) => recordIds.includes(recordId))
+        .map(({ minGeneration: _fence, ...entry }) => entry),
+      snapshotIds: offered.map(({ id }) => id),
+    };
+  }
+
+  async #requireOriginals(volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<void> {
+    const state = await this.#storage.read();
+    for (const { recordId, name, generation } of volumes) {
+      const mark = await this.#marks.markOf(name, signal);
+      const isOriginal = mark?.ID === recordId && mark.Generation === generation && !mark.IsSuperseded;
+      // A former primary can have a copy of its successor's data before it has marked its own as superseded.
+      const hasNewerCopy = (entryOf(state, recordId)?.generation ?? 0) > generation;
+      if (!isOriginal || hasNewerCopy)
+        throw refused(`volume ${name} does not have the data of generation ${generation}`);
+    }
+  }
+
+  async #requireNotDeposed(state: LedgerState, volume: StandbyVolume, signal: AbortSignal): Promise<void> {
+    const { recordId, name, generation } = volume;
+    const entry = entryOf(state, recordId);
+    const mark = await this.#marks.markOf(name, signal);
+    // The mark of a superseded volume has the generation of its successor. Any other mark means that the original is here.
+    const lowestForMark = mark?.ID === recordId ? mark.Generation + (mark.IsSuperseded ? 0 : 1) : 0;
+    if (generation < Math.max(lowestForMark, entry === undefined ? 0 : lowestAccepted(entry)))
+      throw refused(`generation ${generation} of volume ${name} has been replaced by a newer one`);
+  }
+
+  /** `btrfs send` identifies files by their inode numbers, which mean nothing between unrelated subvolumes. */
+  async #findParent(snapshot: LocalSnapshot, common: readonly LocalSnapshot[]): Promise<string | undefined> {
+    for (const candidate of common) if (await this.#storage.areRelated(snapshot, candidate)) return candidate.id;
+    return undefined;
+  }
+
+  #snapshotsOf(recordId: string): LocalSnapshot[] {
+    return this.#storage.listSnapshots().filter((snapshot) => snapshot.recordId === recordId);
+  }
+
+  async #hold(recordId: string, id: string): Promise<void> {
+    const holder = standbyHolder(recordId);
+    const snapshot = this.#snapshotsOf(recordId).find((each) => each.id === id);
+    if (snapshot === undefined) throw refused(`snapshot ${id} no longer exists`);
+    if (!snapshot.holds.includes(holder)) await this.#storage.setHold(id, holder, true);
+  }
+
+  /** It writes nothing if the holds are right, as in an idle pass. */
+  async #holdOnly(recordId: string, ids: ReadonlyArray<string | undefined>): Promise<void> {
+    const holder = standbyHolder(recordId);
+    for (const id of ids) if (id !== undefined) await this.#hold(recordId, id);
+    for (const { id, holds } of this.#snapshotsOf(recordId))
+      if (holds.includes(holder) && !ids.includes(id)) await this.#storage.setHold(id, holder, false);
+  }
+}
+
+function entryOf(state: LedgerState | undefined, recordId: string) {
+  return state?.entries.find((entry) => entry.recordId === recordId);
+}
+
+function lowestAccepted({ generation, minGeneration = 0 }: LedgerState['entries'][number]): number {
+  return Math.max(generation, minGeneration);
+}

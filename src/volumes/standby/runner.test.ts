@@ -1,0 +1,234 @@
+/** The runner and the ledgers of two nodes, with snapshots that are strings. */
+import { expect, test } from 'vitest';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import type { PassPlan } from '../../control/index.ts';
+import { findCompleteCopy, type NodeId, type StandbyVolume } from '../../model/index.ts';
+import { volumeDataError } from '../errors.ts';
+import { type VolumeMark, VolumeMarks } from '../host/marks.ts';
+import type { LocalSnapshot } from '../pool/retention.ts';
+import { type LedgerState, StandbyLedger } from './ledger.ts';
+import { StandbyRunner, type StandbyTransport } from './runner.ts';
+
+const never = new AbortController().signal;
+const NAMES = ['db', 'files'];
+const volumesOf = (generation: number): StandbyVolume[] => NAMES.map((name) => ({ recordId: name, name, generation }));
+
+class FakeNode {
+  readonly live = new Map(NAMES.map((name) => [name, 'first']));
+  readonly snapshots = new Map<string, LocalSnapshot & { content: string }>();
+  readonly marks = new Map<string, VolumeMark>();
+  state: LedgerState | undefined;
+  isRelated = true;
+  readonly ledger = new StandbyLedger(
+    {
+      read: async () => this.state,
+      write: async (state) => {
+        this.state = state;
+      },
+      listSnapshots: () => [...this.snapshots.values()],
+      setHold: async (id, holder, isHeld) => {
+        this.snapshots.set(id, { ...(this.snapshots.get(id) ?? expect.unreachable()), holds: isHeld ? [holder] : [] });
+      },
+      areRelated: async () => this.isRelated,
+    },
+    new VolumeMarks({
+      read: async (name) => this.marks.get(name),
+      write: () => expect.unreachable(),
+      remove: () => expect.unreachable(),
+      fingerprint: async () => 'same',
+    }),
+  );
+
+  own(Generation: number): void {
+    for (const Name of NAMES)
+      this.marks.set(Name, { ID: Name, Name, Generation, IsRequired: true, Fingerprint: 'same' });
+  }
+
+  /** Equal data has an equal ID. */
+  take(): LocalSnapshot[] {
+    return NAMES.map((volume) => {
+      const content = this.live.get(volume) ?? '';
+      const id = `${volume}=${content}`;
+      const times = { takenAt: this.snapshots.size, unchangedUntil: 0, expiresAt: 0 };
+      const fresh = {
+        id,
+        volume,
+        recordId: volume,
+        subvolume: '',
+        reason: 'automatic',
+        holds: [],
+        content,
+        ...times,
+      } as const;
+      return this.snapshots.getOrInsert(id, fresh);
+    });
+  }
+
+  /** Deletes every snapshot without a hold, and returns the contents of the complete copy. */
+  async copy(): Promise<unknown[] | undefined> {
+    for (const { id, holds } of this.snapshots.values()) if (holds.length === 0) this.snapshots.delete(id);
+    const copy = findCompleteCopy(await this.ledger.describe(NAMES, never), NAMES);
+    return copy?.snapshotIds.map((id) => this.snapshots.get(id)?.content);
+  }
+}
+
+function start() {
+  const [a, b] = [new FakeNode(), new FakeNode()];
+  a.own(1);
+  const clock = new ManualClock();
+  const nodeOf = (id: NodeId) => (id === 'a' ? a : b);
+  const streams: string[] = [];
+  const hooks = { onStream: async (_stream: string): Promise<unknown> => undefined };
+  const transport: StandbyTransport = {
+    describeStandby: (id, recordIds) => nodeOf(id).ledger.describe(recordIds, never),
+    takeForStandby: (id, { volumes, offeredIds }) =>
+      nodeOf(id).ledger.take(volumes, offeredIds, async () => nodeOf(id).take(), never),
+    async relaySnapshot({ from, to }, { volume, id, parentId }) {
+      const stream = parentId === undefined ? id : `${id} from ${parentId}`;
+      const snapshot = nodeOf(from).snapshots.get(id) ?? expect.unreachable();
+      await nodeOf(to).ledger.admit(volume, never);
+      streams.push(stream);
+      await hooks.onStream(stream);
+      nodeOf(to).snapshots.set(id, { ...snapshot, holds: [], isReceived: true });
+      await nodeOf(to).ledger.noteArrival(volume, id, never);
+    },
+    commitStandby: (id, request) => nodeOf(id).ledger.commit(request, never),
+    measureSnapshot: async () => 1,
+    prepare: () => expect.unreachable(),
+  };
+  const manager = () => ({ view: () => expect.unreachable(), storeNow: () => clock.now() });
+  const runner = new StandbyRunner({ clock, manager, transport });
+  const pass = (from = 'a', generation = 1) => {
+    const to = from === 'a' ? 'b' : 'a';
+    const plan = { from, to, volumes: volumesOf(generation), snapshots: { volumes: [], retentionMs: 0 } };
+    streams.length = 0;
+    return runner.pass(plan as unknown as PassPlan, never);
+  };
+  const write = (node: FakeNode, content: string) => {
+    for (const name of NAMES) node.live.set(name, content);
+  };
+  return { a, b, clock, streams, hooks, pass, write };
+}
+
+const failure = (code: 'volume-node-failed' | 'volume-node-unreachable') =>
+  volumeDataError(code, { node: 'b', reason: 'a fault' });
+
+test('sends everything once, then only changed volumes, and confirms an idle one without a stream', async () => {
+  const { a, b, clock, streams, pass } = start();
+  await pass();
+  expect(streams).toEqual(['db=first', 'files=first']);
+  a.live.set('db', 'second');
+  await a.copy();
+  await pass();
+  expect(streams).toEqual(['db=second from db=first']);
+  clock.advance(10_000);
+  expect(await pass()).toMatchObject({ confirmedAt: clock.now() });
+  expect(streams).toEqual([]);
+  expect(await b.copy()).toEqual(['second', 'first']);
+  await a.copy();
+  expect([a.snapshots.size, b.snapshots.size]).toEqual([2, 2]);
+});
+
+test('confirms the time from before the snapshots, however long the pass takes', async () => {
+  const { clock, hooks, pass } = start();
+  const startedAt = clock.now();
+  hooks.onStream = async () => clock.advance(100_000);
+  expect(await pass()).toMatchObject({ confirmedAt: startedAt });
+});
+
+test('keeps the last complete copy during an interrupted pass, and continues from what has arrived', async () => {
+  const { a, b, streams, hooks, pass, write } = start();
+  await pass();
+  hooks.onStream = async (stream) => stream.startsWith('files') && Promise.reject(failure('volume-node-unreachable'));
+  for (const content of ['second', 'third']) {
+    write(a, content);
+    await expect(pass()).rejects.toThrow('a fault');
+    expect(await b.copy()).toEqual(['first', 'first']);
+    await a.copy();
+  }
+  expect(streams).toEqual(['db=third from db=second', 'files=third from files=first']);
+  expect(b.snapshots.size).toBe(3);
+  hooks.onStream = async () => undefined;
+  await pass();
+  expect(streams).toEqual(['files=third from files=first']);
+  expect(await b.copy()).toEqual(['third', 'third']);
+});
+
+test('sends a full stream after a rejected incremental one, and for unrelated data', async () => {
+  const { a, b, streams, hooks, pass } = start();
+  await pass();
+  a.live.set('db', 'second');
+  hooks.onStream = async (stream) => stream.includes('from') && Promise.reject(failure('volume-node-failed'));
+  await pass();
+  expect(streams).toEqual(['db=second from db=first', 'db=second']);
+  a.live.set('db', 'imported');
+  a.isRelated = false;
+  await pass();
+  expect(streams).toEqual(['db=imported']);
+  expect(await b.copy()).toEqual(['imported', 'first']);
+});
+
+test('a pass that another one has overtaken takes new snapshots instead of putting back older ones', async () => {
+  const { a, b, hooks, pass, write } = start();
+  await pass();
+  write(a, 'older');
+  hooks.onStream = async (stream) => {
+    if (!stream.startsWith('files=older')) return;
+    write(a, 'newer');
+    await pass();
+  };
+  await pass();
+  expect(await b.copy()).toEqual(['newer', 'newer']);
+});
+
+test('a fence refuses the deposed generation, even in the middle of its pass', async () => {
+  const { a, b, hooks, pass, write } = start();
+  await pass();
+  write(a, 'late');
+  hooks.onStream = async (stream) => stream.startsWith('files') && b.ledger.fence(volumesOf(2), never);
+  await expect(pass()).rejects.toThrow('generation 1 of volume db has been replaced');
+  await b.ledger.fence(volumesOf(1), never);
+  await expect(pass()).rejects.toThrow('has been replaced');
+  expect(await b.copy()).toEqual(['first', 'first']);
+});
+
+test('after a promotion, the old primary gets only the differences, and can no longer act as the primary', async () => {
+  const { a, b, streams, hooks, pass, write } = start();
+  await pass();
+  write(a, 'unsent');
+  hooks.onStream = () => Promise.reject(failure('volume-node-unreachable'));
+  await expect(pass()).rejects.toThrow('a fault');
+  await a.copy();
+  hooks.onStream = async () => undefined;
+  b.own(2);
+  write(b, 'promoted');
+  await expect(pass()).rejects.toThrow('has been replaced');
+  await pass('b', 2);
+  expect(streams).toEqual(['db=promoted from db=first', 'files=promoted from files=first']);
+  await expect(pass()).rejects.toThrow('does not have the data of generation 1');
+  expect(await a.copy()).toEqual(['promoted', 'promoted']);
+});
+
+test('a primary sends nothing of a volume that was replaced or superseded', async () => {
+  const { a, pass } = start();
+  const mark = a.marks.get('files') ?? expect.unreachable();
+  for (const change of [
+    { Fingerprint: 'other' },
+    { ID: 'other' },
+    { Generation: 2 },
+    { IsSuperseded: true as const },
+  ]) {
+    a.marks.set('files', { ...mark, ...change });
+    await expect(pass()).rejects.toThrow('volume files does not have the data');
+  }
+});
+
+test('a standby that has lost a snapshot has no complete copy until the next pass', async () => {
+  const { b, streams, pass } = start();
+  await pass();
+  b.snapshots.delete('files=first');
+  expect(await b.copy()).toBeUndefined();
+  await pass();
+  expect(streams).toEqual(['files=first']);
+  expect(await b.copy()).toEqual(['first', 'first']);
+});

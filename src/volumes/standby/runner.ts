@@ -1,0 +1,171 @@
+import { type Clock, type Instant, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
+import {
+  type PassPlan,
+  type StandbyGroup,
+  type StandbyIo,
+  type StandbyReport,
+  standbyReport,
+} from '../../control/index.ts';
+import {
+  findCompleteCopy,
+  type NodeId,
+  type StandbyCopy,
+  type StandbyInventory,
+  type StandbyVolume,
+  type TaskTemplate,
+} from '../../model/index.ts';
+import { failed } from '../errors.ts';
+import type { ManagerPort } from '../manager-port.ts';
+import { withStallTimeout } from '../streams.ts';
+import { previewOf } from '../task-preview.ts';
+import type { PassSnapshot, StreamRequest } from '../transport/operations.ts';
+import type { VolumeTransport } from '../transport/transport.ts';
+
+/** A node responds from its memory, or after one small write. */
+const CALL_TIMEOUT_MS = 30_000;
+const REPORT_TIMEOUT_MS = 10_000;
+/** A node first writes all dirty data of its pool, both before a snapshot and at the end of a stream. */
+const FLUSH_TIMEOUT_MS = 5 * 60_000;
+const MEASURE_TIMEOUT_MS = 30 * 60_000;
+/** Only a pass that was canceled, or one of a former leader, can overtake another. */
+const ATTEMPTS = 3;
+/** All streams pass through the leader. Full ones have their own limits, so that they never delay an incremental one. */
+const MAX_FULL_STREAMS = 4;
+const STREAMS_PER_PAIR = { full: 1, incremental: 4 } as const;
+
+export type StandbyTransport = Pick<
+  VolumeTransport,
+  'describeStandby' | 'takeForStandby' | 'relaySnapshot' | 'commitStandby' | 'measureSnapshot' | 'prepare'
+>;
+
+export interface StandbyRunnerOptions {
+  readonly clock: Clock;
+  readonly manager: () => Pick<ManagerPort, 'view' | 'storeNow'>;
+  readonly transport: StandbyTransport;
+}
+
+/** Does a manager's I/O for standbys. The simulator runs it too. See docs/design/standby.md. */
+export class StandbyRunner implements StandbyIo {
+  readonly #options: StandbyRunnerOptions;
+  /** The standby's last response to each plan. A job repeats the same object, so an idle pass needs only one call to each node. */
+  readonly #inventories = new WeakMap<PassPlan, StandbyInventory>();
+  readonly #fullStreams = new Semaphore(MAX_FULL_STREAMS);
+  /** The permits for each kind of stream from one node to another. */
+  readonly #lanes = new Map<string, Semaphore>();
+
+  constructor(options: StandbyRunnerOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Resolves when the standby durably has every write from before the call. It can run beside another pass of the same group, so it also
+   * serves as the final pass after the tasks have stopped.
+   *
+   * @throws {RucheError} An error of `VolumeTransport`. The standby's previous copy stays usable.
+   */
+  async pass(plan: PassPlan, signal: AbortSignal): Promise<StandbyCopy> {
+    const { transport } = this.#options;
+    const recordIds = plan.volumes.map(({ recordId }) => recordId);
+    const describe = (inner: AbortSignal) => transport.describeStandby(plan.to, recordIds, inner);
+    let known =
+      this.#inventories.get(plan) ?? (await this.#call('asking the standby', CALL_TIMEOUT_MS, signal, describe));
+    this.#inventories.delete(plan);
+    for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
+      const { isAccepted, inventory } = await this.#attempt(plan, known, signal);
+      const copy = findCompleteCopy(inventory, recordIds);
+      if (isAccepted && copy !== undefined) {
+        this.#inventories.set(plan, inventory);
+        return copy;
+      }
+      known = inventory;
+    }
+    throw failed('the standby has not accepted the pass, because it keeps getting others');
+  }
+
+  async prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
+    const { manager, transport } = this.#options;
+    for (const template of templates) await transport.prepare(nodeId, previewOf(manager().view(), template), signal);
+  }
+
+  /**
+   * Asks a group's standby for its copy, and judges it. Any manager can call it, also while the primary is down.
+   *
+   * @param at The store time against which the age is measured. The default is now.
+   */
+  async report(group: StandbyGroup, signal: AbortSignal, at?: Instant): Promise<StandbyReport> {
+    const { manager, transport } = this.#options;
+    const judge = (inventory?: StandbyInventory) => standbyReport(group, inventory, manager().storeNow(), at);
+    const withoutResponse = judge();
+    if (withoutResponse.state === 'unassigned') return withoutResponse;
+    const recordIds = group.records.map(({ ID }) => ID);
+    const describe = (inner: AbortSignal) => transport.describeStandby(withoutResponse.nodeId, recordIds, inner);
+    try {
+      return judge(await this.#call('asking the standby', REPORT_TIMEOUT_MS, signal, describe));
+    } catch (error) {
+      signal.throwIfAborted();
+      if (error instanceof RucheError) return withoutResponse;
+      throw error;
+    }
+  }
+
+  /** `known` must be from before the call, so that its sequence orders these snapshots after those of the standby's copy. */
+  async #attempt(plan: PassPlan, known: StandbyInventory, signal: AbortSignal) {
+    const { manager, transport } = this.#options;
+    // The snapshots are taken later, so they have every write from before this time, however long the pass takes.
+    const confirmedAt = manager().storeNow();
+    const request = { volumes: plan.volumes, snapshots: plan.snapshots, offeredIds: known.snapshotIds };
+    const taken = await this.#call('taking the snapshots', FLUSH_TIMEOUT_MS, signal, (inner) =>
+      transport.takeForStandby(plan.from, request, inner),
+    );
+    const volumes: Array<StandbyVolume & { snapshotId: string }> = [];
+    for (const [at, volume] of plan.volumes.entries()) {
+      const snapshot = taken[at];
+      if (snapshot === undefined) throw failed(`the primary has taken no snapshot of volume ${volume.name}`);
+      if (!known.snapshotIds.includes(snapshot.id)) await this.#send(plan, volume, snapshot, signal);
+      volumes.push({ ...volume, snapshotId: snapshot.id });
+    }
+    return await this.#call('confirming the standby', CALL_TIMEOUT_MS, signal, (inner) =>
+      transport.commitStandby(plan.to, { volumes, afterSequence: known.sequence, confirmedAt }, inner),
+    );
+  }
+
+  async #send(plan: PassPlan, volume: StandbyVolume, snapshot: PassSnapshot, signal: AbortSignal): Promise<void> {
+    const { id, takenAt, parentId } = snapshot;
+    if (parentId !== undefined) {
+      try {
+        const relay = () => this.#relay(plan, { volume, id, takenAt, parentId, sizeBytes: 0 }, signal);
+        return await this.#lane('incremental', plan).run(relay, signal);
+      } catch (error) {
+        // After a lost connection, the next pass can be incremental again.
+        if (!(error instanceof RucheError && error.code === 'volume-node-failed')) throw error;
+      }
+    }
+    const sendAll = async () => {
+      const sizeBytes = await this.#call('measuring the snapshot', MEASURE_TIMEOUT_MS, signal, (inner) =>
+        this.#options.transport.measureSnapshot(plan.from, id, inner),
+      );
+      await this.#relay(plan, { volume, id, takenAt, sizeBytes }, signal);
+    };
+    await this.#lane('full', plan).run(() => this.#fullStreams.run(sendAll, signal), signal);
+  }
+
+  #relay(plan: PassPlan, request: StreamRequest, signal: AbortSignal): Promise<void> {
+    const { clock, transport } = this.#options;
+    return withStallTimeout(clock, { timeoutMs: FLUSH_TIMEOUT_MS, signal }, (inner, onProgress) =>
+      transport.relaySnapshot(plan, request, onProgress, inner),
+    );
+  }
+
+  #lane(kind: keyof typeof STREAMS_PER_PAIR, { from, to }: PassPlan): Semaphore {
+    return this.#lanes.getOrInsertComputed(`${kind} ${from} ${to}`, () => new Semaphore(STREAMS_PER_PAIR[kind]));
+  }
+
+  #call<T>(
+    what: string,
+    timeoutMs: number,
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    return withTimeout(this.#options.clock, { what, timeoutMs, signal }, work);
+  }
+}
