@@ -43,6 +43,7 @@ export const AREAS: readonly Area[] = [
       'services/restic',
       'sim-data',
       'sim-snapshots',
+      'sim-standby',
       'sim-single-writer',
     ],
   },

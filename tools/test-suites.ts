@@ -70,6 +70,7 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-stacks', `--plan stacks --seeds ${repetitions(20)}`],
   ['sim-data', `--plan data --seeds ${repetitions(40)}`],
   ['sim-snapshots', `--plan snapshots --seeds ${repetitions(20)}`],
+  ['sim-standby', `--plan standby --seeds ${repetitions(20)}`],
   ['sim-join-storm', `--plan join-storm --seeds ${repetitions(3)}`],
   ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],
 ]);

@@ -4,7 +4,7 @@ import { generateScenario } from './plan/index.ts';
 import { dataPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { searchSeeds } from './seed-search.ts';
-import { failedRelease, operationUnderFault, poolOperationUnderFault } from './workload/data.ts';
+import { failedRelease, lifeOfStandby, operationUnderFault, poolOperationUnderFault } from './workload/data.ts';
 import { initialVersion } from './world/versions.ts';
 
 const faults = [
@@ -60,5 +60,21 @@ test.each(faults)('a failed release returns with all acknowledged entries after 
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
     expect(failure).toBeUndefined();
     return counts.get('branch operation from local-snapshot complete') === 2;
+  });
+});
+
+test.each(
+  faults,
+)('a standby follows moves and a restore, and ends with its label, after a $kind of $node', async (fault) => {
+  await searchSeeds('the standby gets each generation', async (seed) => {
+    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
+    const workload = { everyMs: 1_000_000, services: 0 };
+    // The run outlasts the time within which all holds must end.
+    const plan = { ...dataPlan, faultPhaseMs: 340_000, workload, faults: [], events: lifeOfStandby(fault) };
+    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+    expect(failure).toBeUndefined();
+    return (
+      counts.has('branch standby got a new generation') && counts.has('branch operation from local-snapshot complete')
+    );
   });
 });

@@ -2,7 +2,7 @@ import type { LeaderJob } from '../../../src/control/index.ts';
 import type { SnapshotHolder } from '../../../src/model/index.ts';
 import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
-import { backupAfterDeletion, failedRelease, unresolvedFailure } from '../workload/data.ts';
+import { backupAfterDeletion, failedRelease, lifeOfStandby, unresolvedFailure } from '../workload/data.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -103,5 +103,29 @@ export const dataBugs: readonly Bug[] = [
     ),
     plan: quietAfter(failedRelease({ kind: 'crash', node: 'leader', forMs: 2_000 }, 5_000)),
     symptom: 'is still held',
+  },
+  {
+    ...dataBug('standby-confirmed-too-late', 'a pass counts from its end instead of from before its snapshots', {
+      standbyTransport: (transport) => ({
+        ...transport,
+        commitStandby: (nodeId, request, signal) =>
+          transport.commitStandby(nodeId, { ...request, confirmedAt: request.confirmedAt + 10_000 }, signal),
+      }),
+    }),
+    plan: quietAfter(lifeOfStandby()),
+    seed: 3,
+    symptom: 'from before its confirmation',
+  },
+  {
+    ...dataBug('standby-confirmed-without-stream', 'a changed volume counts as idle', {
+      standbyTransport: (transport) => ({
+        ...transport,
+        takeForStandby: async (...request) =>
+          (await transport.takeForStandby(...request)).map((taken) => ({ ...taken, id: taken.parentId ?? taken.id })),
+      }),
+    }),
+    plan: quietAfter(lifeOfStandby()),
+    seed: 3,
+    symptom: 'from before its confirmation',
   },
 ];

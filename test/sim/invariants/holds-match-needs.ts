@@ -3,6 +3,7 @@ import { hasOperationEnded, type ReleaseSnapshot, type StoredStack } from '../..
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
+import { isStandbyHolder } from './standbys-are-sound.ts';
 
 const name = 'holds-match-needs';
 
@@ -29,7 +30,7 @@ export const holdsMatchNeeds: Invariant = {
             world.count(`branch local snapshot ${expiresAt <= host.wall() ? 'expired' : 'deleted early'}`);
             if (needed.includes(id)) world.fail(name, `${host.name} has deleted ${id}, which a release needs`);
           }
-          const held = [...pool.snapshots.values()].find(({ holds }) => holds.length > 0);
+          const held = [...pool.snapshots.values()].find(({ holds }) => !holds.every(isStandbyHolder));
           if (held !== undefined && now > quietFrom + RELEASE_DEADLINE)
             world.fail(name, `${held.id} on ${host.name} is still held for ${held.holds.join(', ')}`);
         }

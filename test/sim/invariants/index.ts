@@ -40,6 +40,7 @@ import { runningMeansHealthy } from './running-means-healthy.ts';
 import { scheduledRunsStartOnce } from './scheduled-runs-start-once.ts';
 import { secretsWhereNeeded } from './secrets-where-needed.ts';
 import { stacksMatchRevisions } from './stacks-match-revisions.ts';
+import { standbysAreSound } from './standbys-are-sound.ts';
 import { startDelaysHonored } from './start-delays-honored.ts';
 import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
@@ -63,6 +64,7 @@ export const invariants: readonly Invariant[] = [
   tasksStayWithVolumes,
   dataSurvives,
   holdsMatchNeeds,
+  standbysAreSound,
   uniqueAllocations,
   vxlanIdCooldown,
   noStuckWaiter,

@@ -141,6 +141,13 @@ export const snapshotsPlan: Plan = {
   workload: { everyMs: 40_000, services: 1, dataEveryMs: 6_000, hasSnapshots: true },
 };
 
+/** The same with standbys. Its actions are rarer, so that copies get the time to become current. */
+export const standbyPlan: Plan = {
+  ...snapshotsPlan,
+  name: 'standby',
+  workload: { ...snapshotsPlan.workload, dataEveryMs: 12_000, hasStandby: true },
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -160,6 +167,7 @@ export const namedPlans: readonly Plan[] = [
   stackPlan,
   dataPlan,
   snapshotsPlan,
+  standbyPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

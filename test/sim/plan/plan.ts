@@ -97,6 +97,8 @@ export const planSchema = Type.Object(
         dataEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Whether that stack usually has snapshots, and releases that crash. */
         hasSnapshots: Type.Optional(Type.Boolean()),
+        /** Whether its services with snapshots usually have a standby too. */
+        hasStandby: Type.Optional(Type.Boolean()),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */

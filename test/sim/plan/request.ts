@@ -126,6 +126,7 @@ const memberSchema = Type.Object(
     /** The name of its volume, if it is not named after the service. */
     volume: Type.Optional(Type.String()),
     hasSnapshots: Type.Optional(Type.Boolean()),
+    hasStandby: Type.Optional(Type.Boolean()),
   },
   { additionalProperties: false },
 );

@@ -131,7 +131,7 @@ function takeSnapshot(world: World, slot: number): void {
 function localSnapshots(world: World, view: View, Volume: string): BackupSnapshot[] {
   return [...world.hosts.values()].flatMap(({ name: Hostname, nodeId: NodeID, data }) =>
     [...data.pool.snapshots.values()]
-      .filter(({ recordId }) => view.get('volumeRecord', recordId)?.Name === Volume)
+      .filter(({ recordId, isReceived }) => !isReceived && view.get('volumeRecord', recordId)?.Name === Volume)
       .map(({ id: ID, recordId, reason: Reason }) => {
         const origin = { NodeID, Hostname, Stack: DATA_STACK, Volume, VolumeIDs: [recordId] };
         const unused = { Time: '', ClusterID: '', Path: '', SizeBytes: 0 };

@@ -98,6 +98,23 @@ export function poolOperationUnderFault(
   ];
 }
 
+/** A database with a standby is moved to each worker and goes back in time. Later, its label is removed. */
+export function lifeOfStandby(fault?: ScenarioEvent['fault']): ScenarioEvent[] {
+  const withLabels = (labels: Partial<StackMember>) => ({
+    ...deployment,
+    services: deployment.services.map((member) => ({ ...member, ...labels })),
+  });
+  return [
+    { atMs: 500, stack: withLabels({ hasStandby: true }) },
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 40_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
+    { atMs: 80_000, data: { kind: 'move', host: 'worker2', slot: 1 } },
+    ...(fault === undefined ? [] : [{ atMs: 105_000, fault }]),
+    { atMs: 130_000, data: { kind: 'rewind', host: '', slot: 1 } },
+    { atMs: 170_000, stack: withLabels({ hasSnapshots: true }) },
+  ];
+}
+
 /** A release of a database with snapshots crashes, and the user later undoes it with its data. A fault follows each by `faultAfterMs`. */
 export function failedRelease(fault: NonNullable<ScenarioEvent['fault']>, faultAfterMs: number): ScenarioEvent[] {
   const release = (image: string): StackAction => ({
@@ -143,7 +160,7 @@ export function generateDataActions(
   for (let atMs = 500; atMs < faultPhaseMs; atMs += 1 + random.below(2 * dataEveryMs)) {
     const roll = events.length === 0 ? 0 : random.below(100);
     if (roll < 35) {
-      const services = hasSnapshots ? drawRelease(random) : drawServices(random);
+      const services = drawMembers(workload, random);
       events.push({ atMs, stack: { kind: 'deploy', stack: DATA_STACK, services } });
     } else if (roll < 43 && hasSnapshots)
       events.push({ atMs, stack: { kind: 'rollback', stack: DATA_STACK, withData: true } });
@@ -163,6 +180,14 @@ export function generateDataActions(
   for (let atMs = RESET_INTERVAL_MS; atMs < faultPhaseMs + RESET_AFTER_FAULTS_MS; atMs += RESET_INTERVAL_MS)
     events.push({ atMs, data: { kind: 'reset', host: '', slot: 0 } });
   return events;
+}
+
+function drawMembers({ hasSnapshots, hasStandby }: SizedPlan['workload'], random: Random): StackMember[] {
+  const members = hasSnapshots ? drawRelease(random) : drawServices(random);
+  if (!hasStandby) return members;
+  return members.map((member) =>
+    member.hasSnapshots && withProbability(random, 0.9) ? { ...member, hasStandby: true } : member,
+  );
 }
 
 /** Most releases keep the shape with which the data can return by itself. The others rename, share, scale or convert it. */

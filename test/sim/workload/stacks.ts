@@ -14,6 +14,7 @@ import {
   runToCompletion,
   withColocation,
   withComposeStartup,
+  withStandbyGroups,
 } from '../../../src/control/index.ts';
 import { STACK_LABEL, type StackRequest, type StoredStack, stackId } from '../../../src/model/index.ts';
 import { storeError, type Transaction, type View } from '../../../src/store/index.ts';
@@ -128,7 +129,7 @@ export async function sendStackAction(
 function propose(view: View, action: StackAction, context: RevisionContext): ProposedRevision {
   if (action.kind === 'deploy') {
     const request = runToCompletion(acceptStackRequest(action.stack, requestOf(action.stack, action.services)));
-    return withComposeStartup(withColocation(proposeRequest(view, request, context)));
+    return withComposeStartup(withStandbyGroups(withColocation(proposeRequest(view, request, context))));
   }
   const stack = findStack(view, action.stack);
   if (action.kind === 'remove') return proposeRemoval(view, action.stack);
@@ -143,7 +144,7 @@ function propose(view: View, action: StackAction, context: RevisionContext): Pro
 function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
   const Labels = { [STACK_LABEL]: stack };
   const SecretName = `${stack}_key`;
-  const Services = members.map(({ key, params, after, volume, hasSnapshots }) => {
+  const Services = members.map(({ key, params, after, volume, hasSnapshots, hasStandby }) => {
     const spec = buildSpec(`${stack}_${key}`, params, 0);
     const container = spec.TaskTemplate?.ContainerSpec;
     const Secrets = (container?.Secrets ?? []).map((reference) => ({ ...reference, SecretName }));
@@ -162,6 +163,7 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
           ...Labels,
           ...restoreLabel,
           ...(hasSnapshots && { 'ruche.volume.snapshots': '1h' }),
+          ...(hasStandby && { 'ruche.volume.standby': '5s' }),
           ...routeLabels(stack, key, members),
         },
         TaskTemplate,

@@ -8,6 +8,7 @@ import {
   type VolumeIo,
   type VolumeOperationIo,
 } from '../../../src/control/index.ts';
+import type { Manager } from '../../../src/manager/index.ts';
 import {
   type BackupSnapshot,
   CLUSTER_BACKUP,
@@ -20,11 +21,12 @@ import {
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { isInPool, requireRecordedData } from '../../../src/volumes/index.ts';
+import { isInPool, requireRecordedData, StandbyRunner } from '../../../src/volumes/index.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
 import type { Seams } from './seams.ts';
+import { simulatedStandbyTransport } from './standby.ts';
 
 const MAX_LATENCY_MS = 500;
 
@@ -55,7 +57,12 @@ export class ClusterData {
     this.reach = reach;
   }
 
-  leaderIo({ clock, random }: JobEnvironment, view: () => View, { sourceCheck }: Seams): VolumeIo {
+  leaderIo(
+    { clock, random }: JobEnvironment,
+    manager: () => Pick<Manager, 'view' | 'storeNow'>,
+    { sourceCheck, standbyTransport }: Seams,
+  ): VolumeIo {
+    const view = () => manager().view();
     const connect = async (nodeId: NodeId, signal: AbortSignal) => {
       await sleep(clock, 1 + random.below(MAX_LATENCY_MS), signal);
       signal.throwIfAborted();
@@ -189,7 +196,11 @@ export class ClusterData {
         return { startedAt, snapshots: [], errors };
       },
     };
-    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots, sendHolders };
+    const passes = simulatedStandbyTransport({ clock, random }, (nodeId, signal, work) =>
+      call(nodeId, signal, ({ data }) => work(data)),
+    );
+    const standby = new StandbyRunner({ clock, manager, transport: standbyTransport(passes) });
+    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots, sendHolders, standby };
   }
 }
 

@@ -6,6 +6,7 @@ import {
   HoldReconciler,
   initialHolds,
   type LocalSnapshot,
+  volumeDataError,
 } from '../../../src/volumes/index.ts';
 
 /** A snapshot lives for a second instead of each minute of its retention, so that some expire within a run. */
@@ -59,6 +60,20 @@ export class HostPool {
     };
     this.snapshots.set(snapshot.id, snapshot);
     return snapshot;
+  }
+
+  require(id: string): SimulatedLocalSnapshot {
+    const snapshot = this.snapshots.get(id);
+    if (snapshot === undefined)
+      throw volumeDataError('volume-operation-refused', { reason: `snapshot ${id} no longer exists` });
+    return snapshot;
+  }
+
+  setHold(id: string, holder: string, isHeld: boolean): void {
+    if (!isHeld && !this.snapshots.has(id)) return;
+    const snapshot = this.require(id);
+    const others = snapshot.holds.filter((each) => each !== holder);
+    this.snapshots.set(id, { ...snapshot, holds: isHeld ? [...others, holder] : others });
   }
 
   reconcileHolds(holders: readonly SnapshotHolder[]): void {

@@ -1,7 +1,7 @@
 import type { Instant } from '../../../src/base/index.ts';
 import type { ContainerCreate } from '../../../src/engine/index.ts';
 import type { ExpectedVolume, SnapshotGroup, SnapshotReason, VolumeCheck } from '../../../src/model/index.ts';
-import { type VolumeMark, VolumeMarks } from '../../../src/volumes/index.ts';
+import { type LedgerState, StandbyLedger, type VolumeMark, VolumeMarks } from '../../../src/volumes/index.ts';
 import { HostPool, type SimulatedLocalSnapshot } from './host-pool.ts';
 
 /** A simulated volume. Its tasks append numbers to it. */
@@ -15,7 +15,7 @@ interface KeptData {
   readonly isPooled: boolean;
 }
 
-/** The volumes on the disk of one host, with the real `VolumeMarks`. Every write is durable. */
+/** The volumes on the disk of one host, with the real `VolumeMarks` and `StandbyLedger`. Every write is durable. */
 export class HostVolumes {
   readonly volumes = new Map<string, SimulatedVolume>();
   /** The data that moves and restores have prepared, by operation and volume. */
@@ -35,6 +35,19 @@ export class HostVolumes {
     remove: async (name) => void this.#files.delete(name),
     fingerprint: async (name) => this.volumes.get(name)?.fingerprint,
   });
+  ledger: LedgerState | undefined;
+  readonly standby = new StandbyLedger(
+    {
+      read: async () => this.ledger,
+      write: async (state) => {
+        this.ledger = state;
+      },
+      listSnapshots: () => [...this.pool.snapshots.values()],
+      setHold: async (...request) => this.pool.setHold(...request),
+      areRelated: async () => true,
+    },
+    this.marks,
+  );
 
   constructor(wall: () => Instant) {
     this.pool = new HostPool(wall);
@@ -70,6 +83,16 @@ export class HostVolumes {
       if (!this.isPooled(Name)) throw new Error(`${Name} is not in the pool`);
       return this.pool.take({ volume: Name, recordId, entries: this.open(Name).entries }, reason, retentionMs);
     });
+  }
+
+  /** Like `takeSnapshots`, but it returns the previous ones if no volume has changed. */
+  takeIfChanged(group: SnapshotGroup): SimulatedLocalSnapshot[] {
+    const history = [...this.pool.snapshots.values()].filter(({ isReceived }) => !isReceived);
+    const unchanged = group.volumes.flatMap(({ volume, recordId }) => {
+      const newest = history.findLast((each) => each.recordId === recordId);
+      return newest !== undefined && newest.entries.join() === this.open(volume.Name).entries.join() ? newest : [];
+    });
+    return unchanged.length === group.volumes.length ? unchanged : this.takeSnapshots(group, 'automatic');
   }
 
   /** Returns the receipt for the swap. */

@@ -58,7 +58,7 @@ export class SimulatedComponent implements RunningComponent {
     const [channel, raftEnd] = localChannel<ClientMessage, ServerMessage>(process.nextTick, raftThread.nextTick);
     await this.#startRaft(raftEnd);
     const jobEnvironment = { nodeId: host.nodeId, clock, random };
-    const volumeIo = this.#options.data.leaderIo(jobEnvironment, () => this.manager.view(), seams);
+    const volumeIo = this.#options.data.leaderIo(jobEnvironment, () => this.manager, seams);
     const manager = await startManager({
       nodeId: host.nodeId,
       runs: host.version,

@@ -5,7 +5,7 @@ import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { VolumeCheck } from '../../../src/model/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../../src/rpc/index.ts';
-import type { VolumeMark } from '../../../src/volumes/index.ts';
+import type { StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
 
@@ -30,6 +30,8 @@ export interface Seams {
   readonly volumeMark: (mark: VolumeMark) => VolumeMark;
   /** Intercepts what a node reports about a volume that is about to be copied. */
   readonly sourceCheck: (check: VolumeCheck) => VolumeCheck;
+  /** Wraps the calls with which the leader updates a standby. */
+  readonly standbyTransport: (transport: StandbyTransport) => StandbyTransport;
   /** Intercepts a message before it is encoded. Returning `undefined` drops it silently. */
   readonly toAgent: (message: ManagerMessage) => ManagerMessage | undefined;
   readonly toManager: (message: AgentMessage) => AgentMessage | undefined;
@@ -59,6 +61,7 @@ export const defaultSeams: Seams = {
   taskFiles: identity,
   volumeMark: identity,
   sourceCheck: identity,
+  standbyTransport: identity,
   toAgent: identity,
   toManager: identity,
   queryManager: identity,

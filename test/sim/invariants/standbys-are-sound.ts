@@ -1,0 +1,108 @@
+import { type StandbyEntry, standbyHolder, type VolumeRecord } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
+import { type Micros, ms } from '../virtual/index.ts';
+import { generationKey } from '../world/cluster-data.ts';
+import type { Host } from '../world/host.ts';
+import type { World } from '../world/world.ts';
+import type { Invariant } from './invariant.ts';
+
+const name = 'standbys-are-sound';
+
+/** The store times of two leaders can differ by this much. */
+const CLOCK_TOLERANCE_MS = 2_000;
+/** It covers the longest backoff, a full pool and a full stream. */
+const CONFIRMATION_DEADLINE = ms(120_000);
+/** A hold ends with the second list of the minute that omits it. The rest is for a list that fails. */
+const RELEASE_DEADLINE = ms(150_000);
+
+/** The last acknowledged entry of each generation at a store time. */
+interface Moment {
+  readonly at: number;
+  readonly lastEntries: ReadonlyMap<string, number>;
+}
+
+/** Compares each standby's ledger with what its snapshots really contain. */
+export const standbysAreSound: Invariant = {
+  name,
+  description:
+    "a standby's copy has every entry from before its confirmation, never goes back, stays current, and is kept for just as long as it is needed",
+  observe: (world) => {
+    const moments: Moment[] = [];
+    const seen = new Map<string, { entry: StandbyEntry; lastEntry: number }>();
+    /** When a host has last confirmed a copy, or last had an excuse not to, by host and record. */
+    const confirmedAt = new Map<string, Micros>();
+    const neededAt = new Map<string, Micros>();
+    const isOverdue = (since: Micros, deadline: Micros) =>
+      world.timeline.now >
+      Math.max(since, ...Array.from(world.hosts.values(), (host) => host.faultFreeFrom)) + deadline;
+
+    function checkEntry(host: Host, entry: StandbyEntry): void {
+      const key = `${host.name} ${entry.recordId}`;
+      const previous = seen.get(key);
+      const entries = host.data.pool.snapshots.get(entry.snapshotId)?.entries;
+      if (entries === undefined || previous?.entry.sequence === entry.sequence) return;
+      const lastEntry = entries.at(-1) ?? Number.NEGATIVE_INFINITY;
+      seen.set(key, { entry, lastEntry });
+      confirmedAt.set(key, world.timeline.now);
+      world.count(`branch standby ${previous?.entry.snapshotId === entry.snapshotId ? 'confirmed' : 'updated'}`);
+      const moment = moments.findLast(({ at }) => at <= entry.confirmedAt - CLOCK_TOLERANCE_MS);
+      const promised = moment?.lastEntries.get(generationKey({ ID: entry.recordId, Generation: entry.generation }));
+      if (promised !== undefined && !entries.includes(promised))
+        world.fail(name, `the copy on ${host.name} lacks an entry from before its confirmation`);
+      if (previous === undefined) return;
+      const step = entry.generation - previous.entry.generation;
+      if (step > 0) world.count('branch standby got a new generation');
+      if (step < 0 || (step === 0 && lastEntry < previous.lastEntry))
+        world.fail(name, `the copy on ${host.name} was replaced by an older one`);
+    }
+
+    function checkRecord(view: View, record: VolumeRecord): void {
+      const { ID, Name, NodeID, Standby } = record;
+      for (const id of [NodeID, Standby?.NodeID, Standby?.FormerNodeID])
+        neededAt.set(`${id} ${standbyHolder(ID)}`, world.timeline.now);
+      const host = hostOf(world, Standby?.NodeID);
+      if (host === undefined) return;
+      if (host.nodeId === NodeID) world.fail(name, `${Name} has its standby on its own node`);
+      const entry = host.data.ledger?.entries.find(({ recordId }) => recordId === ID);
+      if (Standby?.HasCopy && !host.data.pool.snapshots.has(entry?.snapshotId ?? ''))
+        world.fail(name, `${host.name} has deleted its copy of ${Name}`);
+      const key = `${host.name} ${ID}`;
+      if (!confirmedAt.has(key) || !isPassExpected(view, record)) confirmedAt.set(key, world.timeline.now);
+      if (isOverdue(confirmedAt.get(key) ?? 0, CONFIRMATION_DEADLINE))
+        world.fail(name, `the copy of ${Name} on ${host.name} is no longer confirmed: ${JSON.stringify(Standby)}`);
+    }
+
+    function checkHolds({ name: hostname, nodeId, data }: Host): void {
+      const holders = [...data.pool.snapshots.values()].flatMap(({ holds }) => holds.filter(isStandbyHolder));
+      for (const holder of holders)
+        if (isOverdue(neededAt.get(`${nodeId} ${holder}`) ?? 0, RELEASE_DEADLINE))
+          world.fail(name, `${hostname} still holds a snapshot for ${holder}`);
+    }
+
+    return {
+      onTick: (view) => {
+        const hosts = [...world.hosts.values()].filter(({ data }) => data.pool.exists);
+        if (hosts.length === 0) return;
+        for (const host of hosts) for (const entry of host.data.ledger?.entries ?? []) checkEntry(host, entry);
+        const at = [...world.managers()].find(({ host }) => host === world.leader())?.manager.storeNow();
+        if (view === undefined || at === undefined) return;
+        moments.push({ at, lastEntries: new Map(world.data.lastEntries) });
+        for (const record of view.list('volumeRecord')) if (record.Standby !== undefined) checkRecord(view, record);
+        for (const host of hosts) if (world.daemon(host) !== undefined) checkHolds(host);
+      },
+    };
+  },
+};
+
+export const isStandbyHolder = (holder: string): boolean => holder.startsWith(standbyHolder(''));
+
+function hostOf(world: World, nodeId: string | undefined): Host | undefined {
+  return nodeId === undefined ? undefined : [...world.hosts.values()].find((host) => host.nodeId === nodeId);
+}
+
+/** Everything that this excuses is visible in the store. */
+function isPassExpected(view: View, { NodeID, Standby, Claims }: VolumeRecord): boolean {
+  const neighbors = [...view.find('volumeRecord', 'node', NodeID)];
+  const areReady = [NodeID, Standby?.NodeID].every((id) => view.get('node', id ?? '')?.Status.State === 'ready');
+  return areReady && Claims.length > 0 && !Standby?.Obstacle && neighbors.every(({ Problem }) => Problem === undefined);
+}

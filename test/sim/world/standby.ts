@@ -1,0 +1,54 @@
+import { type Clock, type Random, RucheError, sleep } from '../../../src/base/index.ts';
+import { type NodeId, standbyHolder } from '../../../src/model/index.ts';
+import { type StandbyTransport, volumeDataError } from '../../../src/volumes/index.ts';
+import { withProbability } from '../virtual/index.ts';
+import type { HostVolumes } from './host-volumes.ts';
+
+const MAX_STREAM_MS = { full: 12_000, incremental: 1_500 };
+const REJECTION_PROBABILITY = 0.1;
+
+/** Runs some work on a node. It can fail before or after that. */
+export type CallVolumes = <T>(
+  nodeId: NodeId,
+  signal: AbortSignal,
+  work: (data: HostVolumes) => T | Promise<T>,
+) => Promise<T>;
+
+/** Stands in for btrfs and the tunnels. The leader's `StandbyRunner` and each node's `StandbyLedger` are the real ones. */
+export function simulatedStandbyTransport(
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  callVolumes: CallVolumes,
+): StandbyTransport {
+  const call: CallVolumes = (nodeId, signal, work) =>
+    callVolumes(nodeId, signal, work).catch((error: unknown) => {
+      const isOfNode = error instanceof RucheError && error.code.startsWith('volume-operation-');
+      throw isOfNode ? volumeDataError('volume-node-failed', { node: nodeId, reason: error.message }) : error;
+    });
+  const failure = (reason: string) => volumeDataError('volume-operation-failed', { reason });
+  return {
+    describeStandby: (nodeId, recordIds, signal) =>
+      call(nodeId, signal, (data) => data.standby.describe(recordIds, signal)),
+    takeForStandby: (nodeId, { volumes, snapshots, offeredIds }, signal) =>
+      call(nodeId, signal, (data) =>
+        data.standby.take(volumes, offeredIds, async () => data.takeIfChanged(snapshots), signal),
+      ),
+    async relaySnapshot({ from, to }, { volume, id, parentId }, _onBytes, signal) {
+      await call(to, signal, (data) => data.standby.admit(volume, signal));
+      const snapshot = await call(from, signal, (data) => data.pool.require(id));
+      await sleep(clock, 1 + random.below(MAX_STREAM_MS[parentId === undefined ? 'full' : 'incremental']), signal);
+      await call(to, signal, async ({ pool, standby }) => {
+        if (pool.isFull) throw failure('the volume pool is full');
+        if (parentId !== undefined) pool.require(parentId);
+        if (parentId !== undefined && withProbability(random, REJECTION_PROBABILITY))
+          throw failure('the stream is invalid');
+        const holds = [standbyHolder(volume.recordId)];
+        pool.exists = true;
+        if (!pool.snapshots.has(id)) pool.snapshots.set(id, { ...snapshot, holds, expiresAt: 0, isReceived: true });
+        await standby.noteArrival(volume, id, signal);
+      });
+    },
+    commitStandby: (nodeId, request, signal) => call(nodeId, signal, (data) => data.standby.commit(request, signal)),
+    measureSnapshot: (nodeId, _id, signal) => call(nodeId, signal, () => 1),
+    prepare: (nodeId, _task, signal) => call(nodeId, signal, () => undefined),
+  };
+}
