@@ -1,9 +1,42 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createHash } from 'node:crypto';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { formatAddress } from '../client/index.ts';
-import { resolveDaemon } from './connection.ts';
+import { isLoginSelected, resolveDaemon, selectDaemon } from './connection.ts';
+
+test('uses the default login on a machine that is no node, even if a desktop engine is the current context', async () => {
+  const DOCKER_CONFIG = await mkdtemp(join(tmpdir(), 'ruche-connection-'));
+  onTestFinished(() => rm(DOCKER_CONFIG, { recursive: true }));
+  const addContext = async (Name: string, Host: string) => {
+    const directory = join(DOCKER_CONFIG, 'contexts/meta', createHash('sha256').update(Name).digest('hex'));
+    await mkdir(directory, { recursive: true });
+    await writeFile(join(directory, 'meta.json'), JSON.stringify({ Name, Endpoints: { docker: { Host } } }));
+  };
+  const thisHost = { socket: '/none/ruche.sock', stateDirectory: '/none' };
+  const selected = async (currentContext: string, env = {}) => {
+    await writeFile(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ currentContext }));
+    return formatAddress(await selectDaemon({}, { DOCKER_CONFIG, ...env }, async () => thisHost));
+  };
+  const [login, desktop, lab] = ['tcp://manager1:2378', 'unix:///jo/.docker/run/docker.sock', 'unix:///lab/ruche.sock'];
+  await addContext('desktop-linux', desktop);
+  await addContext('lab', lab);
+  expect(await selected('default')).toBe('unix:///none/ruche.sock');
+  expect(await selected('desktop-linux')).toBe(desktop);
+
+  await addContext('ruche', login);
+  expect(await selected('default')).toBe(login);
+  expect(await selected('desktop-linux')).toBe(login);
+  expect(await selected('default', { DOCKER_CONTEXT: 'desktop-linux' })).toBe(desktop);
+  expect(await selected('default', { DOCKER_CONTEXT: 'default' })).toBe('unix:///none/ruche.sock');
+  expect(await selected('lab')).toBe(lab);
+  expect(await isLoginSelected('ruche', { DOCKER_CONFIG })).toBe(false);
+
+  // This is a node whose daemon is stopped.
+  thisHost.stateDirectory = DOCKER_CONFIG;
+  expect(await selected('default')).toBe('unix:///none/ruche.sock');
+});
 
 test('prefers the options, then DOCKER_HOST, then DOCKER_CONTEXT, then the current context', async () => {
   const DOCKER_CONFIG = await mkdtemp(join(tmpdir(), 'ruche-connection-'));

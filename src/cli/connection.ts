@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { type Command, Option } from 'commander';
@@ -36,21 +37,62 @@ export function withConnection(command: Command): Command {
 /** The docker context that a login creates without `--name`. */
 export const DEFAULT_CONTEXT = 'ruche';
 
-/** Returns the daemon to use if nothing selects one. */
-let defaultDaemon = async (_env: NodeJS.ProcessEnv): Promise<DaemonAddress> =>
-  (await readConfiguration(undefined)).socket;
+/** The sockets of Docker Desktop, Colima, OrbStack, Rancher Desktop, rootless Docker and Podman. */
+const DESKTOP_ENGINE = /(\/(docker|podman)\.sock|\\pipe\\docker\w+)$/;
 
-/** Makes the default login take the place of this host's daemon. A user of the client package may have no docker CLI to select it. */
+let isClientPackage = false;
+
+/** Declares that this program has no daemon, so that only a login can be its default. */
 export function loginAsDefault(): void {
-  defaultDaemon = async (env) => {
-    try {
-      const login = dockerAddress({ context: DEFAULT_CONTEXT }, env);
-      if (login !== undefined) return login;
-    } catch (error) {
-      if (!(error instanceof RucheError && error.code === 'context-unknown')) throw error;
-    }
-    throw cliError('cluster-not-selected');
-  };
+  isClientPackage = true;
+}
+
+const readHostPaths = (): Promise<{ socket: string; stateDirectory: string }> => readConfiguration(undefined);
+
+function defaultLogin(env: NodeJS.ProcessEnv): DaemonAddress | undefined {
+  try {
+    return dockerAddress({ context: DEFAULT_CONTEXT }, env);
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'context-unknown') return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Returns the daemon that the docker CLI selects, unless that is its default or a desktop's engine, which makes itself the current
+ * context when it starts. A node then uses its own daemon, and any other machine uses the default login.
+ */
+export async function selectDaemon(
+  options: ConnectionOptions,
+  env: NodeJS.ProcessEnv,
+  readHost = readHostPaths,
+): Promise<DaemonAddress> {
+  const current = dockerAddress(options, env);
+  const isNamed = Boolean(options.host || options.context || env.DOCKER_HOST || env.DOCKER_CONTEXT);
+  const isDesktop = typeof current === 'string' && DESKTOP_ENGINE.test(current);
+  if (current !== undefined && (isNamed || !isDesktop)) return current;
+  if (isClientPackage) {
+    const login = defaultLogin(env) ?? current;
+    if (login === undefined) throw cliError('cluster-not-selected');
+    return login;
+  }
+  const { socket, stateDirectory } = await readHost();
+  // While a node's daemon is stopped, a command such as `ruche leave` must not reach another node.
+  const isNode = existsSync(socket) || existsSync(stateDirectory);
+  return (isNode || isNamed ? undefined : defaultLogin(env)) ?? current ?? socket;
+}
+
+/** Reports whether commands without connection options use this login. */
+export async function isLoginSelected(name: string, env = process.env): Promise<boolean> {
+  if (env.RUCHE_URL) return false;
+  try {
+    const selected = await selectDaemon({}, env);
+    return typeof selected !== 'string' && selected.context?.name === name;
+  } catch (error) {
+    // Nothing is selected, or the selection is broken. The next command reports that.
+    if (error instanceof RucheError) return false;
+    throw error;
+  }
 }
 
 let showNotice = (notice: string): void => writeError(`${notice}\n`);
@@ -66,7 +108,7 @@ export function redirectNotices(show: (notice: string) => void): () => void {
 
 /**
  * Returns the daemon that the options select, or else `RUCHE_URL`, or else the one that the docker CLI uses, or else this
- * host's daemon. With a login or a token, requests move to another manager when one fails.
+ * host's daemon or the default login. With a login or a token, requests move to another manager when one fails.
  */
 export async function resolveDaemon(options: ConnectionOptions, env = process.env): Promise<DaemonAddress> {
   const { config, socket, host, context } = options;
@@ -74,7 +116,7 @@ export async function resolveDaemon(options: ConnectionOptions, env = process.en
   if (config !== undefined) return (await readConfiguration(config)).socket;
   const report = (notice: string) => showNotice(printable(notice));
   const fromToken = host === undefined && context === undefined ? await tokenAddress(env, report) : undefined;
-  const selected = fromToken ?? dockerAddress(options, env) ?? (await defaultDaemon(env));
+  const selected = fromToken ?? (await selectDaemon(options, env));
   return withFailover(selected, report);
 }
 

@@ -14,7 +14,7 @@ import {
   parseEndpoint,
 } from '../../client/index.ts';
 import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
-import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
+import { DEFAULT_CONTEXT, isLoginSelected, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { formatUtcTime, printable, printResult, writeError, writeOutput } from '../output.ts';
 import { prompt, readSecret } from '../prompt.ts';
@@ -81,7 +81,10 @@ export async function saveLogin(
   assert(session.Certificate !== undefined, 'a login with a signing request returns a certificate');
   const managers = session.URLs?.flatMap((text) => parseEndpoint(text) ?? []);
   context.save({ ca, cert: session.Certificate, key }, managers);
-  writeOutput(`${describeSession(session)}\nTo use the cluster, run: docker context use ${context.name}\n`);
+  const advice = (await isLoginSelected(context.name))
+    ? `The ruche command now uses this cluster. For the docker CLI, run: docker context use ${context.name}`
+    : `To use the cluster, run "docker context use ${context.name}", or set DOCKER_CONTEXT=${context.name}.`;
+  writeOutput(`${describeSession(session)}\n${advice}\n`);
 }
 
 /** Returns the CA that verifies the endpoint before it receives a credential, or `undefined` for the public CAs. */

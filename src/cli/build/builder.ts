@@ -138,7 +138,9 @@ function clusterEndpoint(address: DaemonAddress, { host, context }: ConnectionOp
   if (typeof address === 'string')
     return { ...cluster, options: [`--host=${formatAddress(address)}`], env: withoutSelection(env) };
   if (host !== undefined) return { ...cluster, options: [`--host=${host}`], env };
-  return { ...cluster, options: context === undefined ? [] : [`--context=${context}`], env };
+  // The docker CLI does not fall back to the default login.
+  const name = context ?? address.context?.name;
+  return { ...cluster, options: name === undefined ? [] : [`--context=${name}`], env };
 }
 
 /** Removes the variables that redirect the context `default`, usually to the cluster. */
