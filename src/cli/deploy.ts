@@ -9,6 +9,7 @@ import type { ProjectFlags } from './deploy-project.ts';
 import type { LocalDataFlags } from './directories/transfer.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
+import { offerIngress } from './stack/ingress-offer.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
@@ -19,6 +20,7 @@ interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly pull?: PullPolicy;
   readonly build?: boolean;
   readonly builder?: string;
+  readonly ingress: boolean;
   readonly withRegistryAuth?: true;
 }
 
@@ -47,6 +49,7 @@ export function registerDeploy(program: Command): void {
     .option('--builder <context>', 'Docker context that builds the images, or "cluster" (default: your own Docker)')
     .option('--build', 'Build the images even if their inputs are unchanged')
     .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
+    .option('--no-ingress', "Do not enable the ingress for the cluster's first route")
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
     .option(
       '--local-data <choice>',
@@ -150,7 +153,9 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     };
   };
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
-  await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, beforeApply }, flags);
+  const specs = stack.services.map(({ spec }) => spec);
+  const amend = async (plan: Plan) => (flags.ingress ? await offerIngress(daemon, plan, specs) : plan);
+  await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, amend, beforeApply }, flags);
   if (!flags.dryRun && !process.exitCode) await built.nameImages?.();
 }
 

@@ -133,7 +133,7 @@ const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'
  *
  * @throws {RucheError} `ingress-not-running` if it does not. The ingress stays enabled, and the nodes keep trying.
  */
-export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<void> {
+export async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<IngressStatus> {
   const before = await readStatus(daemon);
   const labels = {
     enabled: true,
@@ -155,13 +155,18 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
   await updateAcmeAccount(daemon, flags);
   await setLabels(daemon, labels);
   await prepareNetwork(daemon, before);
-  const status = await waitForProxies(daemon);
+  return await waitForProxies(daemon);
+}
+
+/** Like `startIngress`, and prints the result. */
+export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<void> {
+  const status = await startIngress(daemon, flags);
   const { Nodes, HTTPPort, HTTPSPort } = status;
   const running = Nodes.filter(({ State }) => State === 'running');
   writeOutput(
     `The ingress serves ports ${HTTPPort} and ${HTTPSPort} on ${running.length} of ${plural(Nodes.length, 'node')}.\n` +
       `Load balancers can check ${HEALTH_PATH} on port ${HTTPPort}.\n` +
-      `${describeDefaultTls(status)}${status.DefaultTLS === 'acme' ? '. Ordering one accepts the terms of that CA' : ''}.\n`,
+      `${describeCertificateSource(status)}\n`,
   );
   for (const warning of settingWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
   if (status.FloatingAddress !== undefined) await waitForHolder(daemon);
@@ -210,6 +215,12 @@ function trustWarnings({ TrustedProxies, Nodes }: IngressStatus): readonly strin
   return [
     `the trusted proxies include ${names}, so any container there can claim any client address: list only the addresses of your load balancers`,
   ];
+}
+
+/** Says where certificates come from, and what the user agrees to by that. */
+export function describeCertificateSource(status: IngressStatus): string {
+  const terms = status.DefaultTLS === 'acme' ? ' Ordering one accepts the terms of that CA.' : '';
+  return `${describeDefaultTls(status)}.${terms}`;
 }
 
 function describeDefaultTls({ DefaultTLS, ACMEDirectory }: IngressStatus): string {

@@ -10,3 +10,9 @@ export async function lacksPrivilege(daemon: DaemonAddress, privilege: 'images' 
   const response = await callApi(daemon, v1('GET /session'));
   return response.ok && !new Permissions(response.body.User.Grants).allows(privilege);
 }
+
+/** Like `lacksPrivilege`, for the role that may change the cluster's settings. */
+export async function lacksAdminRole(daemon: DaemonAddress): Promise<boolean> {
+  const response = await callApi(daemon, v1('GET /session'));
+  return response.ok && !new Permissions(response.body.User.Grants).isAdmin;
+}

@@ -63,6 +63,12 @@ test.each<[string, Partial<Plan>]>([
   expect(await submit({ ...routine, ...fields }, { yes: true })).toHaveLength(2);
 });
 
+test('a script needs --yes for a plan that enables the ingress', async () => {
+  const plan = { ...routine, WarningDetails: [{ Code: 'ingress-enabled', Subject: 'cluster', Message: '' }] };
+  await expect(submit(plan)).rejects.toThrow('this plan enables the ingress; to apply it, add --yes');
+  expect(await submit(plan, { dryRun: true })).toHaveLength(1);
+});
+
 test('--yes does not apply a plan with a service that every node would reject', async () => {
   const Unplaced = [{ Service: 'shop_web', Reason: 'a path is missing', Rejected: true }];
   await expect(submit({ ...routine, Fit: { State: 'does-not-fit', Unplaced } }, { yes: true })).rejects.toThrow(

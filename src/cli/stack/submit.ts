@@ -11,11 +11,13 @@ import {
 } from '../../contract/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
+import { startIngress } from '../ingress.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
 import { parseSeconds } from '../options.ts';
 import { printable, printJson, terminalText, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
+import { enablesIngress } from './ingress-offer.ts';
 import { reportResult, screenOf, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */
@@ -43,6 +45,8 @@ interface LocalFindings extends LocalNotes {
 type Request = StackChange & {
   /** Returns the notes about the Compose files that belong in this plan, and further risks that need confirmation. */
   readonly notesFor?: (plan: Plan) => LocalFindings;
+  /** Adds the steps that the command performs itself, such as enabling the ingress. */
+  readonly amend?: (plan: Plan) => Promise<Plan>;
   /** Runs once the plan is confirmed. */
   readonly beforeApply?: (plan: Plan) => Promise<void>;
 };
@@ -80,7 +84,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
   const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
   const warnings = [...questions.map((question) => `This plan ${question}.`), ...(notes.warnings ?? [])];
-  const plan = withRisks(planned, risks);
+  const plan = withRisks((await request.amend?.(planned)) ?? planned, risks);
   print(...formatPlan(plan, { ...notes, warnings, cluster: describeCluster(daemon), isVerbose: isVerbose(flags) }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
@@ -89,7 +93,12 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   // The API would refuse the plan too, but only after the prompt and the uploads.
   const obstacle = planObstacle(plan);
   if (obstacle !== undefined) throw cliError('stack-plan-refused', { obstacle: printable(obstacle) });
-  if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions]);
+  const ingressSteps = enablesIngress(plan) ? ['enables the ingress'] : [];
+  if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions, ...ingressSteps]);
+  if (enablesIngress(plan)) {
+    print('', 'Enabling the ingress.');
+    await startIngress(daemon);
+  }
   await request.beforeApply?.(plan);
   await apply(daemon, request, plan);
   if (plan.Unchanged) {

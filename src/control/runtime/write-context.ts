@@ -41,6 +41,7 @@ export interface Warning {
     | 'file-conflict'
     | 'file-untracked'
     | 'image'
+    | 'ingress-disabled'
     | 'job-not-repeated'
     | 'job-repeated'
     | 'job-unscheduled'

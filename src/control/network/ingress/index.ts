@@ -13,7 +13,13 @@ export {
 export { certificateRenewal } from './certificate-writes.ts';
 export { checkAuthServices, findAuthService } from './forward-auth.ts';
 export { findHostConflict, hostPreconditions } from './hosts.ts';
-export { checkProxyPortsFree, findProxyPortConflict, proxyPortPreconditions, routeWarnings } from './proxy-checks.ts';
+export {
+  checkProxyPortsFree,
+  disabledIngressWarnings,
+  findProxyPortConflict,
+  proxyPortPreconditions,
+  routeWarnings,
+} from './proxy-checks.ts';
 export { hasSubstitute } from './substitute.ts';
 export { failureReports, workingTasks } from './task-routes.ts';
 export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';

@@ -60,14 +60,18 @@ export function checkProxyPortsFree(view: View, spec: SwarmSpec): readonly Preco
   });
 }
 
-/** Returns a warning if no proxy serves the routes of a spec, or if clients would send passwords unencrypted. */
+/** Returns a warning if no proxy serves the routes of a spec. */
+export function disabledIngressWarnings(view: View, spec: ServiceSpec): readonly string[] {
+  if (!hasHttpRoutes(spec.Labels) || proxySettings(view.cluster()?.Spec) !== undefined) return [];
+  return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
+}
+
+/** Returns a warning if clients would send passwords unencrypted. */
 export function routeWarnings(view: View, spec: ServiceSpec): readonly string[] {
   if (!hasHttpRoutes(spec.Labels)) return [];
   const settings = proxySettings(view.cluster()?.Spec);
-  if (settings === undefined)
-    return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
   // A trusted proxy may terminate TLS.
-  if (settings.TrustedProxies.length > 0) return [];
+  if (settings === undefined || settings.TrustedProxies.length > 0) return [];
   const warnings = httpRoutes(spec.Labels)
     .filter(({ BasicAuth, Tls }) => BasicAuth !== undefined && Tls === 'off')
     .map(({ Hosts }) => `the passwords for ${Hosts[0]} travel unencrypted, because ruche.http.tls is off`);

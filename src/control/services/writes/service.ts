@@ -30,6 +30,7 @@ import { cooldownWrites, serviceAddressWarnings } from '../../network/allocator/
 import {
   certificateWarnings,
   checkAcmeWildcards,
+  disabledIngressWarnings,
   findHostConflict,
   findProxyPortConflict,
   hostPreconditions,
@@ -294,6 +295,7 @@ function clusterWarnings(view: View, id: ServiceId, spec: ServiceSpec, before?: 
     driver: driverWarnings(view, spec, before),
     'user-namespace': userNamespaceWarnings(view, spec, before),
     'addresses-scarce': serviceAddressWarnings(view, spec, before),
+    'ingress-disabled': disabledIngressWarnings(view, spec),
     route: routeWarnings(view, spec),
     'affinity-unmatched': affinityWarnings(view, spec),
     certificate: certificateWarnings(view, spec, id),
