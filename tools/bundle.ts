@@ -126,7 +126,8 @@ const common = {
 export const BUNDLED_SCRIPTS = JSON.stringify(Object.fromEntries(SCRIPT_NAMES.map((name) => [name, readScript(name)])));
 
 /** Only nodes run the other scripts. */
-const CLIENT_SCRIPTS = JSON.stringify({ 'inspect-machine.sh': readScript('inspect-machine.sh') });
+const CLIENT_SCRIPT_NAMES = ['detect-wireguard.sh', 'inspect-machine.sh'] as const;
+const CLIENT_SCRIPTS = JSON.stringify(Object.fromEntries(CLIENT_SCRIPT_NAMES.map((name) => [name, readScript(name)])));
 
 /** The definition that `readRecipe` needs in a bundle. */
 const BUNDLED_RECIPES = JSON.stringify(Object.fromEntries(RECIPES.map((recipe) => [recipe.name, readRecipe(recipe)])));
@@ -342,7 +343,11 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     plugins: [undiciSubset, ...plugins],
     define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS: CLIENT_SCRIPTS, BUNDLED_RECIPES },
   });
-  const program = await withCompiledCode('ruche-package', outputFiles[0]?.text ?? '', 'require, bundleUrl');
+  const text = outputFiles[0]?.text ?? '';
+  for (const [name] of text.matchAll(/(?<=readScript\(")[\w.-]+/g))
+    if (!CLIENT_SCRIPT_NAMES.some((bundled) => bundled === name))
+      throw new Error(`the client reads the script ${name}; add it to CLIENT_SCRIPT_NAMES`);
+  const program = await withCompiledCode('ruche-package', text, 'require, bundleUrl');
   await writeFile(outfile, `${prelude(CLIENT_NODE_MAJOR)}\n${program}`, { mode: 0o755 });
 }
 

@@ -8,13 +8,21 @@ import type { Plugin } from 'esbuild';
 import { version as sourceVersion } from '../src/cli/version.ts';
 import { bundle } from './bundle.ts';
 import { buildDeb, buildTarball } from './package/archives.ts';
-import { type Architecture, fetchRuntime, formatLicenses, formatSbom, recordLibraries } from './package/components.ts';
-import { buildNpmClient } from './package/npm-client.ts';
+import { buildClientArchive, buildNpmClient, bundleClient } from './package/client.ts';
+import {
+  type Architecture,
+  fetchRuntime,
+  formatLicenses,
+  formatSbom,
+  recordLibraries,
+  type System,
+} from './package/components.ts';
 import { fetchRunc, type PackagedRunc, whyRuncIsUnavailable } from './package/runc.ts';
 
 const builders = { deb: buildDeb, tar: buildTarball };
-/** `npm` is the client, which is the same for all architectures. */
-const formats = ['deb', 'tar', 'npm'];
+/** The archives of the client include Node.js. Its npm package is the same for all platforms. */
+const formats = ['deb', 'tar', 'client-linux', 'client-macos', 'npm'] as const;
+const systems: System[] = ['linux', 'macos'];
 const architectures: Architecture[] = ['amd64', 'arm64'];
 
 const command = new Command('npm run package --')
@@ -27,7 +35,7 @@ const command = new Command('npm run package --')
   .parse();
 const { arch, format, version, output, fast, withoutRunc } = command.opts<{
   arch: Architecture[];
-  format: Array<keyof typeof builders | 'npm'>;
+  format: Array<(typeof formats)[number]>;
   version: string;
   output: string;
   fast: boolean;
@@ -41,7 +49,7 @@ const setVersion: Plugin = {
     onLoad({ filter: /src\/cli\/version\.ts$/ }, () => ({ contents: `export const version = '${version}';` })),
 };
 const artifacts = () =>
-  readdirSync(output).filter((name) => /^ruche(_.+\.(deb|tar\.gz|cdx\.json)|-client-.+\.tgz)$/.test(name));
+  readdirSync(output).filter((name) => /^ruche(_.+\.(deb|tar\.gz|cdx\.json)|-client[-_].+\.(tgz|tar\.gz))$/.test(name));
 
 async function runcFor(architecture: Architecture): Promise<PackagedRunc | undefined> {
   const reason = withoutRunc ? '--without-runc is set' : whyRuncIsUnavailable(architecture);
@@ -57,7 +65,7 @@ async function buildServerPackages(names: ReadonlyArray<keyof typeof builders>, 
   const libraries = new Set<string>();
   await bundle(program, [setVersion, recordLibraries(libraries)]);
   for (const architecture of arch) {
-    const runtime = await fetchRuntime(architecture, work);
+    const runtime = await fetchRuntime('linux', architecture, work);
     const components = [runtime, ...[...libraries].sort()];
     const runc = await runcFor(architecture);
     const sbom = formatSbom(version, components, runc?.components);
@@ -72,17 +80,29 @@ async function buildServerPackages(names: ReadonlyArray<keyof typeof builders>, 
   }
 }
 
+async function buildClients(work: string): Promise<void> {
+  const client = await bundleClient(version, [setVersion], join(work, 'ruche-client.mjs'));
+  for (const system of systems.filter((name) => format.includes(`client-${name}`))) {
+    for (const architecture of arch) {
+      process.stderr.write(`Building the client for ${system} on ${architecture}\n`);
+      const name = `ruche-client_${version}_${system}_${architecture}`;
+      const runtime = await fetchRuntime(system, architecture, work);
+      await buildClientArchive(client, runtime, { directory: join(work, name), stem: resolve(output, name), fast });
+    }
+  }
+  if (!format.includes('npm')) return;
+  process.stderr.write('Building the npm package of the client\n');
+  await buildNpmClient(client, { directory: join(work, 'npm'), output });
+}
+
 process.umask(0o022);
 const work = mkdtempSync(join(tmpdir(), 'ruche-package-'));
 try {
   mkdirSync(output, { recursive: true });
   for (const name of [...artifacts(), 'SHA256SUMS']) rmSync(join(output, name), { force: true });
-  const serverFormats = format.filter((name) => name !== 'npm');
+  const serverFormats = format.filter((name) => name === 'deb' || name === 'tar');
   if (serverFormats.length > 0) await buildServerPackages(serverFormats, work);
-  if (format.includes('npm')) {
-    process.stderr.write('Building the npm package of the client\n');
-    await buildNpmClient(version, [setVersion], { directory: join(work, 'npm'), output });
-  }
+  if (serverFormats.length < format.length) await buildClients(work);
   const sums = artifacts().map((name) => {
     const data = readFileSync(join(output, name));
     process.stdout.write(`${join(output, name)} (${(data.length / 1e6).toFixed(1)} MB)\n`);

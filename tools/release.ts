@@ -8,17 +8,30 @@ import { Command } from 'commander';
 import { execOutput } from '../src/os/index.ts';
 import { Packages } from '../src/provision/index.ts';
 import { isOlder } from '../src/provision/packages.ts';
+import { SIGNATURE_NAMESPACE } from '../src/provision/signature.ts';
+import { template } from './package/archives.ts';
 
 const KEYRING = 'ruche-keyring.gpg';
+const SSH_KEY = 'ruche-release.pub';
+/** The installer has the URL between single quotes, and it accepts plain HTTP only on the same machine. */
+const SITE_URL = /^(https:\/\/[\w.-]+|http:\/\/(localhost|127\.0\.0\.1)(?=[:/]))(:\d+)?(\/[\w.~%+-]+)*$/;
 
 const command = new Command('npm run release --')
-  .requiredOption('--key <id>', 'OpenPGP key that signs the release, in any form that gpg accepts')
+  .requiredOption('--url <url>', 'Address at which the root of the site will be published', (url) =>
+    url.replace(/\/$/, ''),
+  )
+  .requiredOption('--key <id>', 'OpenPGP key that signs the release for apt and gpgv, in any form that gpg accepts')
+  .requiredOption('--ssh-key <file>', 'Private SSH key that signs the release for the installer and the client')
   .option('--packages <directory>', 'Output of "npm run package"', 'dist/packages')
   .option('--output <directory>', 'Root of the site; earlier releases in it are kept', 'dist/release')
   .parse();
-const { key, packages, output } = command.opts<{ key: string; packages: string; output: string }>();
+const { url, key, sshKey, packages, output } =
+  command.opts<Record<'url' | 'key' | 'sshKey' | 'packages' | 'output', string>>();
+if (!SITE_URL.test(url)) command.error('--url must be an HTTPS URL without a query');
 
 const gpg = (...args: string[]) => execOutput('gpg', ['--batch', '--yes', '--local-user', key, ...args]);
+const signWithSsh = (input: string) =>
+  execOutput('ssh-keygen', ['-q', '-Y', 'sign', '-f', sshKey, '-n', SIGNATURE_NAMESPACE], { input });
 const sha256 = (data: string | Uint8Array) => hash('sha256', data);
 
 function write(path: string, data: string | Uint8Array): void {
@@ -80,12 +93,25 @@ if (existsSync(published) && readFileSync(published, 'utf8') !== checksums)
 
 // Signing comes first, so that an unusable key leaves the site as it was.
 const signature = await gpg('--armor', '--detach-sign', '--output', '-', join(packages, 'SHA256SUMS'));
+const sshSignature = await signWithSsh(checksums);
+// The comment of the key is left out, because it may contain any text.
+const publicKey = (await execOutput('ssh-keygen', ['-y', '-f', sshKey])).trim().split(' ').slice(0, 2).join(' ');
+const installer = template('install-client.sh', { VERSION: version, URL: url, KEY: publicKey });
+const installerSignature = await signWithSsh(installer);
+function writeInstaller(folder: string): void {
+  write(join(folder, 'install.sh'), installer);
+  write(join(folder, 'install.sh.sig'), installerSignature);
+}
+
 for (const { name, data } of files) write(join(directory, name), data);
 write(`${published}.asc`, signature);
+write(`${published}.sig`, sshSignature);
 write(published, checksums);
+writeInstaller(directory);
+write(join(output, SSH_KEY), `${publicKey}\n`);
 await gpg('--output', join(output, KEYRING), '--export', key);
 
-// The repository and the index of downloads offer only final releases.
+// The repository, the index of downloads and the installer at the root offer only final releases.
 if (!version.includes('-')) {
   const debs = files.filter(({ name }) => name.endsWith('.deb'));
   mkdirSync(join(output, 'apt/pool'), { recursive: true });
@@ -98,6 +124,9 @@ if (!version.includes('-')) {
     size: data.length,
     sha256: sum,
   }));
-  if (!isSuperseded) write(index, `${JSON.stringify({ version, keyring: KEYRING, files: downloads }, undefined, 2)}\n`);
+  if (!isSuperseded) {
+    write(index, `${JSON.stringify({ version, keyring: KEYRING, files: downloads }, undefined, 2)}\n`);
+    writeInstaller(output);
+  }
 }
-process.stdout.write(`Ruche ${version} is in ${directory}. Publish all of ${output}.\n`);
+process.stdout.write(`Ruche ${version} is in ${directory}. Publish all of ${output} at ${url}.\n`);

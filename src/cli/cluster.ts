@@ -5,7 +5,6 @@ import {
   addNodes,
   checkNewMachine,
   createCluster,
-  Packages,
   planReboot,
   prepareMachines,
   type Report,
@@ -14,7 +13,7 @@ import {
   upgradeCluster,
   upgradeRisks,
 } from '../provision/index.ts';
-import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
+import { addEndpointNames, type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type OfflineRestoreFlags, offlineRestoreOptions } from './backup.ts';
 import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
@@ -24,8 +23,10 @@ import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
 import { registerNodeUpdate } from './node-update.ts';
 import { collect, collectLabel, parseTime, quietOption } from './options.ts';
-import { printable, printPlain, writeError, writeOutput } from './output.ts';
+import { printable, printPlain, writeError } from './output.ts';
+import { noteNewerRelease, openPackages, type PackageFlags } from './packages.ts';
 import { confirm } from './prompt.ts';
+import { printProtection } from './protection.ts';
 import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
 import { NodeReplacement, type ReplaceFlags } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
@@ -33,9 +34,7 @@ import { usageError } from './volume/errors.ts';
 import { moveReplica } from './volume/move.ts';
 import { withCredentials } from './volume/repository.ts';
 
-interface InstallFlags extends ConnectionOptions {
-  readonly packages?: string;
-  readonly packagesKey?: string;
+interface InstallFlags extends ConnectionOptions, PackageFlags {
   readonly advertise?: string;
 }
 
@@ -48,11 +47,11 @@ interface CreateFlags extends InstallFlags, FirstLoginFlags {
 
 const packagesOption = [
   '--packages <source>',
-  'Directory or HTTPS URL of the packages (default: dist/packages if it exists, or the current directory)',
+  'Directory or HTTPS URL of the packages (default: the release at RUCHE_RELEASE_URL, dist/packages, or the current directory)',
 ] as const;
 const keyOption = [
   '--packages-key <file>',
-  'OpenPGP public key that must have signed the packages (requires gpgv)',
+  'Public SSH or OpenPGP key that must have signed the packages (default for a release: RUCHE_RELEASE_KEY)',
 ] as const;
 const advertiseOption = [
   '--advertise <interface>',
@@ -124,7 +123,8 @@ export function registerCluster(
     .option(...keyOption)
     .option('-y, --yes', 'Do not prompt if the new version may leave out routes')
     .action(async (names: string[], flags: InstallFlags & { yes?: true }) => {
-      const packages = await Packages.open(flags.packages, flags.packagesKey);
+      await noteNewerRelease(flags);
+      const packages = await openPackages(flags);
       const daemon = await resolveDaemon(flags);
       const risks = await upgradeRisks(daemon);
       for (const risk of risks) printPlain(`Warning: ${risk}`);
@@ -151,13 +151,13 @@ export function registerCluster(
     .option(...packagesOption)
     .option(...keyOption)
     .option(...advertiseOption)
-    .addOption(roleOption('Role of the new nodes').default('worker'))
+    .addOption(
+      roleOption(
+        'Role of the new nodes (default: worker, but a cluster that grows to three nodes gets three managers)',
+      ),
+    )
     .option('--label <key=value>', 'Label of the new nodes (repeatable)', collectLabel)
-    .action(async (targets: string[], flags: InstallFlags & { role: string; label?: Record<string, string> }) => {
-      const packages = await Packages.open(flags.packages, flags.packagesKey);
-      const options = { ...flags, packages, labels: flags.label ?? {} };
-      await withSession(async (session) => addNodes(session, await resolveDaemon(flags), targets, options));
-    });
+    .action(add);
   withConnection(node.command('rm <node>'))
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
@@ -178,6 +178,21 @@ export function registerCluster(
     .action(replace);
 }
 
+interface AddFlags extends InstallFlags {
+  readonly role?: string;
+  readonly label?: Record<string, string>;
+}
+
+async function add(targets: string[], flags: AddFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const options = { ...flags, packages: await openPackages(flags, daemon), labels: flags.label ?? {} };
+  await withSession(async (session) => {
+    await addEndpointNames(daemon, await addNodes(session, daemon, targets, options));
+    await printProtection(daemon);
+    printPlain('', 'Running tasks stay on their nodes. To spread them, run: ruche rebalance');
+  });
+}
+
 async function replace(name: string, target: string | undefined, flags: InstallFlags & ReplaceFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const replacement = new NodeReplacement(daemon, name, flags, printProgress);
@@ -187,7 +202,7 @@ async function replace(name: string, target: string | undefined, flags: InstallF
       throw usageError('--packages, --packages-key and --advertise need a new machine');
     return await withAdvice(() => replacement.run(undefined), advice);
   }
-  const options = { ...flags, packages: await Packages.open(flags.packages, flags.packagesKey) };
+  const options = { ...flags, packages: await openPackages(flags, daemon) };
   await withSession(async (session) => {
     await replacement.run({ target, check: () => checkNewMachine(session, daemon, target, options) });
   }, advice);
@@ -228,14 +243,15 @@ async function create(targets: string[], { managers, ingress, ...flags }: Create
   const options = {
     ...flags,
     beforeChanges: checkContext,
-    packages: await Packages.open(flags.packages, flags.packagesKey),
+    packages: await openPackages(flags),
     ...(managers && { managers: Number(managers) }),
   };
   await withSession(async (session) => {
     const machines = await createCluster(session, targets, options);
     await logIn(machines);
     if (ingress) await enableIngress(machines[0].daemon);
-    else writeOutput('To serve your services on domains, run: ruche ingress enable\n');
+    await printProtection(machines[0].daemon);
+    printPlain('', 'To deploy a Compose project, run in its directory: ruche deploy');
   });
 }
 
@@ -273,7 +289,7 @@ async function restore(location: string, targets: string[], { managers, ...flags
   // The login of a rehearsal must not replace that of the original.
   const { name = request.IsRehearsal ? 'rehearsal' : DEFAULT_CONTEXT } = flags;
   const login = await prepareFirstLogin({ username, name });
-  const packages = await Packages.open(flags.packages, flags.packagesKey);
+  const packages = await openPackages(flags);
   const options = { ...flags, packages, ...(managers && { managers: Number(managers) }) };
   await withSession(async (session) => {
     const machines = await prepareMachines(session, targets, options);

@@ -201,7 +201,7 @@ export const cliError = defineErrors({
   'cluster-not-selected': {
     kind: 'invalid',
     message: () =>
-      'no cluster is selected; run "ruche login URL", select a login with DOCKER_CONTEXT, or set RUCHE_URL and RUCHE_TOKEN',
+      'no cluster is selected; run "ruche cluster create USER@HOST" or "ruche login URL", select a login with DOCKER_CONTEXT, or set RUCHE_URL and RUCHE_TOKEN',
   },
   'project-on-other-drive': {
     kind: 'invalid',
@@ -285,6 +285,11 @@ export const cliError = defineErrors({
   'passphrase-file-empty': {
     kind: 'invalid',
     message: ({ file }: { file: string }) => `the passphrase in ${file} is empty`,
+  },
+  'release-key-missing': {
+    kind: 'invalid',
+    message: () =>
+      'the packages at RUCHE_RELEASE_URL cannot be verified without a key; name its file with RUCHE_RELEASE_KEY or --packages-key',
   },
   'manager-count-invalid': {
     kind: 'invalid',

@@ -8,7 +8,7 @@ export const provisionError = defineErrors({
   'packages-unusable': {
     kind: 'invalid',
     message: ({ source, reason }: { source: string; reason: string }) =>
-      `cannot use the packages in ${source}: ${reason}; build them with "npm run package", and name their directory or URL with --packages`,
+      `cannot use the packages in ${source}: ${reason}; name the directory or URL of others with --packages, or build them with "npm run package"`,
   },
   'signature-unverified': {
     kind: 'invalid',

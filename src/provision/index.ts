@@ -1,4 +1,5 @@
 /** Sets up, upgrades and cleans up the machines of a cluster. See docs/decisions/48-setup-over-ssh.md. */
+export { runningVersion } from './install.ts';
 export {
   addNodes,
   type CreateOptions,
@@ -8,11 +9,12 @@ export {
   type NodeSettings,
   type PreparedMachines,
   prepareMachines,
+  TOLERANT_MANAGERS,
 } from './join.ts';
 export { type JoinTokens, readJoinTokens } from './join-tokens.ts';
 export { type Machine, type Membership, type Report, SshSession } from './machine.ts';
-export { getNode, inheritedLabels, updateNode } from './nodes.ts';
-export { Packages } from './packages.ts';
+export { getNode, inheritedLabels, listNodes, updateNode } from './nodes.ts';
+export { isOlder, latestVersion, Packages } from './packages.ts';
 export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';
 export { tearDown } from './teardown.ts';

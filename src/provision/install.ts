@@ -51,7 +51,9 @@ export async function checkMachine(machine: Machine, packages: Packages): Promis
   const problem = findProblem(info, packages.version, Date.now() / 1000);
   if (problem !== undefined) throw machine.error(problem);
   const { installed = '', format = '', arch = '' } = info;
-  const archive = await packages.load(`${ARCHITECTURES[arch]}.${format}`);
+  const platform = `${ARCHITECTURES[arch]}.${format}`;
+  machine.report(`fetching ruche_${packages.version}_${platform}`);
+  const archive = await packages.load(platform);
   return { machine, installed, format, archive, isInSwarm: isInSwarm(info) };
 }
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Node } from '../model/index.ts';
-import { verifyIdentity } from './join.ts';
+import { defaultNewManagers, verifyIdentity } from './join.ts';
 import type { Machine } from './machine.ts';
 
 const machineWith = (Manager: string) =>
@@ -14,6 +14,20 @@ const machineWith = (Manager: string) =>
     call: async () => ({ JoinTokens: { Manager } }),
     error: (reason: string) => new Error(reason),
   }) as unknown as Machine;
+
+test.each([
+  [['manager'], 1, 0],
+  [['manager'], 2, 2],
+  [['manager'], 5, 2],
+  [['manager', 'manager'], 1, 1],
+  [['manager', 'worker'], 1, 0],
+  [['manager', 'worker'], 2, 2],
+  [['manager', 'worker', 'worker'], 2, 0],
+  [['manager', 'manager', 'manager'], 2, 0],
+])('a cluster of %j that gets %i nodes gets %i more managers', (roles, added, expected) => {
+  const nodes = roles.map((Role) => ({ Spec: { Role } }) as Node);
+  expect(defaultNewManagers(nodes, added)).toBe(expected);
+});
 
 test('a machine cannot become the SSH address of another node by naming its ID', async () => {
   const cluster = join(tmpdir(), `ruche-join-${randomUUID()}`);

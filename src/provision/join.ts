@@ -23,6 +23,8 @@ import { mapAll, waitUntilClear } from './wait.ts';
 
 /** The data path of new nodes is checked against at most this many existing ones. */
 const MAX_EXISTING_PEERS = 10;
+/** The smallest number of managers of which one can fail. */
+export const TOLERANT_MANAGERS = 3;
 
 export interface JoinOptions {
   readonly packages: Packages;
@@ -33,6 +35,12 @@ export interface JoinOptions {
 export interface NodeSettings {
   readonly role: string;
   readonly labels: Readonly<Record<string, string>>;
+}
+
+interface AddOptions extends JoinOptions {
+  /** Without a role, `defaultNewManagers` decides. */
+  readonly role?: string;
+  readonly labels: NodeSettings['labels'];
 }
 
 export interface CreateOptions extends JoinOptions {
@@ -58,8 +66,19 @@ interface SwarmDetails {
 
 /** Two managers tolerate no failure, so a second one is added only together with a third. */
 function defaultManagerCount(machines: number): number {
-  if (machines < 3) return 1;
-  return machines < 20 ? 3 : 5;
+  if (machines < TOLERANT_MANAGERS) return 1;
+  return machines < 20 ? TOLERANT_MANAGERS : 5;
+}
+
+/**
+ * Returns how many new nodes become managers if the user names no role. A cluster that grows to three nodes gets three
+ * managers, as a new one does. In a larger cluster, the user has already chosen the number.
+ *
+ * @param existing The nodes of the cluster, without the new ones.
+ */
+export function defaultNewManagers(existing: readonly Node[], added: number): number {
+  const missing = TOLERANT_MANAGERS - existing.filter(isManager).length;
+  return existing.length < TOLERANT_MANAGERS && added >= missing ? missing : 0;
 }
 
 /** Installs Ruche on the targets and forms a cluster, or completes an earlier attempt. Returns the managers. */
@@ -123,16 +142,16 @@ export async function prepareMachines(
   };
 }
 
-/** Installs Ruche on the targets and joins them to a cluster, or completes an earlier attempt. */
+/** Installs Ruche on the targets and joins them to a cluster, or completes an earlier attempt. Returns the new managers. */
 export async function addNodes(
   session: SshSession,
   cluster: DaemonAddress,
   targets: readonly string[],
-  options: JoinOptions & NodeSettings,
-): Promise<void> {
+  options: AddOptions,
+): Promise<Machine[]> {
   // This rejects a user who cannot add nodes before anything is installed.
   await readJoinTokens(cluster);
-  await addChecked(session, cluster, await checkJoiningMachines(session, targets, options), options);
+  return await addChecked(session, cluster, await checkJoiningMachines(session, targets, options), options);
 }
 
 /** Checks that a machine is in no cluster and that Ruche can be installed on it. Returns the function that adds it. */
@@ -146,18 +165,20 @@ export async function checkNewMachine(
   const member = candidates.find(({ membership }) => membership !== undefined);
   if (member !== undefined) throw member.machine.error('it is already in a cluster; name a new machine, or none');
   await requireJoinable(candidates, cluster, options.packages);
-  return (settings) => addChecked(session, cluster, candidates, { ...options, ...settings });
+  return async (settings) => {
+    await addChecked(session, cluster, candidates, { ...options, ...settings });
+  };
 }
 
 async function addChecked(
   session: SshSession,
   cluster: DaemonAddress,
   candidates: readonly JoiningMachine[],
-  options: JoinOptions & NodeSettings,
-): Promise<void> {
-  const nodes = await listNodes(cluster);
-  const others = nodes
-    .filter((node) => healthProblem(node) === undefined && !isListed(node, candidates))
+  options: AddOptions,
+): Promise<Machine[]> {
+  const existing = (await listNodes(cluster)).filter((node) => !isListed(node, candidates));
+  const others = existing
+    .filter((node) => healthProblem(node) === undefined)
     .sort((a, b) => trueFirst(isManager(a), isManager(b)));
   const peers: Peer[] = [];
   for (const node of others.slice(0, MAX_EXISTING_PEERS)) {
@@ -167,9 +188,12 @@ async function addChecked(
     );
   }
   await installAll(candidates, cluster, options.packages);
-  const managers = options.role === 'manager' ? candidates : [];
+  const requested = options.role === 'manager' ? candidates.length : 0;
+  const count = options.role === undefined ? defaultNewManagers(existing, candidates.length) : requested;
+  const managers = candidates.slice(0, count);
   await verifyConnectivity(candidates, managers, await readNetwork(cluster), peers);
   await joinAll(cluster, candidates, managers, 'active', options.labels);
+  return managers.map(({ machine }) => machine);
 }
 
 interface ClusterNetwork extends DataPathSettings {

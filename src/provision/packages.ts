@@ -7,6 +7,8 @@ import { provisionError } from './errors.ts';
 import { verifySignature } from './signature.ts';
 
 const DOWNLOAD_TIMEOUT_MS = 30 * 60_000;
+const INDEX_TIMEOUT_MS = 10_000;
+const VERSION = /^\d+\.\d+\.\d+(-[a-z\d.]+)?$/;
 const BUILD_OUTPUT = 'dist/packages';
 
 /** The packages of one version, as `npm run package` writes them. */
@@ -26,7 +28,7 @@ export class Packages {
 
   /**
    * @param source A directory or a URL that contains SHA256SUMS.
-   * @param keyFile The OpenPGP key that must have signed that file. Without it, the source is trusted.
+   * @param keyFile The SSH or OpenPGP key that must have signed that file. Without it, the source is trusted.
    * @throws {RucheError} `packages-unusable` or `signature-unverified`.
    */
   static async open(
@@ -34,17 +36,26 @@ export class Packages {
     keyFile?: string,
   ): Promise<Packages> {
     const checksums = await read(source, 'SHA256SUMS');
-    if (keyFile !== undefined) {
-      const signature = await read(source, 'SHA256SUMS.asc').catch((cause: unknown) => {
-        throw provisionError('signature-unverified', {
-          keyFile,
-          reason: 'they are not signed, or SHA256SUMS.asc is unreadable',
-          cause,
-        });
+    const readSignature = (extension: string) =>
+      read(source, `SHA256SUMS.${extension}`).catch((cause: unknown) => {
+        throw new Error(`they are not signed, or SHA256SUMS.${extension} is unreadable`, { cause });
       });
-      await verifySignature(checksums, signature, keyFile);
-    }
+    if (keyFile !== undefined) await verifySignature(checksums, readSignature, keyFile);
     return new Packages(source, String(checksums));
+  }
+
+  /**
+   * Opens one version on a download site, as `npm run release` writes it.
+   *
+   * @throws {RucheError} `packages-unusable` or `signature-unverified`.
+   */
+  static async openRelease(site: string, version: string, keyFile: string): Promise<Packages> {
+    if (!VERSION.test(version)) throw unusable(site, `${JSON.stringify(version)} is not a version`);
+    const source = `${site}/${version}`;
+    const packages = await Packages.open(source, keyFile);
+    // The files of an older release have a valid signature too.
+    if (packages.version !== version) throw unusable(source, `they have version ${packages.version}`);
+    return packages;
   }
 
   /** Returns the verified package for a platform such as `amd64.deb`. It is read only once. */
@@ -62,6 +73,19 @@ export class Packages {
   }
 }
 
+/**
+ * Returns the newest final release on a download site. The index is not signed, so use the result only as a hint. It is
+ * undefined if the index is unreadable, as on a mirror that has only one version.
+ */
+export async function latestVersion(site: string): Promise<string | undefined> {
+  try {
+    const { version } = JSON.parse(String(await read(site, 'latest.json', INDEX_TIMEOUT_MS)));
+    return typeof version === 'string' && VERSION.test(version) ? version : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns whether version `a` precedes `b`. A prerelease precedes its release. */
 export function isOlder(a: string, b: string): boolean {
   const key = (version: string) => (version.includes('-') ? version.replace('-', '.0.') : `${version}.1`);
@@ -70,12 +94,12 @@ export function isOlder(a: string, b: string): boolean {
 
 const unusable = (source: string, reason: string) => provisionError('packages-unusable', { source, reason });
 
-async function read(source: string, name: string): Promise<Buffer> {
+async function read(source: string, name: string, timeoutMs = DOWNLOAD_TIMEOUT_MS): Promise<Buffer> {
   try {
     if (!source.includes('://')) return await readFile(join(source, name));
     requireSecure(source);
     const response = await fetch(`${source.replace(/\/$/, '')}/${name}`, {
-      signal: AbortSignal.timeout(DOWNLOAD_TIMEOUT_MS),
+      signal: AbortSignal.timeout(timeoutMs),
     });
     requireSecure(response.url);
     if (!response.ok) throw new Error(`the request for ${name} returned status ${response.status}`);

@@ -20,7 +20,7 @@ const REVIEWED = {
   'cli/volume/import-source.ts': 'tar, which gets no file names as arguments',
   'client/connect.ts': 'ssh, to an address that no project can set',
   'provision/machine.ts': 'ssh, to a machine that the user names',
-  'provision/signature.ts': 'gpgv, in a temporary directory',
+  'provision/signature.ts': 'gpgv or ssh-keygen, in a temporary directory',
   'provision/teardown.ts': 'network tools, on a node',
 };
 

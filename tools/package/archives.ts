@@ -23,7 +23,7 @@ interface Contents {
   readonly licenses: string;
 }
 
-interface Target {
+export interface Target {
   /** A new directory in which to assemble the files. */
   readonly directory: string;
   /** The absolute path of the archive, without an extension. */
@@ -66,8 +66,8 @@ export async function buildDeb(contents: Contents, { directory, stem, fast }: Ta
 }
 
 /** Writes `STEM.tar.gz`, whose `ruche/install.sh` installs under /usr/local. */
-export async function buildTarball(contents: Contents, { directory, stem, fast }: Target): Promise<void> {
-  const top = join(directory, 'ruche');
+export async function buildTarball(contents: Contents, target: Target): Promise<void> {
+  const top = join(target.directory, 'ruche');
   writeCommonFiles(join(top, 'files'), contents, 'site-functions');
   if (contents.runc) writeRunc(contents.runc, join(top, 'files/lib/ruche'), '/usr/local/lib/ruche');
   writeFiles(top, 0o644, {
@@ -78,8 +78,13 @@ export async function buildTarball(contents: Contents, { directory, stem, fast }
     'install.sh': template('install.sh'),
     'files/lib/ruche/uninstall.sh': template('uninstall.sh'),
   });
+  await packTarball(target, ['ruche']);
+}
+
+/** Writes `STEM.tar.gz` with the named entries of the target's directory. */
+export async function packTarball({ directory, stem, fast }: Target, names: readonly string[]): Promise<void> {
   const options = ['--owner=0', '--group=0', '--sort=name', `--use-compress-program=gzip -${fast ? 1 : 6}`];
-  await execOutput('tar', [...options, '-cf', `${stem}.tar.gz`, '-C', directory, 'ruche']);
+  await execOutput('tar', [...options, '-cf', `${stem}.tar.gz`, '-C', directory, ...names]);
 }
 
 function writeCommonFiles(prefix: string, contents: Contents, zshFolder: string): void {
@@ -111,7 +116,7 @@ function writeFiles(directory: string, mode: number, files: Record<string, strin
 }
 
 /** Reads a file of packaging/ and replaces each `@NAME@`. */
-function template(name: string, values: Record<string, string> = {}): string {
+export function template(name: string, values: Record<string, string> = {}): string {
   return readFileSync(join('packaging', name), 'utf8').replace(/@([A-Z]+)@/g, (all, key: string) => values[key] ?? all);
 }
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { CERTIFICATE_MS } from '../../api/index.ts';
-import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
+import { type DaemonAddress, fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type LoginRequest, v1 } from '../../contract/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
@@ -57,6 +57,18 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     await saveLogin(new LoginContext(name, url.href), url, ca, proof);
   };
   return { checkContext, logIn };
+}
+
+/** Lets clients fail over to new managers at the addresses that SSH uses, which differ from the advertised ones behind a NAT. */
+export async function addEndpointNames(daemon: DaemonAddress, managers: readonly Machine[]): Promise<void> {
+  if (managers.length === 0) return;
+  const { Version, Enabled, Names } = await fetchApi(daemon, v1('GET /endpoint'));
+  if (!Enabled) return;
+  const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
+  await fetchApi(
+    daemon,
+    v1('POST /endpoint', { body: { Version, Enabled, Names: [...new Set([...Names, ...hosts])] } }),
+  );
 }
 
 /** Creates the administrator and returns a way to log in. The password of an existing user is never replaced. */

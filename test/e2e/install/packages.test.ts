@@ -40,7 +40,7 @@ async function expectRunc(prefix: string): Promise<void> {
 
 beforeAll(async () => {
   machines = await Machines.start(1);
-  await buildPackages(machines.directory);
+  await buildPackages(machines.directory, '--format', 'deb', 'tar', 'npm');
   stem = join(machines.directory, `ruche_${version}_${ARCHITECTURE}`);
   await server('cp -r /etc/ruche /root/configuration');
 }, INSTALL_TIMEOUT_MS);

@@ -6,8 +6,8 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed } from '../../support/command.ts';
 import { buildPackages, INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';
+import { publishRelease } from '../../support/machines/release.ts';
 import type { TrafficCalls } from '../../support/traffic/client.ts';
 import { startClient } from '../../support/traffic/traffic.ts';
 
@@ -44,21 +44,13 @@ async function logIn(server: number): Promise<void> {
   await machines.succeed([...RUCHE, ...login], { input: password });
 }
 
-/** Publishes the next version with a new key. */
-async function release(): Promise<void> {
-  const script = `mkdir -m 700 "$GNUPGHOME"; trap 'gpgconf --kill gpg-agent' EXIT
-    gpg --batch --passphrase '' --quick-generate-key release@example.org ed25519 sign
-    "$0" tools/release.ts --key release@example.org --packages ${packages('next')} --output ${packages('site')}`;
-  await succeed('sh', ['-ec', script, process.execPath], { env: { GNUPGHOME: packages('gnupg') } });
-}
-
 beforeAll(async () => {
   machines = await Machines.start(SERVERS.length);
   await Promise.all([
     buildPackages(packages('current'), '--format', 'deb'),
     buildPackages(packages('next'), '--format', 'deb', '--version', NEXT_VERSION),
   ]);
-  await release();
+  expect(await publishRelease(machines.directory, packages('next'))).toMatchObject({ status: 0 });
 }, INSTALL_TIMEOUT_MS);
 afterAll(() => machines?.stop());
 
@@ -207,7 +199,7 @@ test('removes a manager after draining it, and adds it again as a worker', slow,
   expect(await ruche(`cluster create ${signed()} ${third}`, 1)).toMatch(/context .*ruche.* another cluster/);
   await expect(machines.on(3, 'ruche network doctor')).rejects.toThrow('this machine is in no cluster');
 
-  expect(await ruche(`node add ${signed()} ${third}`)).not.toContain('warning');
+  expect(await ruche(`node add --role worker ${signed()} ${third}`)).not.toContain('warning');
   expect(await nodes('{{.Hostname}},{{.Status}},{{.Availability}},{{.ManagerStatus}}')).toContain(
     'server3,Ready,Active,',
   );

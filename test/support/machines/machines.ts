@@ -71,6 +71,14 @@ export class Machines {
     return [`--net=/run/netns/${this.#namespace}-server${index}`];
   }
 
+  /** Gives this process an address on the servers' network. Only one test file can do that, because they share their routes. */
+  async connectTestProcess(address: string): Promise<void> {
+    const link = `link add ruche-machines type veth peer name test netns ${this.#namespace}`;
+    const input = `${link}\naddress add ${address}/24 dev ruche-machines\nlink set ruche-machines up\n`;
+    await succeed('ip', ['-batch', '-'], { input });
+    await this.succeed('ip link set test up master lan'.split(' '));
+  }
+
   /** Waits until a server has shut itself down, and then starts it again with its disk and a new network stack. */
   async restartAfterShutdown(index: number): Promise<void> {
     const name = `server${index}`;
