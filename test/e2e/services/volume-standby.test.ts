@@ -1,0 +1,155 @@
+// A service with two volumes on one worker, and its standby on the other. The tests build on each other.
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { hostPaths } from '../../../src/lab/index.ts';
+import type { LedgerState } from '../../../src/volumes/index.ts';
+import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
+import { succeed, waitFor } from '../../support/command.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { SHORT_WAITS } from '../../support/short-waits.ts';
+import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
+
+const VOLUMES = ['shop_data', 'shop_log'];
+/** At any instant, the first counter equals the second or is one ahead. Nothing is synced. Compose turns `$$` into `$`. */
+const COUNT = `n=0; while :; do
+  if test -e /data/busy; then n=$$((n+1)); for d in data log; do echo $$n > /$$d/next; mv /$$d/next /$$d/count; done; fi; sleep 0.1
+done`;
+
+describe('a service with a standby', requiresBtrfs, () => {
+  let swarm: LabSwarm;
+  let root: string;
+  let primary: string;
+  let standby: string;
+  const { ruche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
+  const stateOf = (name: string) => hostPaths(swarm.lab, { name }).state;
+  const poolOf = (host: string) => join(stateOf(host), 'pool/ruche');
+
+  async function inside(script: string): Promise<string> {
+    const { docker } = commandsOn(() => swarm.socketOf(primary));
+    return await docker(`exec ${await docker('ps -q --filter name=shop_app')} sh -ec`, [script]);
+  }
+
+  async function deploy(labels: object): Promise<void> {
+    const placement = { constraints: ['node.role == worker'] };
+    const app = {
+      image: 'busybox',
+      command: ['sh', '-c', COUNT],
+      stop_signal: 'SIGKILL',
+      volumes: ['data:/data', 'log:/log'],
+      deploy: { labels, placement, update_config: { monitor: SHORT_WAITS.monitor } },
+    };
+    const file = join(root, 'compose.yaml');
+    writeFileSync(file, JSON.stringify({ name: 'shop', services: { app }, volumes: { data: {}, log: {} } }));
+    await ruche(`deploy --yes --pull never -f ${file}`);
+  }
+
+  /** Returns the complete copy that the standby has on its disk. */
+  function findCopy() {
+    const file = join(stateOf(standby), 'standby.json');
+    if (!existsSync(file)) return undefined;
+    const { entries }: LedgerState = JSON.parse(readFileSync(file, 'utf8'));
+    const [first] = entries;
+    const paths = entries.map(({ snapshotId }, at) =>
+      join(poolOf(standby), 'snapshots', VOLUMES[at] ?? '', snapshotId),
+    );
+    const read = (at: number, name: string) => {
+      const path = join(paths[at] ?? '', 'data', name);
+      return existsSync(path) ? readFileSync(path, 'utf8').trim() : undefined;
+    };
+    return first && { ...first, paths, read };
+  }
+  type Copy = NonNullable<ReturnType<typeof findCopy>>;
+  const waitForCopy = (what: string, matches: (copy: Copy) => boolean) =>
+    waitFor(what, async () => [findCopy()].find((copy) => copy !== undefined && matches(copy)), OPERATION_TIMEOUT_MS);
+  const nextCopy = ({ sequence }: Copy) => waitForCopy('another pass', (copy) => copy.sequence > sequence);
+  async function writeAndWait(note: string): Promise<Copy> {
+    await inside(`echo ${note} > /data/note`);
+    return await waitForCopy(`the standby has the note "${note}"`, (copy) => copy.read(0, 'note') === note);
+  }
+
+  beforeAll(async () => {
+    root = mkdtempSync(join(tmpdir(), 'ruche-e2e-standby-'));
+    swarm = await LabSwarm.up('standby', { managers: 1, workers: 2, heartbeat: 'long' });
+  });
+  afterAll(async () => {
+    await swarm?.down();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  test('the other worker gets the data and the image', async () => {
+    await deploy({ 'ruche.volume.standby': '1s' });
+    primary = (await runningTask('shop_app')).node;
+    standby = swarm.workers.find((name) => name !== primary) ?? '';
+    await writeAndWait('first');
+    const { docker } = commandsOn(() => swarm.socketOf(standby));
+    await expect.poll(() => docker('image ls -aq')).not.toBe('');
+    expect(await ruche('volume snapshot ls shop_app')).not.toContain(standby);
+  });
+
+  test('an idle volume is confirmed without a new snapshot', async () => {
+    const before = await nextCopy(await writeAndWait('idle'));
+    const after = await nextCopy(await nextCopy(before));
+    expect(after.paths).toEqual(before.paths);
+    expect(after.confirmedAt).toBeGreaterThan(before.confirmedAt);
+  });
+
+  test('each copy shows both volumes at one instant', async () => {
+    await inside('touch /data/busy');
+    let copy = await waitForCopy('the counters arrive', (each) => each.read(1, 'count') !== undefined);
+    for (let passes = 0; passes < 4; passes++) {
+      expect([0, 1]).toContain(Number(copy.read(0, 'count')) - Number(copy.read(1, 'count')));
+      copy = await nextCopy(copy);
+    }
+    await inside('rm /data/busy');
+  });
+
+  test('the last copy outlasts a kill in the middle of a stream, and the pass starts again', async () => {
+    await writeAndWait('before');
+    await swarm.limitBandwidth(40);
+    const incoming = join(poolOf(standby), 'incoming');
+    const sum = await inside('head -c 20000000 /dev/urandom > /tmp/bulk; sha256sum < /tmp/bulk; mv /tmp/bulk /log');
+    const isArriving = async () =>
+      (await succeed('find', [incoming, '-name', 'bulk', '-size', '+1M']).catch(() => '')) !== '';
+    await waitFor('the stream has begun', isArriving, OPERATION_TIMEOUT_MS);
+    await swarm.kill(standby);
+    expect(findCopy()?.read(0, 'note')).toBe('before');
+    await swarm.start(standby);
+    const { paths } = await writeAndWait('after');
+    expect(await succeed('sh', ['-c', 'sha256sum < "$1/data/bulk"', 'sh', paths[1] ?? ''])).toBe(sum);
+    await expect.poll(() => readdirSync(incoming)).toEqual([]);
+    await inside('rm /log/bulk');
+  });
+
+  test('a full stream follows a rejected incremental one', async () => {
+    const {
+      paths: [parent = ''],
+    } = await nextCopy(await writeAndWait('parent'));
+    // This clears the identity by which a stream refers to its parent.
+    for (const isReadOnly of ['false', 'true'])
+      await succeed('btrfs', ['property', 'set', '-f', '-ts', parent, 'ro', isReadOnly]);
+    await writeAndWait('full');
+    await writeAndWait('incremental');
+  });
+
+  test('after a move to the standby, the passes go the other way with the next generation', async () => {
+    await ruche(`volume move shop_app ${standby} --yes`);
+    [primary, standby] = [standby, primary];
+    expect(await writeAndWait('moved')).toMatchObject({ generation: 2 });
+  });
+
+  test('the copy is deleted after the label is removed', async () => {
+    await deploy({ 'ruche.volume.snapshots': '1h' });
+    const records = join(poolOf(standby), 'records');
+    const isReceived = (name: string) =>
+      existsSync(join(records, name)) && JSON.parse(readFileSync(join(records, name), 'utf8')).isReceived;
+    const isDeleted = async () =>
+      !readdirSync(records)
+        .filter((name) => name.endsWith('.json'))
+        .some(isReceived);
+    expect(await isDeleted()).toBe(false);
+    await waitFor('the standby has deleted its copy', isDeleted, OPERATION_TIMEOUT_MS);
+    expect(findCopy()?.paths.filter(existsSync)).toEqual([]);
+  });
+});
