@@ -91,7 +91,7 @@ export function checkStarts(checks: readonly StartCheck[], hosts: ReadonlyMap<No
       );
       if (causes.length === 0) continue;
       const remaining = check.nodes.filter(({ ID }) => !refusing.has(ID));
-      const Reason = [...causes, ...describeWayOut(check, members, remaining, hosts)].join('; ');
+      const Reason = [...causes, ...describeRemedy(check, members, remaining, hosts)].join('; ');
       findings.unplaced.push({ Service: check.service, Reason, ...(remaining.length === 0 && { Rejected: true }) });
     }
   }
@@ -101,7 +101,7 @@ export function checkStarts(checks: readonly StartCheck[], hosts: ReadonlyMap<No
 }
 
 /** @param remaining The nodes that have refused no member of the group. */
-function describeWayOut(
+function describeRemedy(
   check: StartCheck,
   members: readonly StartCheck[],
   remaining: readonly Node[],
