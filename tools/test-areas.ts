@@ -13,7 +13,14 @@ export interface Area {
 export const AREAS: readonly Area[] = [
   {
     folders: ['src/compose/', 'src/control/stacks/', 'src/cli/stack/', 'src/cli/build/', 'src/cli/directories/'],
-    tests: ['services/deploy', 'services/run-', 'conformance/compose', 'ingress/releases', 'sim-stacks'],
+    tests: [
+      'services/deploy',
+      'services/previews',
+      'services/run-',
+      'conformance/compose',
+      'ingress/releases',
+      'sim-stacks',
+    ],
   },
   {
     folders: ['src/agent/', 'src/control/services/', 'src/control/placement/', 'src/cli/service/'],

@@ -40,6 +40,7 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'test/sim/multi-manager.test.ts',
   'test/sim/overload.test.ts',
   'test/sim/pool/pool.test.ts',
+  'test/sim/previews.test.ts',
   'test/sim/recovery.test.ts',
   'test/sim/regressions.test.ts',
   'test/sim/volume-operations.test.ts',

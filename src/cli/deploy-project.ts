@@ -3,6 +3,7 @@ import { posix } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { formatBytes, formatList, plural } from '../base/index.ts';
 import {
+  asPreview,
   formatDiagnostic,
   loadProject,
   locateProject,
@@ -22,6 +23,7 @@ import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
 import { checkCacheDestinations, findOutsideFiles, type OutsideFile } from './outside-files.ts';
+import { stackOfPreview } from './project.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 
 const MAX_LISTED_PORTS = 4;
@@ -30,6 +32,7 @@ export interface ProjectFlags {
   readonly file?: readonly string[];
   readonly projectName?: string;
   readonly name?: string;
+  readonly preview?: string;
   readonly envFile?: readonly string[];
   readonly profile?: readonly string[];
   readonly removeUntracked?: readonly string[];
@@ -77,7 +80,7 @@ export async function readStack(
   };
   const request = {
     files: { ...source, read },
-    variables: new Map(Object.entries(process.env).map(([name, value = '']) => [name, value])),
+    variables: shellVariables(flags),
     workingDirectory,
     composeFiles: flags.file?.map(projectPath),
     envFiles: flags.envFile?.map(projectPath),
@@ -85,14 +88,16 @@ export async function readStack(
     name: flags.projectName ?? flags.name,
   };
   const location = locateProject(request);
-  const checkout = await Checkout.open(location, await cluster.readDeployed(location.name), flags.removeUntracked);
+  const name = flags.preview === undefined ? location.name : stackOfPreview(location.name, flags.preview);
+  const checkout = await Checkout.open({ ...location, name }, await cluster.readDeployed(name), flags.removeUntracked);
   // Deployed variables must not redirect the deployment to another stack.
-  const project = loadProject({
+  const loaded = loadProject({
     ...request,
     name: location.name,
     keptVariableFiles: keptVariableFiles(checkout),
     storedVariables: storedVariables(checkout),
   });
+  const project = flags.preview === undefined ? loaded : asPreview(loaded, flags.preview);
   compareVariables(checkout, project.variableUsage, request.variables);
   const files = checkoutFiles(checkout, request.files);
   const paths = {
@@ -115,6 +120,12 @@ export async function readStack(
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
   return { ...packed, existingVolumes, outsideFiles, checkout };
+}
+
+/** `RUCHE_PREVIEW` lets a project tell an application the URL of its preview. */
+function shellVariables({ preview }: ProjectFlags): Map<string, string> {
+  const variables = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
+  return preview === undefined ? variables : variables.set('RUCHE_PREVIEW', preview);
 }
 
 /** A shell keeps the symbolic links in `$PWD`, whereas the process's working directory has none. */

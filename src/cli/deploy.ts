@@ -2,14 +2,23 @@ import { readdirSync, statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { Stack } from '../compose/index.ts';
 import { type DeployedCheckout, type Plan, v1 } from '../contract/index.ts';
-import { type ConflictResolution, conflictResolutions, type PullPolicy, pullPolicies } from '../model/index.ts';
+import {
+  type ConflictResolution,
+  conflictResolutions,
+  type PullPolicy,
+  parsePreviewStack,
+  pullPolicies,
+} from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
 import type { LocalDataFlags } from './directories/transfer.ts';
+import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
 import { offerIngress } from './stack/ingress-offer.ts';
+import { printExpiry } from './stack/previews.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
@@ -22,6 +31,7 @@ interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly builder?: string;
   readonly ingress: boolean;
   readonly withRegistryAuth?: true;
+  readonly withData?: true;
 }
 
 export function registerDeploy(program: Command): void {
@@ -39,6 +49,13 @@ export function registerDeploy(program: Command): void {
     )
     .option('-p, --project-name <name>', "Name of the stack (default: the project's name)")
     .addOption(new Option('--name <name>', 'The same as --project-name').conflicts('projectName'))
+    .option('--preview <name>', 'Deploy a small, temporary copy of the stack, with this prefix in its host names')
+    .addOption(
+      new Option(
+        '--with-data',
+        "Fill the volumes of a new preview from the stack's newest snapshots or dumps",
+      ).conflicts(['offline', 'localData']),
+    )
     .option('--env-file <file>', 'File with variables (repeatable; default: .env)', collect)
     .option('--profile <name>', 'Profile to enable (repeatable)', collect)
     .addOption(
@@ -81,6 +98,8 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const { printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
   const timeout = timeoutField(flags);
+  if (flags.withData && (flags.preview === undefined || services.length > 0))
+    throw cliError('preview-data-unavailable', { reason: 'it needs --preview, and it deploys all services' });
   if (flags.offline) {
     const { stack, outsideFiles } = await readStack(flags, services);
     for (const { message } of outsideFiles) printNote(message);
@@ -119,8 +138,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const NewAbsolutePaths = absolutePaths
     .filter(({ volume }) => !existingVolumes.has(volume) && !localData.copied.some((each) => each.volume === volume))
     .map(({ path }) => ({ Path: path, HasFiles: hasFiles(path) }));
-  const request = {
-    ...stackRequestOf(built.stack, flags.pull),
+  const fields = {
     ...checkout.requestFields(
       stack.isPartial === true,
       noteDigests(stack.notes),
@@ -133,7 +151,16 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
     ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
   };
-  const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
+  const requestOf = async (selection: Stack) => {
+    const request = { ...stackRequestOf(selection, flags.pull), ...fields };
+    return flags.withRegistryAuth ? await withRegistryAuth(request) : request;
+  };
+  const preview = parsePreviewStack(stack.name);
+  if (preview !== undefined && flags.withData) {
+    const { fillPreview } = await import('./stack/preview-data.ts');
+    await fillPreview(daemon, preview, built.stack, requestOf, flags);
+  }
+  const body = await requestOf(built.stack);
   const notesFor = (plan: Plan) => {
     // Until a revision has succeeded, a note may explain why.
     const known = plan.Current === undefined ? [] : knownNotes;
@@ -156,7 +183,10 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const specs = stack.services.map(({ spec }) => spec);
   const amend = async (plan: Plan) => (flags.ingress ? await offerIngress(daemon, plan, specs) : plan);
   await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, amend, beforeApply }, flags);
-  if (!flags.dryRun && !process.exitCode) await built.nameImages?.();
+  if (flags.dryRun || process.exitCode) return;
+  // The names of the images on the user's Docker stand for the stack itself.
+  if (preview === undefined) await built.nameImages?.();
+  else await printExpiry(daemon, stack.name, flags);
 }
 
 /** Reports whether a path is a file, or a directory that is not empty. */

@@ -71,6 +71,20 @@ export const cliError = defineErrors({
     message: ({ reason, fields }: { reason: string; fields: string }) =>
       `invalid --format: ${reason}; the fields are ${fields}`,
   },
+  'preview-name-invalid': {
+    kind: 'invalid',
+    message: ({ name, parent, maxLength }: { name: string; parent: string; maxLength: number }) =>
+      `"${name}" cannot name a preview of ${parent}; use up to ${maxLength} lowercase letters, digits and single hyphens, such as pr-12`,
+  },
+  'preview-data-unavailable': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `--with-data is not possible, because ${reason}`,
+  },
+  'preview-removal-pending': {
+    kind: 'unavailable',
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `the preview ${name} is not removed yet, because ${reason}; the cluster keeps trying`,
+  },
   'stack-name-required': {
     kind: 'invalid',
     message: () => 'to delete volumes without a prompt, name the stack: ruche stack rm --volumes --yes STACK',

@@ -51,7 +51,17 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche restart': ['ruche restart web', 'ruche restart --stack shop --yes'],
   'ruche scale': ['ruche scale web=3 worker=0'],
   'ruche stack rollback': ['ruche stack rollback shop', 'ruche stack rollback shop 4'],
-  'ruche stack rm': ['ruche stack rm', 'ruche stack rm shop', 'ruche stack rm --volumes shop'],
+  'ruche stack rm': [
+    'ruche stack rm',
+    'ruche stack rm shop',
+    'ruche stack rm --volumes shop',
+    'ruche stack rm --preview pr-12 --yes',
+  ],
+  'ruche stack previews enable': [
+    'ruche stack previews enable shop-staging',
+    'ruche stack previews enable shop-staging --limit 20 --ttl 3d',
+  ],
+  'ruche stack previews disable': ['ruche stack previews disable shop-staging'],
   'ruche secret rotate': [
     'ruche secret rotate shop_api_key new-key.txt',
     'openssl rand -hex 32 | ruche secret rotate shop_session_key -',
@@ -113,6 +123,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche deploy': [
     'ruche deploy',
     'ruche deploy web worker',
+    'ruche deploy -p shop-staging --preview pr-12 --with-data',
     'ruche deploy --yes --timeout 30m',
     'ruche deploy --dry-run -f compose.yaml -f staging.yaml -p shop-staging',
     'ruche deploy --offline --json',

@@ -1,6 +1,8 @@
 /** Lets commands use the Compose project in the working directory. What a name means never depends on the cluster's state. */
+
 import { type Command, Option } from 'commander';
 import { messageOf } from '../base/index.ts';
+import { MAX_PREVIEW_STACK_LENGTH, parsePreviewStack, previewStackName } from '../model/index.ts';
 import { cliError } from './errors.ts';
 import type { LocalProject } from './find-project.ts';
 import { printNote } from './output.ts';
@@ -35,12 +37,47 @@ export async function requireStack(explicitName: string | undefined, what = 'a s
   return stack;
 }
 
+/** @throws {RucheError} `preview-name-invalid`, also for an empty name, with which a script must not reach the stack itself. */
+export function stackOfPreview(parent: string, name: string): string {
+  const stack = previewStackName(parent, name);
+  if (parsePreviewStack(stack)?.name === name) return stack;
+  const maxLength = Math.max(0, MAX_PREVIEW_STACK_LENGTH - previewStackName(parent, '').length);
+  throw cliError('preview-name-invalid', { name, parent, maxLength });
+}
+
+const takesStackArgument = (command: Command) => command.registeredArguments[0]?.name() === 'stack';
+
+/** Adds `--preview` to the commands for daily work. The others take the full names, such as `shop--preview-pr-1_web`. */
+function addPreviewOptions(program: Command): void {
+  const takesService = (command: Command) => command.registeredArguments[0]?.name().startsWith('service');
+  const nested = program.commands.flatMap(({ commands }) => commands);
+  const commands = [
+    ...program.commands.filter((command) => takesService(command) && command.name() !== 'deploy'),
+    ...nested.filter((command) => command.parent?.name() === 'stack' && takesStackArgument(command)),
+  ];
+  for (const command of commands)
+    command.addOption(new Option('--preview <name>', 'Use this preview of the stack').conflicts('allStacks'));
+}
+
+/** Puts the stack of the chosen preview wherever a command takes its stack, and returns it. */
+async function selectPreview(command: Command): Promise<string | undefined> {
+  const { preview, stack } = command.opts<StackFlag & { readonly preview?: string }>();
+  if (preview === undefined) return undefined;
+  const parent = await requireStack(takesStackArgument(command) ? command.processedArgs[0] : stack);
+  const selected = stackOfPreview(parent, preview);
+  if (takesStackArgument(command)) command.processedArgs[0] = selected;
+  else command.setOptionValue('stack', selected);
+  return selected;
+}
+
 /** Makes all commands accept `web` for the project's service `shop_web`, also in `web.2` and `web=3`, and `data` for its volume `shop_data`. */
 export function acceptShortNames(program: Command): void {
+  addPreviewOptions(program);
   program.hook('preAction', async (_program, command) => {
     // A deployment names the services of its own Compose files.
     if (command.name() === 'deploy') return;
-    let qualifier: Qualifier | undefined;
+    const preview = await selectPreview(command);
+    let qualifier = preview === undefined ? undefined : prefixWith(preview);
     const qualify = async (value: string | string[] | undefined, placeholder: string) => {
       if (!/^(service|volume)/.test(placeholder) || !value?.length) return value;
       qualifier ??= await qualifierFor(command, program.opts().projectName);

@@ -18,6 +18,7 @@ export {
 export type { VariableFiles, VariableUsage } from './load/variables.ts';
 export { serviceNameOf } from './translate/names.ts';
 export { maxPayloadBytes } from './translate/payloads.ts';
+export { asPreview } from './translate/preview.ts';
 export { directoryVolumeName, mountedFileName } from './translate/relative-mounts.ts';
 export { stackRequestOf } from './translate/request.ts';
 export { selectServices } from './translate/select.ts';

@@ -34,11 +34,38 @@ const revisionInfo = named('RevisionInfo', {
 });
 export type RevisionInfo = Type.Static<typeof revisionInfo>;
 
+const previewSettingsSchema = named('PreviewSettings', {
+  Enabled: flag(),
+  Limit: integer('The number of previews that can exist at a time.'),
+  TTLSeconds: integer('How long a preview stays after its last deployment.'),
+});
+
+const previewUpdateSchema = Type.Object(
+  {
+    Enabled: flag('With `false`, the existing previews stay until they expire, but they cannot be deployed again.'),
+    Limit: optional(Type.Integer({ minimum: 1, maximum: 1_000, description: 'a number from 1 to 1000' })),
+    TTLSeconds: optional(Type.Integer({ minimum: 1, maximum: 365 * 86_400, description: 'a time of up to 365 days' })),
+  },
+  { title: 'PreviewUpdate', additionalProperties: false },
+);
+
 const summaryFields = {
   Name: text(),
   Services: integer('The number of services that exist now.'),
   Current: optional(integer('The last revision that ran completely.')),
   Latest: optional(revisionInfo),
+  Previews: optional(previewSettingsSchema),
+  Preview: optional(
+    named(
+      'Preview',
+      {
+        ExpiresAt: time(),
+        IsComplete: flag('Whether it has had a deployment with all of its services.'),
+        RemovalError: optional(text('Why its volumes have not been deleted yet.')),
+      },
+      'Only a preview has this. Its stack is named `STACK--preview-NAME`.',
+    ),
+  ),
 };
 
 const stackSummarySchema = named(
@@ -224,7 +251,9 @@ const planQuery = {
 };
 
 const deployedCheckoutSchema = named('DeployedCheckout', {
-  Revision: integer('The running revision, the latest one if none has succeeded, or 0 for a new stack.'),
+  Revision: integer(
+    'The running revision, the latest one if none has succeeded, or 0 for a new stack. A preview gets that of its stack.',
+  ),
   Record: optional(checkoutRecordSchema),
   Source: optional(revisionSourceSchema),
   Variables: Type.Object(
@@ -323,6 +352,13 @@ export const stackOperations = {
     request: variableUpdateSchema,
     response: variableUpdateResultSchema,
   },
+  'POST /stacks/{name}/previews': {
+    id: 'updatePreviews',
+    summary: 'Enable or disable the previews of a stack. This is only for administrators',
+    permission: ['stack', 'update'],
+    request: previewUpdateSchema,
+    response: previewSettingsSchema,
+  },
   'GET /stacks/{name}/deployment': {
     id: 'getDeployment',
     summary: 'Get the progress or the result of a deployment',
@@ -367,7 +403,7 @@ export const stackOperations = {
   },
   'DELETE /stacks/{name}': {
     id: 'removeStack',
-    summary: 'Start the removal of a stack. Its volumes stay',
+    summary: 'Start the removal of a stack. Its volumes stay, unless it is a preview',
     permission: ['stack', 'delete'],
     query: { ...planQuery, 'forget-volumes': flag('With `true`, the cluster forgets on which nodes the volumes are.') },
     response: planSchema,

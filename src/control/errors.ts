@@ -322,6 +322,7 @@ export const controlError = defineErrors({
       `stack ${name} has no revision ${number}: the kept revisions are ${kept}`,
   },
   'stack-conflict': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
+  'preview-refused': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'service-no-previous-spec': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

@@ -188,7 +188,14 @@ export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
 export { StagedView } from './runtime/staged-view.ts';
 export { runSteps, runToCompletion } from './runtime/steps.ts';
-export { type Warning, type Write, type WriteContext, warning, warningsAbout } from './runtime/write-context.ts';
+export {
+  timeOfDay,
+  type Warning,
+  type Write,
+  type WriteContext,
+  warning,
+  warningsAbout,
+} from './runtime/write-context.ts';
 export { allOf, putIfUnchanged } from './runtime/writes.ts';
 export type { TaskUsage, UsageReader } from './services/autoscale/index.ts';
 export { manualRun, requireSchedule, runCancellation } from './services/cron/index.ts';
@@ -240,6 +247,7 @@ export {
   type AcceptedRequest,
   type AnonymousData,
   acceptStackRequest,
+  admitPreview,
   adviseMembers,
   asRevisionService,
   awaitsCheck,
@@ -257,11 +265,15 @@ export {
   describePlannedData,
   FAILURE_LOG_LINES,
   type FoundVolume,
+  findKeptPayload,
   type HostState,
   hasStartRequirements,
   type ImagePaths,
   type ImplicitVolumes,
   type InheritedInput,
+  inputRevision,
+  inputStackOf,
+  isRemoved,
   type LogTailReader,
   latestRecord,
   manualChanges,
@@ -271,6 +283,7 @@ export {
   type ProjectFileUpdate,
   type ProposedRevision,
   predictFit,
+  previewsOf,
   projectFileUpdates,
   proposeRemoval,
   proposeRequest,
@@ -303,6 +316,7 @@ export {
   withStandbyGroups,
 } from './stacks/deployment/index.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
+export { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './stacks/run/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './stacks/visibility/visible-view.ts';
 export { findHold } from './volumes/holds/index.ts';

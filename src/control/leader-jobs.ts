@@ -15,6 +15,7 @@ import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
 import { type ImageResolver, imageJobs } from './services/images/index.ts';
 import { failureLogJob, type LogTailReader, releaseSnapshotJob } from './stacks/deployment/index.ts';
+import { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
 import { snapshotJob, type TakeSnapshots, type VolumeCheckIo, volumeCheckJob } from './volumes/records/index.ts';
 
 /** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
@@ -38,6 +39,7 @@ export interface VolumeIo {
   readonly takeSnapshots: TakeSnapshots;
   readonly sendHolders: SendHolders;
   readonly standby: StandbyIo;
+  readonly previews: PreviewVolumeIo;
 }
 
 export interface NotificationIo {
@@ -67,6 +69,7 @@ function volumeJobs({
   takeSnapshots,
   sendHolders,
   standby,
+  previews,
 }: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
@@ -78,6 +81,7 @@ function volumeJobs({
     snapshotHoldJob(sendHolders),
     standbyPassJob(standby),
     standbyImageJob(standby),
+    previewRemovalJob(previews),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -2,7 +2,7 @@ import { type Clock, type Instant, Semaphore } from '../base/index.ts';
 import type { UploadProgress } from '../contract/index.ts';
 import { imagesOfStack } from '../control/index.ts';
 import { computeDigest, parseDigest, parseImageConfig, platformOf } from '../images/index.ts';
-import type { ImageDescription } from '../model/index.ts';
+import { type ImageDescription, parentStackOf } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { distributionError } from './errors.ts';
 import type { ImageReplicas } from './image-replicas.ts';
@@ -60,11 +60,14 @@ export class ImageUploads {
     limit?: UploadLimit,
   ): Promise<void> {
     const digest = parseDigest(diffId, 'the request');
-    if ((this.#unfinished.get(stack)?.size ?? 0) >= MAX_UNFINISHED_LAYERS)
+    if ((this.#unfinished.get(quotaKeyOf(stack))?.size ?? 0) >= MAX_UNFINISHED_LAYERS)
       throw distributionError('image-uploads-unfinished');
     const store = await this.#replicas.store();
-    const share = this.#stackSlots.get(stack) ?? { slots: new Semaphore(MAX_CONCURRENT_LAYERS_PER_STACK), requests: 0 };
-    this.#stackSlots.set(stack, share);
+    const share = this.#stackSlots.get(quotaKeyOf(stack)) ?? {
+      slots: new Semaphore(MAX_CONCURRENT_LAYERS_PER_STACK),
+      requests: 0,
+    };
+    this.#stackSlots.set(quotaKeyOf(stack), share);
     const receive = async () => {
       await store.addLayer(digest, chunks, signal, await this.#sizeCheck(stack, limit));
       // This precedes the release of the slot, so that the stack's next request counts this layer.
@@ -75,7 +78,7 @@ export class ImageUploads {
       await share.slots.run(() => this.#receiving.run(receive, signal), signal);
     } finally {
       share.requests--;
-      if (share.requests === 0) this.#stackSlots.delete(stack);
+      if (share.requests === 0) this.#stackSlots.delete(quotaKeyOf(stack));
     }
   }
 
@@ -103,13 +106,13 @@ export class ImageUploads {
       if (image === undefined) throw distributionError('image-upload-incomplete', { image: id });
       images.push(image);
     }
-    for (const digest of layers) this.#unfinished.get(stack)?.delete(digest);
+    for (const digest of layers) this.#unfinished.get(quotaKeyOf(stack))?.delete(digest);
     return { images };
   }
 
   async #layersOfStack(view: View, stack: string): Promise<Set<string>> {
     const store = await this.#replicas.store();
-    const layers = new Set<string>(this.#unfinished.get(stack)?.keys());
+    const layers = new Set<string>(this.#unfinished.get(quotaKeyOf(stack))?.keys());
     for (const id of imagesOfStack(view, stack))
       for (const digest of (await store.layersOf(id)) ?? []) layers.add(digest);
     return layers;
@@ -129,7 +132,13 @@ export class ImageUploads {
   }
 
   #hold(stack: string | undefined, digest: string): void {
-    const layers = this.#unfinished.get(stack) ?? new Map<string, Instant>();
-    this.#unfinished.set(stack, layers.set(digest, this.#clock.now() + UNFINISHED_UPLOAD_MS));
+    const layers = this.#unfinished.get(quotaKeyOf(stack)) ?? new Map<string, Instant>();
+    this.#unfinished.set(quotaKeyOf(stack), layers.set(digest, this.#clock.now() + UNFINISHED_UPLOAD_MS));
   }
+}
+
+/** All previews of a stack share their limits, because anyone who may deploy one can choose further names. */
+function quotaKeyOf(stack: string | undefined): string | undefined {
+  const parent = parentStackOf(stack);
+  return parent === undefined ? stack : `previews of ${parent}`;
 }

@@ -6,7 +6,7 @@
  * - The package is pure: it uses no clock, randomness or I/O.
  */
 
-export { formatScope } from './access/format-scope.ts';
+export { formatGrants, formatScope } from './access/format-scope.ts';
 export {
   type Author,
   type Grant,
@@ -716,6 +716,24 @@ export {
   MAX_CHECKOUT_BYTES,
   payloadKey,
 } from './stack/checkout.ts';
+export {
+  DEFAULT_PREVIEW_LIMIT,
+  DEFAULT_PREVIEW_TTL_SECONDS,
+  hostInPreview,
+  isExcludedFromPreviews,
+  isHostOfPreview,
+  type PreviewSettings,
+} from './stack/preview.ts';
+export {
+  isReservedForPreviews,
+  MAX_PREVIEW_STACK_LENGTH,
+  nameInPreview,
+  type PreviewName,
+  parentStackOf,
+  parsePreviewStack,
+  previewOfObjectName,
+  previewStackName,
+} from './stack/preview-name.ts';
 export {
   type Checkpoint,
   type DataRollback,

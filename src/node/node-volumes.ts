@@ -180,6 +180,7 @@ export async function openNodeVolumes(
       operations: operationRunner(options),
       checks: transport,
       standby: new StandbyRunner(options),
+      previews: transport,
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
         const volumes = names.map((Name) => ({ Name, Labels: {} }));

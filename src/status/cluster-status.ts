@@ -38,7 +38,7 @@ import { imageProblems } from './services/image-problems.ts';
 import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { splitDataWarnings } from './split-data.ts';
-import { stackProblems, variableWarnings } from './stacks.ts';
+import { previewWarnings, stackProblems, variableWarnings } from './stacks.ts';
 import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
@@ -113,6 +113,7 @@ export function* assessCluster(
       ...withCode('notification', deliveries),
       ...withCode('rebalance', rebalanceWarnings(view, permissions, manager.storeNow())),
       ...withCode('stack', stacks),
+      ...withCode('stack', previewWarnings(view, permissions)),
       ...withCode('variables', variableWarnings(view, permissions)),
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
       ...withCode('split-data', splitDataWarnings(view, permissions)),

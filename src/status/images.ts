@@ -7,7 +7,7 @@ import type { View } from '../store/index.ts';
 type Uses = ReadonlyMap<string, readonly ImageUse[]>;
 
 export function visibleUses(view: View, permissions: Permissions | undefined): Uses {
-  const isVisible = ({ stack }: ImageUse) => permissions?.views(stack) ?? true;
+  const isVisible = ({ stack }: ImageUse) => permissions?.viewsImagesOf(stack) ?? true;
   return new Map(Array.from(neededImages(view), ([id, uses]) => [id, uses.filter(isVisible)]));
 }
 
@@ -15,7 +15,7 @@ export function visibleUses(view: View, permissions: Permissions | undefined): U
 export function catalogImages(view: View, permissions?: Permissions): CatalogImage[] {
   const uses = visibleUses(view, permissions);
   const images = [...view.list('imageUpload')]
-    .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.views(Stack) ?? true))
+    .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.viewsImagesOf(Stack) ?? true))
     .flatMap(({ Spec, Internal: { Uploader } }) => {
       const hasOtherGrants = Uploader !== undefined && !equalCanonical(Uploader.Grants, permissions?.grants);
       const entries = describeUpload(view, Spec, uses);

@@ -3,11 +3,12 @@ import { latestRecord, servicesOfStack, variableStatuses } from '../control/inde
 import type { ClusterProblem, Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
-/** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
+/** Returns a warning for each visible stack that a failed deployment has left between two revisions. Previews are expected to fail. */
 export function stackProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
   return Array.from(view.list('stack')).flatMap((stack) => {
     const { Name } = stack.Spec;
     const { State, Number: revision } = latestRecord(stack);
+    if (stack.Preview !== undefined) return [];
     if (State !== 'failed' && State !== 'rollback-failed') return [];
     if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
@@ -35,4 +36,16 @@ export function variableWarnings(
       Stack,
     };
   });
+}
+
+/** Returns a warning for each visible preview whose volumes the leader cannot delete. */
+export function previewWarnings(
+  view: View,
+  permissions: Permissions | undefined,
+): Array<{ Message: string; Stack: string }> {
+  return Array.from(view.list('stack')).flatMap(({ Spec: { Name }, Preview }) =>
+    Preview?.RemovalError === undefined || permissions?.views(Name) === false
+      ? []
+      : { Message: `the preview ${Name} is removed, but ${Preview.RemovalError}`, Stack: Name },
+  );
 }

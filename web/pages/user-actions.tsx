@@ -21,10 +21,11 @@ export const roleDescriptions: Record<Grant['Role'], string> = {
 
 const update = ({ ID }: UserInfo, body: Encodable<RequestOf<'POST /users/{id}'>>) =>
   send(v1('POST /users/{id}', { id: ID, body })).then(refresh(USERS));
-const grantFlags = ({ Role, Stack, Allow = [] }: Grant) =>
+const grantFlags = ({ Role, Stack, PreviewsOnly, Allow = [] }: Grant) =>
   [
     `--role ${Role}`,
     ...(Stack ? [`--stack ${quote(Stack)}`] : []),
+    ...(PreviewsOnly ? ['--previews-only'] : []),
     ...Allow.map((name) => `--allow ${quote(name)}`),
   ].join(' ');
 const grantCommands = (name: string, grants: readonly Grant[]) =>
@@ -33,9 +34,10 @@ const grantCommands = (name: string, grants: readonly Grant[]) =>
 function useGrants(initial: readonly Grant[], minimum: number) {
   const { stacks } = useCluster();
   const [rows, setRows] = useState(initial);
-  const Grants = rows.map(({ Role, Stack, Allow = [] }) => ({
+  const Grants = rows.map(({ Role, Stack, PreviewsOnly, Allow = [] }) => ({
     Role,
     ...(Role !== 'admin' && Stack && { Stack }),
+    ...(Role !== 'admin' && PreviewsOnly && { PreviewsOnly }),
     ...(Role === 'operator' && Allow.some(Boolean) && { Allow: Allow.filter(Boolean) }),
   }));
   const fields = (
@@ -54,7 +56,7 @@ function useGrants(initial: readonly Grant[], minimum: number) {
               />
               {row.Role !== 'admin' && (
                 <Field
-                  label="Stack"
+                  label={row.PreviewsOnly ? 'Previews of stack' : 'Stack'}
                   placeholder="All stacks"
                   suggestions={stacks}
                   value={row.Stack ?? ''}

@@ -1,4 +1,5 @@
 import { Link } from 'wouter';
+import { formatGrants } from '../../src/model/access/format-scope.ts';
 import { Action } from '../components/action.tsx';
 import {
   Ago,
@@ -25,7 +26,7 @@ const useUsers = () => useApi(USERS, { everyMs: 10_000 });
 const stateOf = ({ Disabled }: UserInfo): State =>
   Disabled ? { tone: 'idle', label: 'Disabled' } : { tone: 'good', label: 'Enabled' };
 const rolesOf = ({ Grants }: UserInfo) => [
-  ...new Set(Grants.map(({ Role, Stack }) => (Stack ? `${Role} of ${Stack}` : Role))),
+  ...new Set(Grants.map(({ Allow: _privileges, ...grant }) => formatGrants([grant]))),
 ];
 
 export function Users() {
@@ -132,7 +133,7 @@ function Roles({ user }: { user: UserInfo }) {
               <span className="muted">{roleDescriptions[Role]}</span>
             </span>
           ),
-          Stack: ({ Stack }) => Stack ?? 'All stacks',
+          Stack: ({ Stack, PreviewsOnly }) => (PreviewsOnly ? `Previews of ${Stack}` : (Stack ?? 'All stacks')),
           Privileges: ({ Role, Allow }) => (Role === 'admin' ? 'All' : <code>{Allow?.join(', ') || '–'}</code>),
         }}
       />

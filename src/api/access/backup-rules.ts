@@ -7,6 +7,7 @@ import {
   type BackupSnapshot,
   isHostPath,
   type Permissions,
+  previewOfObjectName,
   type Service,
   STACK_LABEL,
   VOLUME_CLAIM_LABEL,
@@ -83,7 +84,7 @@ export function authorizeVolumeName(permissions: Permissions | undefined, name: 
   if (permissions === undefined || permissions.isAdmin || permissions.operates(undefined)) return;
   const mayUse = (stack: string | undefined) =>
     permissions.operates(stack) && (isNameOfStack(name, stack) || permissions.allowsIn(stack, `volume:${name}`));
-  if (!permissions.grants.some(({ Stack }) => mayUse(Stack)))
+  if (!mayUse(previewOfObjectName(name)) && !permissions.grants.some(({ Stack }) => mayUse(Stack)))
     throw denied(`writing to ${name} requires the privilege volume:${name}, or a name that starts with STACK_`);
 }
 

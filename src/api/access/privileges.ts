@@ -27,6 +27,7 @@ import {
   type PayloadKind,
   Permissions,
   type Privilege,
+  parentStackOf,
   payloadPath,
   predatesUserNamespaces,
   routeSecretNames,
@@ -134,7 +135,10 @@ export function* olderSpecRequirements(view: View, spec: ServiceSpec, current?: 
   if (current === undefined || !predatesUserNamespaces(current)) yield 'host-namespace:user';
 }
 
-/** Returns the privileges, and the fields that require the admin role, that a stored spec needs beyond some grants. */
+/**
+ * Returns the privileges, and the fields that require the admin role, that a stored spec needs beyond the grants of an author.
+ * The host names of a preview do not count, because it runs the content of its stack, whose authors have other host names.
+ */
 export function missingPrivileges(view: View, spec: ServiceSpec, grants: readonly Grant[]): Set<string> {
   const permissions = new Permissions(grants);
   const stack = stackOf({ Spec: spec });
@@ -147,7 +151,8 @@ export function missingPrivileges(view: View, spec: ServiceSpec, grants: readonl
   ))
     if (typeof requirement !== 'string') missing.add(requirement.field);
     else if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
-  return missing;
+  if (parentStackOf(stack) === undefined) return missing;
+  return new Set([...missing].filter((privilege) => !privilege.startsWith('host:')));
 }
 
 /** Yields the requirements of a new network. Other drivers and chosen subnets can capture the traffic of a node. */

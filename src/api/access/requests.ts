@@ -2,6 +2,7 @@ import { type Operation, operations, type RequestOf, type V1Endpoint } from '../
 import {
   findViolation,
   type Grant,
+  isReservedForPreviews,
   MAX_VARIABLES_BYTES,
   type Meta,
   type PullCredentials,
@@ -50,11 +51,25 @@ export async function readRequest(exchange: Exchange, endpoint: V1Endpoint): Pro
 
 /** Throws if a part of a grant would have no effect. */
 export function checkGrants(grants: readonly Grant[] = []): void {
-  for (const { Role, Stack, Allow = [] } of grants) {
+  for (const { Role, Stack, PreviewsOnly, Allow = [] } of grants) {
+    if (PreviewsOnly) checkPreviewGrant(Stack, Allow);
     if (Role === 'admin' && Stack !== undefined)
       throw invalid('the admin role cannot be limited to a stack; use the operator role');
     if (Role !== 'operator' && Allow.length > 0) throw invalid('only the operator role can have additional privileges');
   }
+}
+
+/** A preview has no use for most confined privileges, and the others would let its user reach the stack itself. */
+const PREVIEW_PRIVILEGE = /^(host$|(host|secret|config):)/;
+
+function checkPreviewGrant(stack: string | undefined, privileges: readonly string[]): void {
+  if (stack === undefined || isReservedForPreviews(stack))
+    throw invalid('a grant for previews needs the stack that they belong to; name it with --stack');
+  const refused = privileges.find((privilege) => !PREVIEW_PRIVILEGE.test(privilege));
+  if (refused !== undefined)
+    throw invalid(
+      `a grant for previews cannot have the privilege ${refused}; it can have host, secret:NAME and config:NAME`,
+    );
 }
 
 /** Throws if the client has sent a version and the object has changed since. */

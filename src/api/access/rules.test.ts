@@ -34,7 +34,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (path === '/' || path.startsWith('/ui') || path.startsWith('/ruche/v1/login')) return 'anonymous';
   if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
   if (path === '/ruche/v1/history') return 'viewer';
-  if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
+  if (/\/(df|history|prune|connect|disconnect|previews)$/.test(path)) return 'admin';
   if (resource === 'volumeRecord' || resource === 'imageUpload' || resource === 'registryLogin')
     return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'backupRecord') return 'viewer';

@@ -11,8 +11,8 @@ import {
   decodeJson,
   ENCRYPTION_LABEL,
   type execCreateSchema,
+  formatGrants,
   formatScope,
-  type Grant,
   hostClaims,
   type Mount,
   maskUrl,
@@ -102,6 +102,11 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     ...stack(body, exchange),
     trusted: body.TrustedUsers?.join(','),
   }),
+  'POST /stacks/{name}/previews': ({ Enabled, Limit, TTLSeconds }) => ({
+    previews: Enabled,
+    limit: Limit,
+    ttlSeconds: TTLSeconds,
+  }),
   'POST /stacks/{name}/rollback': stack,
   'DELETE /stacks/{name}': stack,
   'POST /stacks/{name}/variables': ({ Variables = [] }) => ({
@@ -137,7 +142,7 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   }),
   'POST /endpoint': ({ Enabled, GroupGrants, Sso }) => ({
     enabled: Enabled,
-    groups: GroupGrants && `[${GroupGrants.map(({ Group, Grants }) => `${quote(Group)}:${formatGrants(Grants)}`)}]`,
+    groups: GroupGrants && `[${GroupGrants.map(({ Group, Grants }) => `${quote(Group)}:[${formatGrants(Grants)}]`)}]`,
     sso: Sso === null ? 'none' : Sso?.Issuer,
   }),
   'POST /endpoint/rotate-ca': ({ GraceSeconds }) => ({
@@ -251,13 +256,6 @@ function decodeForwarded<T>({ decodedBody, bufferedBody }: Exchange, decode: (te
 
 function sourcesOf(mounts: ReadonlyArray<Pick<Mount, 'Source'>> = []): string[] {
   return mounts.flatMap(({ Source }) => Source || []);
-}
-
-/** The order of the parts is fixed, because a stack can have the name of a role. */
-function formatGrants(grants: readonly Grant[]): string {
-  const format = ({ Role, Stack, Allow = [] }: Grant) =>
-    [Stack === undefined ? Role : `${Role}:${Stack}`, ...Allow.map(quote)].join('+');
-  return `[${grants.map(format)}]`;
 }
 
 const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : JSON.stringify(text));

@@ -26,7 +26,7 @@ test('records who did what, from where and with which result, but not reads', as
   expect(await records('user=alice&result=failure')).toMatchObject([{ Status: 409 }]);
   expect(await records('user=alice&result=denied')).toMatchObject([{ Action: 'service.read', Object: 'blog_web' }]);
   expect(await records('action=user&object=ali')).toMatchObject([
-    { Via: 'socket', Details: { grants: '[operator:shop]' } },
+    { Via: 'socket', Details: { grants: 'operator of shop' } },
   ]);
   expect(await records('until=2020-01-01T00:00:00Z')).toEqual([]);
 });
@@ -139,7 +139,7 @@ test('records all grants in an unambiguous form', async () => {
   const padding = Array.from({ length: 150 }, (_, n) => ({ Stack: `${'s'.repeat(50)}${n}`, Role: 'viewer' }));
   const Grants = padding.toSpliced(75, 0, { Stack: 'viewer', Role: 'operator' });
   await api.root('POST', '/ruche/v1/users', { Name: 'padded', Grants });
-  expect((await records('object=padded'))[0].Details.grants).toContain(',operator:viewer,');
+  expect((await records('object=padded'))[0].Details.grants).toContain(', operator of viewer,');
 });
 
 test.each(['limit=0', 'since=yesterday', 'result=ok'])('rejects the query %s', async (query) => {

@@ -11,6 +11,7 @@ import {
   labelValue,
   type Permissions,
   type PortConfig,
+  parentStackOf,
   portKey,
   projectDirectories,
   type ServiceSpec,
@@ -47,7 +48,7 @@ export function checkStackClaims(
     throw denied(
       `the stack would publish ${count} ports, but the limit is ${limit}; an administrator can grant a range with "ruche user grant --allow port:FIRST-LAST", or raise the cluster label ruche.limits.stack-ports`,
     );
-  if (!permissions.allows('images')) checkImageOwners(view, permissions, specs);
+  if (!permissions.allows('images')) checkImageOwners(view, permissions, stack, specs);
 }
 
 /** Returns a function that reports whether a port number is open to all operators. */
@@ -103,11 +104,20 @@ function countPorts(specs: readonly ServiceSpec[], isCounted: (port: PortConfig)
 }
 
 /** Engines serve an image to any task that names its ID, and IDs appear in logs and in the output of builds. */
-function checkImageOwners(view: View, permissions: Permissions, specs: readonly ServiceSpec[]): void {
+function checkImageOwners(
+  view: View,
+  permissions: Permissions,
+  stack: string | undefined,
+  specs: readonly ServiceSpec[],
+): void {
   const references = specs.flatMap((spec) => [imageReferenceOf(spec), ...directoryImages(spec)]);
   const named = references.flatMap(shortIdsIn);
   if (named.length === 0) return;
-  const foreign = foreignImages(view, permissions);
+  const parent = parentStackOf(stack);
+  const foreign = foreignImages(
+    view,
+    (owner) => permissions.operates(owner) || (parent !== undefined && owner === parent),
+  );
   const id = named.find((each) => foreign.has(each));
   // This is not a denial, because the check before a build stops at one, and an upload of the same content resolves it.
   if (id !== undefined) throw invalid(`the image ${id} belongs to another stack; build or upload it for your own`);
@@ -122,16 +132,16 @@ function shortIdsIn(reference: string): string[] {
 }
 
 /** Returns the short IDs of the images without a registry that only the stacks of other users have. */
-function foreignImages(view: View, permissions: Permissions): ReadonlySet<string> {
+function foreignImages(view: View, mayUse: (stack: string | undefined) => boolean): ReadonlySet<string> {
   const own = new Set<string>();
   const others = new Set<string>();
   const add = (ids: readonly string[], isOwn: boolean) => {
     for (const id of ids.flatMap(shortIdsIn)) (isOwn ? own : others).add(id);
   };
-  for (const { ids, stack } of imageUses(view)) add(ids, permissions.operates(stack));
+  for (const { ids, stack } of imageUses(view)) add(ids, mayUse(stack));
   for (const { Spec } of view.list('imageUpload')) {
     const ids = Spec.Images.map(({ ID }) => ID);
-    add(ids, Spec.Stack === undefined || permissions.operates(Spec.Stack));
+    add(ids, Spec.Stack === undefined || mayUse(Spec.Stack));
   }
   return others.difference(own);
 }

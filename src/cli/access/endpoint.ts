@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
 import { fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type EndpointUpdate, v1 } from '../../contract/index.ts';
-import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
+import { DEFAULT_HTTPS_PORT, formatGrants } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, parseSeconds } from '../options.ts';
@@ -12,7 +12,6 @@ import {
   addGrants,
   apiCommand,
   type CommonFlags,
-  formatGrants,
   type GrantFlags,
   removeGrants,
   withGrantOptions,

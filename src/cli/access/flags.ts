@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { type Grant, type Role, roles } from '../../model/index.ts';
+import { formatGrants, type Grant, type Role, roles } from '../../model/index.ts';
 import { type ConnectionOptions, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect } from '../options.ts';
@@ -11,6 +11,7 @@ export interface CommonFlags extends ConnectionOptions {
 export interface GrantFlags extends CommonFlags {
   readonly role: Role;
   readonly stack?: readonly string[];
+  readonly previewsOnly?: true;
   readonly allow?: readonly string[];
 }
 
@@ -23,6 +24,7 @@ export function withGrantOptions(command: Command): Command {
   return command
     .addOption(new Option('--role <role>', 'Role to grant').choices(roles).makeOptionMandatory())
     .option('--stack <name>', 'Limit the role to a stack (repeatable)', collect)
+    .option('--previews-only', 'Limit the role to the previews of that stack')
     .option(
       '--allow <privilege>',
       'Privilege for an operator, such as network:proxy or port:443 (repeatable)',
@@ -34,12 +36,14 @@ export function withRevokeOptions(command: Command): Command {
   return command.option('--stack <name>', 'Remove only the grant for this stack (repeatable)', collect);
 }
 
-/** Adds the grants of the options. Each replaces the grant for the same stack. */
-export function addGrants(grants: readonly Grant[], { role: Role, stack, allow }: GrantFlags): Grant[] {
-  const grant = { Role, ...(allow && { Allow: [...allow] }) };
+/** Adds the grants of the options. Each replaces the grant for the same stack, or for the same previews. */
+export function addGrants(grants: readonly Grant[], { role: Role, stack, previewsOnly, allow }: GrantFlags): Grant[] {
+  const grant = { Role, ...(previewsOnly && { PreviewsOnly: previewsOnly }), ...(allow && { Allow: [...allow] }) };
   const added: Grant[] = stack?.map((Stack) => ({ ...grant, Stack })) ?? [grant];
-  return [...grants.filter(({ Stack }) => !added.some((other) => other.Stack === Stack)), ...added];
+  return [...grants.filter((held) => !added.some((other) => haveSameScope(held, other))), ...added];
 }
+
+const haveSameScope = (a: Grant, b: Grant) => a.Stack === b.Stack && a.PreviewsOnly === b.PreviewsOnly;
 
 /** Removes the grants for some stacks, or all grants. Throws if there is nothing to remove, which suggests a typo. */
 export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlags, 'stack'>): Grant[] {
@@ -50,18 +54,13 @@ export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlag
 
 /** Returns a warning for each grant that was replaced by one without some of its privileges. */
 export function describeLostPrivileges(before: readonly Grant[], after: readonly Grant[]): string[] {
-  return before.flatMap(({ Stack, Allow = [] }) => {
-    const successor = after.find((grant) => grant.Stack === Stack);
+  return before.flatMap((held) => {
+    const { Stack, PreviewsOnly, Allow = [] } = held;
+    const successor = after.find((grant) => haveSameScope(grant, held));
     if (successor === undefined || successor.Role === 'admin') return [];
     const lost = Allow.filter((privilege) => !successor.Allow?.includes(privilege));
     if (lost.length === 0) return [];
-    const scope = Stack === undefined ? 'all stacks' : `stack ${Stack}`;
+    const scope = Stack === undefined ? 'all stacks' : `${PreviewsOnly ? 'the previews of ' : ''}stack ${Stack}`;
     return `The grant for ${scope} no longer has these privileges: ${lost.join(', ')}. To keep them, repeat each with --allow.`;
   });
-}
-
-export function formatGrants(grants: readonly Grant[]): string {
-  const format = ({ Role, Stack, Allow = [] }: Grant) =>
-    [Stack === undefined ? Role : `${Role} of ${Stack}`, ...Allow].join(' +');
-  return grants.map(format).join(', ') || 'none';
 }

@@ -14,11 +14,12 @@ import {
   parseEndpoint,
 } from '../../client/index.ts';
 import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
+import { formatGrants } from '../../model/index.ts';
 import { DEFAULT_CONTEXT, isLoginSelected, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { formatUtcTime, printable, printResult, writeError, writeOutput } from '../output.ts';
 import { prompt, readSecret } from '../prompt.ts';
-import { apiCommand, type CommonFlags, formatGrants } from './flags.ts';
+import { apiCommand, type CommonFlags } from './flags.ts';
 
 /** Identity providers accept only registered addresses, so the port is fixed. */
 const CALLBACK = new URL('http://127.0.0.1:8250/callback');

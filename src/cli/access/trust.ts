@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { type DaemonAddress, fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type UserInfo, v1 } from '../../contract/index.ts';
-import { trustWarnings } from '../../model/index.ts';
+import { formatGrants, trustWarnings } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
@@ -11,7 +11,6 @@ import {
   apiCommand,
   type CommonFlags,
   describeLostPrivileges,
-  formatGrants,
   type GrantFlags,
   withGrantOptions,
 } from './flags.ts';
@@ -68,7 +67,7 @@ async function addRule(Name: string, flags: AddFlags): Promise<void> {
   const user = await fetchApi(daemon, request);
   printResult(flags, user, ...[user].filter(hasRule).flatMap((rule) => describeSetup(rule, endpoint)));
   const warnings = [
-    ...trustWarnings(Trust),
+    ...trustWarnings(Trust, Grants),
     ...describeLostPrivileges(previous?.Grants ?? [], Grants),
     ...(endpoint.Enabled
       ? []

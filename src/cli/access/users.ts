@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { fetchApi } from '../../client/index.ts';
 import { type Encodable, type RequestOf, type UserInfo, v1 } from '../../contract/index.ts';
-import { formatScope } from '../../model/index.ts';
+import { formatGrants, formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
@@ -12,7 +12,6 @@ import {
   apiCommand,
   type CommonFlags,
   describeLostPrivileges,
-  formatGrants,
   type GrantFlags,
   removeGrants,
   withGrantOptions,

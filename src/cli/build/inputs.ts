@@ -134,9 +134,11 @@ export class BuildPlanner {
 
   /** A tag is derived from image IDs, so it shows whether someone has moved it. The catalog lists a node's image under one name. */
   #hasCopy(tag: string): boolean {
-    const tagged = this.#catalog.filter(
-      ({ Stack, Name }) => Stack === this.#checkout.stack && Name.endsWith(`:${tag}`),
-    );
+    const taggedIn = (stack: string) =>
+      this.#catalog.filter(({ Stack, Name }) => Stack === stack && Name.endsWith(`:${tag}`));
+    // A preview's own image hides that of its stack.
+    const own = taggedIn(this.#checkout.stack);
+    const tagged = own.length > 0 ? own : taggedIn(this.#checkout.deployedStack);
     const isIntact = (variants: CatalogImage[]) =>
       tagOf(variants.map(({ ID }) => ID)) === tag && variants.every(({ Copies }) => Copies.length > 0);
     return tagged.length > 0 && [...Map.groupBy(tagged, ({ Name }) => Name).values()].every(isIntact);

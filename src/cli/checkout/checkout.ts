@@ -8,6 +8,7 @@ import {
   type BuildRecord,
   type CheckoutRecord,
   isWithinPath,
+  parentStackOf,
   payloadKey,
   type RevisionSource,
   type StackRequest,
@@ -29,6 +30,8 @@ type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 /** The inputs of the comparison, and what the steps for variables, single files and directories have found. */
 export class Checkout {
   readonly stack: string;
+  /** The stack whose files `deployed` describes. It differs from `stack` for a preview. */
+  readonly deployedStack: string;
   readonly deployed: DeployedCheckout;
   /** Without it, the status of the files is unknown. */
   readonly repository: Repository | undefined;
@@ -69,6 +72,7 @@ export class Checkout {
     removals: readonly string[],
   ) {
     this.stack = name;
+    this.deployedStack = parentStackOf(name) ?? name;
     this.deployed = deployed;
     this.repository = repository;
     this.#directory = directory;
@@ -204,7 +208,7 @@ export class Checkout {
       const path = this.payloadFiles.get(payloadKey(Kind, Name));
       // A mounted file changes between a secret and a config with its mode.
       const changesKind = Action === 'create' && this.deployed.Payloads.some((payload) => payload.Name === Name);
-      return path !== undefined && (Action === 'update' || changesKind) ? path : [];
+      return path !== undefined && !this.kept.has(path) && (Action === 'update' || changesKind) ? path : [];
     });
     const risks = replaced.map((path) => `${path} is not in Git, and it differs from the deployed file`);
     if (this.unverifiedVariables.size > 0 && changesSettings(plan))

@@ -57,7 +57,7 @@ function keptFiles(checkout: Checkout): Map<string, FileInfo> {
 
 /** Returns the deployed secret or config of a file in a bind mount. */
 export function mountedPayload(checkout: Checkout, path: string) {
-  const name = mountedFileName(checkout.stack, checkout.relative(path));
+  const name = mountedFileName(checkout.deployedStack, checkout.relative(path));
   return checkout.deployed.Payloads.find(({ Name }) => Name === name);
 }
 
@@ -104,8 +104,9 @@ export function recordPayloads(checkout: Checkout, stack: Stack): Stack {
     // Without a repository, a config is assumed to be a part of the project, and a secret is not.
     const isAssumedUntracked = kind === 'secret' || checkout.deployed.Record?.PayloadFiles?.[key] === path;
     const isUntracked = checkout.repository === undefined ? isAssumedUntracked : !checkout.tracks(path);
-    if (isUntracked) checkout.payloadFiles.set(key, path);
-    if (payload.content !== PLACEHOLDER) return payload;
+    const isKept = payload.content === PLACEHOLDER;
+    if (isUntracked || isKept) checkout.payloadFiles.set(key, path);
+    if (!isKept) return payload;
     checkout.kept.add(path);
     return { ...payload, content: new Uint8Array() };
   };

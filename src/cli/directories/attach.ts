@@ -90,7 +90,9 @@ async function pack(
     const same = comparison.versions.find(
       (version) => version.Error === undefined && haveSameFiles(version.Entries, scanned.entries),
     );
-    if (same !== undefined) return { ...scanned, imageId: same.Image, image: undefined };
+    // An image names its stack, so a preview needs its own. That still shares the layers.
+    if (same !== undefined && checkout.deployedStack === checkout.stack)
+      return { ...scanned, imageId: same.Image, image: undefined };
     const image = await packDirectory(checkout.stack, scanned, comparison.layers);
     comparison.checkUnreadable(image?.id);
     return { ...scanned, imageId: image?.id, image };

@@ -16,6 +16,7 @@ import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
 import { alignColumns, printable, printJson, printPlain, printResult, writeOutput } from '../output.ts';
 import { requireStack } from '../project.ts';
+import { registerPreviews } from './previews.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
 import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
@@ -97,7 +98,7 @@ export function registerStack(program: Command): void {
 
   withConnection(stack.command('rm'))
     .description(
-      'Remove the services, networks, secrets, configs and revisions of a stack. Its volumes and variables stay',
+      'Remove the services, networks, secrets, configs and revisions of a stack. Its volumes and variables stay, unless it is a preview',
     )
     .argument(...optionalStack)
     .option('--volumes', 'Also delete the volumes of the stack on all nodes, and its variables')
@@ -105,17 +106,22 @@ export function registerStack(program: Command): void {
     .action(async (name: string | undefined, flags: ConnectionOptions & RemoveFlags) => {
       await removeStack(await resolveDaemon(flags), name, flags);
     });
+
+  registerPreviews(stack);
 }
 
 function formatStacks(stacks: readonly StackSummary[]): string[] {
-  const rows = stacks.map(({ Name, Services, Current, Latest }) => [
+  const hasPreviews = stacks.some(({ Preview }) => Preview !== undefined);
+  const rows = stacks.map(({ Name, Services, Current, Latest, Preview }) => [
     Name,
     String(Services),
     String(Current ?? '-'),
     Latest === undefined ? 'not deployed with ruche deploy' : describeRevisionState(Latest),
     Latest === undefined ? '' : formatTimestamp(Latest.CreatedAt),
+    ...(hasPreviews ? [Preview && Latest?.Origin !== 'removal' ? formatTimestamp(Preview.ExpiresAt) : '-'] : []),
   ]);
-  return alignColumns([['NAME', 'SERVICES', 'REVISION', 'LAST DEPLOYMENT', 'STARTED'], ...rows]);
+  const header = ['NAME', 'SERVICES', 'REVISION', 'LAST DEPLOYMENT', 'STARTED', ...(hasPreviews ? ['EXPIRES'] : [])];
+  return alignColumns([header, ...rows]);
 }
 
 function formatHistory({ Current, Modified, History, Latest }: StackInfo): string[] {

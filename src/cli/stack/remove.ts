@@ -1,12 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
+import { type Node, nameOf, parentStackOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
 import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
+import { removePreview } from './previews.ts';
 import { describeResult, followDeployment } from './wait.ts';
 
 /** A node removes the containers of a stack a moment after their tasks have stopped. Their volumes are in use until then. */
@@ -18,7 +19,7 @@ export interface RemoveFlags {
   readonly yes?: true;
 }
 
-/** Removes the named stack, or else that of the project, and waits for its tasks to stop. Only `volumes` deletes data. */
+/** Removes the named stack, or else that of the project, and waits for its tasks to stop. Only `volumes` deletes the data of an ordinary stack. */
 export async function removeStack(
   daemon: DaemonAddress,
   givenName: string | undefined,
@@ -27,6 +28,7 @@ export async function removeStack(
   // An unset variable in a script must not delete the data of the default project, which may be in production.
   if (givenName === undefined && volumes && yes) throw cliError('stack-name-required');
   const name = await requireStack(givenName);
+  if (parentStackOf(name) !== undefined && (await removePreview(daemon, name, yes === true))) return;
   if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
   if (volumes && !yes)
     await confirm(`This deletes the data in the volumes of ${name} on all nodes, and its variables. Continue?`);

@@ -115,6 +115,10 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   finish({ ...plan, Deployment: status });
 }
 
+export function dryRun(daemon: DaemonAddress, change: StackChange): Promise<Plan> {
+  return send(daemon, change, { 'dry-run': true });
+}
+
 /** Adds the changes to untracked files, which only the client can find. */
 function withRisks(plan: Plan, risks: readonly string[]): Plan {
   const details = risks.map((Message) => ({ Code: 'file-untracked', Subject: plan.Stack, Message }));

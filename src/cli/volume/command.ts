@@ -100,7 +100,7 @@ export function registerVolume(program: Command): void {
     .addOption(
       new Option(
         '--to-stack <stack>',
-        'Restore to the volumes of another stack. It need not be deployed yet',
+        'Restore to the volumes of another stack. Only for a dump must that stack be deployed',
       ).conflicts(['volume', 'output', 'cancel']),
     )
     .addOption(

@@ -20,14 +20,14 @@ type Noun = (typeof OPERATION_NOUNS)[VolumeOperationInfo['Kind']];
 /**
  * Follows an operation until its tasks are stable. Ctrl-C cancels it.
  *
- * @param onSuccess Prints the result. The old copies of the data are listed after it.
+ * @param onSuccess Prints the result. The old copies of the data are listed after it. Without it, nothing goes to the standard output.
  * @throws {RucheError} `volume-operation-unsuccessful`
  */
 export async function awaitOperation(
   daemon: DaemonAddress,
   noun: Noun,
   id: string,
-  onSuccess: (result: VolumeOperationInfo) => void,
+  onSuccess: ((result: VolumeOperationInfo) => void) | undefined,
 ): Promise<void> {
   printNote(`Started ${noun} ${id}`);
   const result = await cancelOnInterrupt(
@@ -36,6 +36,7 @@ export async function awaitOperation(
   );
   const { Phase, Error: reason = '', OldCopies } = result;
   if (Phase === 'failed') throw volumeCliError('volume-operation-unsuccessful', { noun, reason: printable(reason) });
+  if (onSuccess === undefined) return;
   onSuccess(result);
   for (const [node, copies] of Map.groupBy(OldCopies, ({ Hostname }) => Hostname)) {
     const names = copies.map(({ Name }) => Name).join(' ');

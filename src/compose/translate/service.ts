@@ -6,6 +6,7 @@ import {
   isExclusive,
   isIgnoredMount,
   PRIVATE_FILES_LABEL,
+  parentStackOf,
   recordedMounts,
   requestsBudget,
   type ServiceSpec,
@@ -72,8 +73,8 @@ export function translateService(
   const { translation } = place;
   const { deploy, logging, build } = service;
   const stackName = translation.model.name;
-  // Compose gives a built image the same name.
-  const image = service.image ?? `${stackName}-${key}`.toLowerCase();
+  // Compose gives a built image the same name. A preview uses that of its stack, so that it can keep an unchanged image.
+  const image = service.image ?? `${parentStackOf(stackName) ?? stackName}-${key}`.toLowerCase();
   reportUntranslatedKeys(service, place);
 
   const { mounts, files, absolutePaths } = translateMounts(service, relativeMounts, place);

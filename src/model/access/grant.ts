@@ -1,5 +1,5 @@
 import * as Type from 'typebox';
-import { type Feature, type FeatureLevel, LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 
 export const roles = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof roles)[number];
@@ -69,6 +69,8 @@ const grantFields = {
   Role: Type.Unsafe<Role>({ type: 'string', enum: roles, description: 'viewer, operator or admin' }),
   /** Without a stack, the grant covers all stacks and the objects that belong to none. */
   Stack: Type.Optional(Type.String({ pattern: STACK_NAME.source, description: 'a stack name' })),
+  /** A grant for a stack also covers its previews. With this field, it covers only those. */
+  PreviewsOnly: Type.Optional(Type.Literal(true, { description: 'true' })),
   Allow: Type.Optional(
     Type.Array(
       Type.String({
@@ -84,16 +86,19 @@ export const grantSchema = Type.Object(grantFields, {
   title: 'Grant',
   // A misspelled `Stack` must not result in a grant for all stacks.
   additionalProperties: false,
-  description: 'an object with only Role, Stack and Allow',
+  description: 'an object with only Role, Stack, PreviewsOnly and Allow',
 });
 export type Grant = Type.Static<typeof grantSchema>;
 
-/** Returns the privileges that grants use, with their feature levels. */
+/** Returns the privileges and the fields that grants use, with their feature levels. */
 export function grantFeatures(grants: readonly Grant[]): Feature[] {
   const used = new Set(grants.flatMap(({ Allow = [] }) => Allow.map((privilege) => privilege.split(':')[0])));
-  return Object.entries(privilegeLevels)
+  const privileges = Object.entries(privilegeLevels)
     .filter(([name]) => used.has(name))
     .map(([name, level]) => ({ name: `the privilege ${name}`, level }));
+  // An older manager would take such a grant for one that covers the stack itself.
+  const hasPreviewsOnly = grants.some(({ PreviewsOnly }) => PreviewsOnly);
+  return hasPreviewsOnly ? [...privileges, { name: 'a grant for previews', level: LEVEL_0_5 }] : privileges;
 }
 
 /** The user who supplied an image or a file, with their grants at that time. It must not run with privileges beyond those. */

@@ -1,4 +1,5 @@
-// The dashboard imports this file, so it must import only types.
+// The dashboard imports this file, so it must import only types and files with the same rule.
+import { parentStackOf } from '../stack/preview-name.ts';
 import type { Grant, Privilege } from './grant.ts';
 
 /** What a list of grants permits. The stack `undefined` stands for the objects outside stacks. */
@@ -25,6 +26,11 @@ export class Permissions {
     return this.grants.some((grant) => covers(grant, stack));
   }
 
+  /** Reports whether the images of a stack are visible. Its previews can run them. */
+  viewsImagesOf(stack: string | undefined): boolean {
+    return this.views(stack) || this.grants.some(({ Stack }) => Stack === stack);
+  }
+
   operates(stack: string | undefined): boolean {
     return this.grants.some((grant) => grant.Role !== 'viewer' && covers(grant, stack));
   }
@@ -40,8 +46,9 @@ export class Permissions {
   }
 }
 
-function covers({ Stack }: Grant, stack: string | undefined): boolean {
-  return Stack === undefined || Stack === stack;
+function covers({ Stack, PreviewsOnly }: Grant, stack: string | undefined): boolean {
+  if (Stack === undefined) return !PreviewsOnly;
+  return Stack === stack ? !PreviewsOnly : Stack === parentStackOf(stack);
 }
 
 function includes({ Role, Allow = [] }: Grant, privilege: Privilege): boolean {

@@ -34,9 +34,19 @@ export function isConfined(privilege: string): boolean {
  * Returns the grants that remain within a scope. They never include the admin role, and they never permit anything that
  * `grants` do not, so a token follows later changes to its user.
  */
-export function narrowGrants(grants: readonly Grant[], { Stack, ReadOnly, Allow }: TokenScope): readonly Grant[] {
-  if (Stack === undefined)
-    return grants.map((grant) => ({ Role: 'viewer', ...(grant.Stack && { Stack: grant.Stack }) }));
+export function narrowGrants(grants: readonly Grant[], scope: TokenScope): readonly Grant[] {
+  const { Stack } = scope;
+  if (Stack === undefined) return grants.map(({ Allow: _privileges, ...grant }) => ({ ...grant, Role: 'viewer' }));
+  const forPreviews = grants
+    .filter((grant) => grant.PreviewsOnly && grant.Stack === Stack)
+    .map(({ PreviewsOnly: _limit, ...grant }) => grant);
+  return [
+    ...narrowToStack(grants, Stack, scope),
+    ...narrowToStack(forPreviews, Stack, scope).map((grant) => ({ ...grant, PreviewsOnly: true }) as const),
+  ];
+}
+
+function narrowToStack(grants: readonly Grant[], Stack: string, { ReadOnly, Allow }: TokenScope): Grant[] {
   const user = new Permissions(grants);
   if (!user.views(Stack)) return [];
   if (ReadOnly || !user.operates(Stack)) return [{ Role: 'viewer', Stack }];

@@ -36,7 +36,15 @@ test.each([
   ['repository_id=1', ['every branch']],
   ['project_id=1 ref=main', ['a tag']],
 ])('warns of what the claims "%s" leave open', (claims, warnings) => {
-  expect(trustWarnings(rule(claims))).toEqual(warnings.map((text) => expect.stringContaining(text)));
+  expect(trustWarnings(rule(claims), [{ Role: 'operator', Stack: 'shop' }])).toEqual(
+    warnings.map((text) => expect.stringContaining(text)),
+  );
+});
+
+test('does not warn of every branch if the jobs can deploy only previews', () => {
+  const previews = { Role: 'operator', Stack: 'shop', PreviewsOnly: true } as const;
+  expect(trustWarnings(rule('repository_id=1'), [previews])).toEqual([]);
+  expect(trustWarnings(rule('repository_id=1'), [previews, { Role: 'viewer' }])).toHaveLength(1);
 });
 
 test('compares whole values, and names the repository before any other claim', () => {

@@ -1,4 +1,5 @@
 /** The rules by which CI jobs log in with the ID tokens of their CI system. See docs/decisions/116-ci-login.md. */
+import type { Grant } from './grant.ts';
 
 /** The jobs that may act as a user. */
 export interface TrustRule {
@@ -49,13 +50,16 @@ export function findTrustProblem(rule: TrustRule): string | undefined {
 }
 
 /** Returns a sentence for each way in which a valid rule admits more jobs than its author may expect. */
-export function trustWarnings({ Claims }: TrustRule): string[] {
+export function trustWarnings({ Claims }: TrustRule, grants: readonly Grant[]): string[] {
   const has = (...names: readonly string[]) => Claims.some(({ Name }) => names.includes(Name));
   const hasBareRef = Claims.some(({ Name, Value }) => Name === 'ref' && !Value.startsWith('refs/'));
+  // Previews are meant for every branch.
+  const isForPreviews = grants.length > 0 && grants.every(({ PreviewsOnly }) => PreviewsOnly);
   return [
     !has(...ID_CLAIMS) &&
       'The rule has no ID, so it also admits whoever registers the same name later. If your issuer has the claim repository_id or project_id, add it.',
     !has(...BRANCH_CLAIMS) &&
+      !isForPreviews &&
       'The rule admits the jobs of every branch, and so everyone who can push one. To limit it, add the claim ref or environment.',
     hasBareRef &&
       !has('ref_type') &&

@@ -1,8 +1,10 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { PreviewSettings, PreviewState } from './preview.ts';
+import { parentStackOf } from './preview-name.ts';
 import type { Checkpoint, DataRollback, ReleaseSnapshot } from './release-data.ts';
 import type { RevisionSource } from './source.ts';
 
@@ -156,6 +158,10 @@ export interface StoredStack extends Meta {
    * anonymous volumes and host paths do not count as data.
    */
   readonly TracksDataSince?: number;
+  /** It is absent if previews of this stack have never been enabled. */
+  readonly Previews?: PreviewSettings;
+  /** It is set if this stack is a preview. Only such a stack is ever removed automatically. */
+  readonly Preview?: PreviewState;
   readonly Internal: InternalMeta;
 }
 
@@ -165,10 +171,11 @@ export function isInProgress(state: DeploymentState): boolean {
   return state === 'deploying' || state === 'rolling-back';
 }
 
-export const stackKind: Kind<StoredStack> = {
+export const stackKind: Kind<StoredStack, 'parent'> = {
   level: LEVEL_0_4,
+  features: ({ Previews, Preview }) => (Previews || Preview ? [{ name: 'a preview', level: LEVEL_0_5 }] : []),
   nameOf: (stack) => stack.Spec.Name,
-  indexes: {},
+  indexes: { parent: ({ Spec, Preview }) => Preview && parentStackOf(Spec.Name) },
   events: {
     attributes: ({ History: before }, { History: after }) => ({
       ...changedAttribute('revision', before.at(-1)?.Number.toString(), after.at(-1)?.Number.toString()),

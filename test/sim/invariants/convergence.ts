@@ -1,4 +1,4 @@
-import { activeOperations, promotionTime, WAITING_MESSAGE } from '../../../src/control/index.ts';
+import { activeOperations, isRemoved, promotionTime, WAITING_MESSAGE } from '../../../src/control/index.ts';
 import { subscribedNetworks } from '../../../src/manager/index.ts';
 import {
   compareStates,
@@ -36,6 +36,10 @@ const inProgressStates: ReadonlySet<string> = new Set(['updating', 'rollback_sta
 export function convergence(world: World): string | undefined {
   const view = world.view();
   if (view === undefined) return 'there is no leader';
+  const overdue = [...view.list('stack')].find(
+    (stack) => stack.Preview !== undefined && (isRemoved(stack) || stack.Preview.ExpiresAt < view.storeTime),
+  );
+  if (overdue !== undefined) return `the preview ${overdue.Spec.Name} has not been removed`;
   const { lastAcknowledgedIndex } = world.ledger;
   if (view.index < lastAcknowledgedIndex)
     return `the store is at entry ${view.index}, but entry ${lastAcknowledgedIndex} was acknowledged to a client`;

@@ -34,6 +34,7 @@ import { oneWriterPerSlot } from './one-writer-per-slot.ts';
 import { onlyFailuresUseAttempts } from './only-failures-use-attempts.ts';
 import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
 import { placementMatchesSpec } from './placement-matches-spec.ts';
+import { previewsLeaveNothing } from './previews-leave-nothing.ts';
 import { reservationsFit } from './reservations-fit.ts';
 import { restartsMatchPolicy } from './restarts-match-policy.ts';
 import { runningMeansHealthy } from './running-means-healthy.ts';
@@ -104,6 +105,7 @@ export const invariants: readonly Invariant[] = [
   readsAreCurrent,
   featureLevelSupported,
   stacksMatchRevisions,
+  previewsLeaveNothing,
   canariesStaySmall,
   scheduledRunsStartOnce,
 ];

@@ -137,6 +137,7 @@ export const stackActionSchema = Type.Union([
   request('rollback', { stack, withData: Type.Optional(Type.Boolean()) }),
   request('cancel', { stack }),
   request('remove', { stack }),
+  request('enablePreviews', { stack, ttlSeconds: Type.Integer() }),
 ]);
 
 /**

@@ -9,6 +9,7 @@ import {
   proposeRemoval,
   proposeRequest,
   proposeRollback,
+  putIfUnchanged,
   type RevisionContext,
   rollbackTarget,
   runToCompletion,
@@ -16,7 +17,15 @@ import {
   withComposeStartup,
   withStandbyGroups,
 } from '../../../src/control/index.ts';
-import { STACK_LABEL, type StackRequest, type StoredStack, stackId } from '../../../src/model/index.ts';
+import {
+  hostInPreview,
+  parsePreviewStack,
+  previewStackName,
+  STACK_LABEL,
+  type StackRequest,
+  type StoredStack,
+  stackId,
+} from '../../../src/model/index.ts';
 import { storeError, type Transaction, type View } from '../../../src/store/index.ts';
 import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
 import type { ServiceParams, StackAction, StackMember } from '../plan/request.ts';
@@ -52,6 +61,31 @@ export function generateStackActions({ workload, faultPhaseMs }: SizedPlan, seed
     const image = imageReference(pick(random, ['broken', 'missing'] as const) ?? 'broken', 0);
     const services = members.map((each) => (each === broken ? { ...each, params: { ...each.params, image } } : each));
     events.push({ atMs, stack: { kind: 'deploy', stack, services } });
+  }
+  return events;
+}
+
+/** Generates deployments and removals of three previews, of which two can exist. Many of them race with each other or with the expiry. */
+export function generatePreviewActions(seed: number, untilMs: number, ttlSeconds: number): ScenarioEvent[] {
+  const random = randomStream(seed, 'previews');
+  const members = (stack: string) =>
+    editFile([], random).map((member): StackMember => {
+      if (member.key !== 'db') return member;
+      return { ...member, params: { ...member.params, volume: 'require' }, volume: `${stack}_data` };
+    });
+  const events: ScenarioEvent[] = [{ atMs: 500, stack: { kind: 'deploy', stack: 'shop', services: members('shop') } }];
+  for (let atMs = 2_000; atMs < untilMs; atMs += 1 + random.below(16_000)) {
+    const stack = previewStackName('shop', pick(random, ['a', 'b', 'c']) ?? '');
+    const deployment = (at: number): ScenarioEvent => ({
+      atMs: Math.max(0, at),
+      stack: { kind: 'deploy', stack, services: members(stack) },
+    });
+    // A fault can make any request fail, so this one is repeated.
+    events.push({ atMs: atMs - 500, stack: { kind: 'enablePreviews', stack: 'shop', ttlSeconds } }, deployment(atMs));
+    const endMs = atMs + (pick(random, [0, 300, 3_000, 20_000, ttlSeconds * 1_000]) ?? 0);
+    if (endMs >= untilMs) continue;
+    if (endMs < atMs + ttlSeconds * 1_000) events.push({ atMs: endMs, stack: { kind: 'remove', stack } });
+    if (withProbability(random, 0.6)) events.push(deployment(endMs - 20 + random.below(60)));
   }
   return events;
 }
@@ -111,6 +145,11 @@ export async function sendStackAction(
     await process.receive(manager.readBarrier());
     if (action.kind === 'cancel') {
       await update((view, now) => cancelDeployment(view, findStack(view, action.stack), undefined, now));
+      return 'done';
+    }
+    if (action.kind === 'enablePreviews') {
+      const Previews = { Enabled: true, Limit: 2, TTLSeconds: action.ttlSeconds };
+      await update((view) => putIfUnchanged('stack', { ...findStack(view, action.stack), Previews }));
       return 'done';
     }
     for (const transaction of decide(manager.view(), manager.storeNow()).preparations) await update(() => transaction);
@@ -177,8 +216,10 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
 
 /** The path `/api` moves between the web service and the worker, as the worker comes and goes. */
 function routeLabels(stack: string, key: string, members: readonly StackMember[]): Record<string, string> {
+  const preview = parsePreviewStack(stack);
+  const host = preview === undefined ? `${stack}.test` : hostInPreview(preview.name, `${preview.parent}.test`);
   const route = (name: string, path: string) => ({
-    [`ruche.http.${name}.host`]: `${stack}.test`,
+    [`ruche.http.${name}.host`]: host,
     [`ruche.http.${name}.path`]: path,
     [`ruche.http.${name}.port`]: '80',
     [`ruche.http.${name}.tls`]: 'off',

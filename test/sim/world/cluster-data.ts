@@ -121,6 +121,19 @@ export class ClusterData {
     };
     const sendHolders: VolumeIo['sendHolders'] = (nodeId, holders, signal) =>
       call(nodeId, signal, ({ data }) => data.pool.reconcileHolds(holders));
+    const previews: VolumeIo['previews'] = {
+      // Simulated volumes have no labels, so their names stand in for them.
+      list: (nodeId, _withSizes, signal) =>
+        call(nodeId, signal, ({ data }) =>
+          Array.from(data.volumes.keys(), (Name) => ({ Name, Stack: Name.slice(0, Name.indexOf('_')) })),
+        ),
+      forget: (nodeId, { Name }, _deletesData, signal) =>
+        call(nodeId, signal, async (host) => {
+          if (isInUse(host, Name)) throw new Error(`${Name} is in use`);
+          host.data.delete(Name);
+          await host.data.marks.forget(Name, signal);
+        }),
+    };
     const sourceOf = ({ Spec: { Source, Target } }: StepInput) => (Source.Kind === 'node' ? Source : Target).NodeID;
 
     const operations: VolumeOperationIo = {
@@ -200,7 +213,16 @@ export class ClusterData {
       call(nodeId, signal, ({ data }) => work(data)),
     );
     const standby = new StandbyRunner({ clock, manager, transport: standbyTransport(passes) });
-    return { ready: Promise.resolve(), checks: transport, operations, backups, takeSnapshots, sendHolders, standby };
+    return {
+      ready: Promise.resolve(),
+      checks: transport,
+      operations,
+      backups,
+      takeSnapshots,
+      sendHolders,
+      standby,
+      previews,
+    };
   }
 }
 

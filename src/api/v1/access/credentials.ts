@@ -134,10 +134,10 @@ function checkScope(scope: TokenScope, userName: string, grants: readonly Grant[
   const { Stack, ReadOnly, Allow = [] } = scope;
   if (Stack === undefined && !ReadOnly) throw invalid('a scope needs a stack, or it must be read-only');
   if (ReadOnly && Allow.length > 0) throw invalid('only a token that can change a stack can have privileges');
-  const [grant] = narrowGrants(grants, scope);
-  if (grant === undefined)
+  const narrowed = narrowGrants(grants, scope);
+  if (narrowed.length === 0)
     throw invalid(`user ${userName} has no role${Stack === undefined ? '' : ` for stack ${Stack}`}`);
-  const lost = Allow.find((privilege) => !grant.Allow?.includes(privilege));
+  const lost = Allow.find((privilege) => !narrowed.some((grant) => grant.Allow?.includes(privilege)));
   if (lost === undefined) return;
   throw invalid(
     isConfined(lost)

@@ -188,7 +188,9 @@ test('a manager without a leader stops serving logs and exec, because it could m
 
 test('rejects grants and passwords that are probably mistakes', async () => {
   const update = (body: object) => expect(api.root('POST', ALICE, body)).rejects;
-  await update({ Grants: [{ Role: 'operator', Stacks: ['shop'] }] }).toThrow('only Role, Stack and Allow');
+  await update({ Grants: [{ Role: 'operator', Stacks: ['shop'] }] }).toThrow(
+    'only Role, Stack, PreviewsOnly and Allow',
+  );
   await update({ Grants: [{ Role: 'admin', Stack: 'shop' }] }).toThrow('cannot be limited');
   await update({ Grants: [{ Role: 'operator', Allow: ['binds'] }] }).toThrow('one of bind[:VALUE]');
   await update({ Password: 'short' }).toThrow('Password must be 12 to');

@@ -2,8 +2,12 @@
 import { formatBytes, formatList, messageOf, plural, RucheError, sanitizeLine } from '../../../base/index.ts';
 import type { DeployedCheckout } from '../../../contract/index.ts';
 import {
+  admitPreview,
   baseRevision,
   controlError,
+  findKeptPayload,
+  inputRevision,
+  inputStackOf,
   seriesName,
   servicesOfStack,
   sourceOf,
@@ -33,27 +37,33 @@ import { requireVolumes } from '../../volumes-port.ts';
 import type { Decision } from './plan.ts';
 import { storedVariables } from './variables.ts';
 
-/** Describes the files of the running revision. The result has the values of variables, but no content of any other file. */
+/**
+ * Describes the files of the running revision. The result has the values of variables, but no content of any other file.
+ * A preview gets those of its stack.
+ */
 export async function describeCheckout(
   ports: ApiPorts,
   view: View,
   stack: string,
   signal: AbortSignal,
 ): Promise<DeployedCheckout> {
-  const base = baseRevision(view, stack);
+  admitPreview(view, stack);
+  const owner = inputStackOf(stack);
+  const base = inputRevision(view, stack);
   const Variables = storedVariables(view, stack);
   const HostPaths = hostPathsOf(view, stack);
   if (base === undefined) return { Revision: 0, Variables, Payloads: [], Directories: [], HostPaths };
   const { number, content } = base;
-  const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, stack));
-  const Source = sourceOf(view.get('stack', stackId(stack)), number);
+  const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, owner));
+  // A branch may well be behind the commit of its stack.
+  const Source = owner === stack ? sourceOf(view.get('stack', stackId(stack)), number) : undefined;
   const mounted = content.Services.flatMap(({ Spec }) => payloadFiles(Spec.TaskTemplate?.ContainerSpec ?? {}));
   const Payloads = ownPayloads(view, content).map(({ Kind, Name, object }) => {
     const { uid = 0, gid = 0, mode = 0o444 } = mounted.find(({ id }) => id === object.ID) ?? {};
     return { Kind, Name, UID: uid, GID: gid, Mode: mode };
   });
   const Directories = await Array.fromAsync(directoriesOf(content), (each) =>
-    listDirectory(ports, stack, each, signal),
+    listDirectory(ports, owner, each, signal),
   );
   return {
     Revision: number,
@@ -107,7 +117,7 @@ async function listDirectory(
 
 /** @throws {RucheError} `stack-plan-outdated` if the request could bring back files or variables that have been replaced. */
 export function checkBaseRevision(view: View, stack: string, { BaseRevision, Variables }: StackRequest): void {
-  const hasOldFiles = BaseRevision && BaseRevision !== baseRevision(view, stack)?.number;
+  const hasOldFiles = BaseRevision && BaseRevision !== inputRevision(view, stack)?.number;
   const hasOldVariables = Variables && (Variables.Generation ?? 0) !== storedVariables(view, stack).Generation;
   if (hasOldFiles || hasOldVariables) throw apiError('stack-plan-outdated', { name: stack });
 }
@@ -124,11 +134,11 @@ export function withKeptPayloads(view: View, stack: string, request: StackReques
   }
   if (!request.BaseRevision) return request;
   checkBaseRevision(view, stack, request);
-  const deployed = ownPayloads(view, baseRevision(view, stack)?.content);
+  const base = inputRevision(view, stack)?.content;
   const complete = (kind: PayloadKind, spec: ConfigSpec): ConfigSpec => {
     if (spec.Data) return spec;
-    const kept = deployed.find(({ Kind, Name }) => Kind === kind && Name === spec.Name);
-    if (kept !== undefined) return { ...spec, Data: payloadOf(kept.object).Data };
+    const kept = findKeptPayload(view, stack, base, request, { kind, name: spec.Name ?? '' });
+    if (kept !== undefined) return { ...spec, Data: payloadOf(kept).Data };
     const reason = `the running revision has no ${kind} ${spec.Name}; deploy from a checkout that has its file`;
     throw controlError('stack-invalid', { reason });
   };

@@ -15,6 +15,7 @@ import {
   servicesOfStack,
   stackOf,
   stackVolumeLocations,
+  timeOfDay,
 } from '../../../control/index.ts';
 import {
   type Deployment,
@@ -47,6 +48,14 @@ function summarizeStack(view: View, Name: string): StackSummary {
     Services: servicesOfStack(view, Name).size,
     ...(stack?.Current !== undefined && { Current: stack.Current }),
     ...(stack && { Latest: describeRecord(latestRecord(stack)) }),
+    ...(stack?.Previews && { Previews: stack.Previews }),
+    ...(stack?.Preview && {
+      Preview: {
+        ...stack.Preview,
+        ExpiresAt: timeOfDay(view, stack.Preview.ExpiresAt),
+        IsComplete: stack.Preview.IsComplete === true,
+      },
+    }),
   };
 }
 

@@ -1,6 +1,7 @@
 import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '../../../contract/index.ts';
 import {
   acceptStackRequest,
+  admitPreview,
   cancelDeployment,
   contentOf,
   controlError,
@@ -49,6 +50,7 @@ import {
   describeStack,
   listStacks,
 } from './describe.ts';
+import { updatePreviews } from './previews.ts';
 import { resolveTags } from './resolve-tags.ts';
 import { readHostsForColocation } from './start-checks.ts';
 import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
@@ -80,6 +82,7 @@ export function stackHandlers(ports: ApiPorts) {
     'GET /stacks/{name}/variables': async (exchange) =>
       json(listVariables(await viewOf(exchange), exchange.param('name'))),
     'POST /stacks/{name}/variables': (exchange, body) => updateVariables(ports, exchange, body).then(json),
+    'POST /stacks/{name}/previews': (exchange, body) => updatePreviews(ports, exchange, body).then(json),
     'GET /stacks/{name}/deployment': (exchange) => watchDeployment(ports, exchange).then(json),
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
@@ -99,7 +102,10 @@ async function deploy(
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
     throw apiError('body-too-large', { limitBytes: MAX_SPEC_BYTES });
   const name = exchange.param('name');
-  const complete = withKeptPayloads(await consistentView(ports.swarm, exchange.signal), name, body);
+  const initial = await consistentView(ports.swarm, exchange.signal);
+  // The submission checks this again. Until then, the request must not use the secrets and the registry logins of a stack without previews.
+  admitPreview(initial, name);
+  const complete = withKeptPayloads(initial, name, body);
   const accepted = await runInSlices(acceptStackRequest(name, complete), exchange.signal);
   const isCheckOnly = booleanParameter(exchange, 'check-only');
   if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))

@@ -3,6 +3,7 @@ import type { DeployedCheckout, FieldChange, Plan, RequestOf } from '../../../co
 import {
   containsValue,
   decideVariableChange,
+  inputStackOf,
   variableStatuses,
   type Warning,
   warningsAbout,
@@ -32,9 +33,9 @@ export function listVariables(view: View, stack: string) {
   return variableStatuses(view, stack).map(({ Name, State, UpdatedAt }) => ({ Name, State, UpdatedAt }));
 }
 
-/** Returns the values, which only operators of the stack may receive. */
+/** Returns the values, which only operators of the stack and of its previews may receive. */
 export function storedVariables(view: View, stack: string): DeployedCheckout['Variables'] {
-  const stored = view.get('stackVariables', stackVariablesId(stack));
+  const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)));
   const entries = stored?.Internal.Variables.flatMap(({ Name, Value }) => (Value === undefined ? [] : [[Name, Value]]));
   return { Generation: stored?.Spec.Generation ?? 0, Values: Object.fromEntries(entries ?? []) };
 }

@@ -6,7 +6,7 @@ import {
   repositoryAccess,
   restoredNames,
 } from '../../../control/index.ts';
-import { type BackupSnapshot, isLocalSnapshotId, nameOf, newId } from '../../../model/index.ts';
+import { type BackupSnapshot, isLocalSnapshotId, nameOf, newId, type Permissions } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
   authorizeImport,
@@ -15,7 +15,7 @@ import {
   authorizeVolumeName,
   isSnapshotVisible,
 } from '../../access/backup-rules.ts';
-import { invalid } from '../../http/errors.ts';
+import { denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json, prefetchFirst } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
@@ -83,6 +83,18 @@ async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<
   return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks } as const;
 }
 
+/** This precedes the plan, whose errors describe the services and the volumes of that stack. */
+function authorizeOtherStack(
+  view: View,
+  permissions: Permissions | undefined,
+  restore: Parameters<typeof restoredNames>[0],
+  stack: string,
+): void {
+  const isDump = restore.snapshots[0]?.Kind === 'dump';
+  if (isDump && permissions?.operates(stack) === false) throw denied(`you are not an operator of stack ${stack}`);
+  if (!isDump) for (const name of restoredNames(restore)) authorizeImport(view, permissions, name, stack);
+}
+
 async function startRestore(ports: ApiPorts, exchange: Exchange, request: RestoreRequest) {
   const { swarm } = ports;
   const { signal, identity } = exchange;
@@ -93,8 +105,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
     const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
     const restore = { snapshots, node, name: request.Name, stack: request.Stack, volumes: request.Volumes };
-    if (request.Stack !== undefined)
-      for (const name of restoredNames(restore)) authorizeImport(view, identity?.permissions, name, request.Stack);
+    if (request.Stack !== undefined) authorizeOtherStack(view, identity?.permissions, restore, request.Stack);
     const plan = planRestore(view, restore);
     return authorizeOperation(view, identity?.permissions, plan);
   };

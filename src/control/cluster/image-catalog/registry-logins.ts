@@ -1,5 +1,11 @@
 import { type Instant, messageOf, sanitizeLine } from '../../../base/index.ts';
-import { type PullCredentials, type RegistryLogin, registryLoginId, registryOfImage } from '../../../model/index.ts';
+import {
+  type PullCredentials,
+  parentStackOf,
+  type RegistryLogin,
+  registryLoginId,
+  registryOfImage,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
@@ -13,7 +19,7 @@ export const CREDENTIAL_REFRESH_MS = 5 * 60_000;
 const MAX_LOGINS_PER_STACK = 100;
 const MAX_PROBLEM_CHARACTERS = 400;
 
-/** Returns the credentials that the cluster has for an image of a service in `stack`. The stack's own login wins. */
+/** Returns the credentials that the cluster has for an image of a service in `stack`. The stack's own login wins, and a preview has those of its stack. */
 export function clusterCredentials(
   view: View,
   stack: string | undefined,
@@ -22,6 +28,7 @@ export function clusterCredentials(
   const registry = registryOfImage(reference);
   const login =
     view.get('registryLogin', registryLoginId(stack, registry)) ??
+    view.get('registryLogin', registryLoginId(parentStackOf(stack), registry)) ??
     view.get('registryLogin', registryLoginId(undefined, registry));
   return login && { RegistryAuth: login.Internal.RegistryAuth };
 }

@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import { type ImageUpload, imageUploadId, normalImageTag } from '../../../model/index.ts';
+import { type ImageUpload, imageUploadId, normalImageTag, parentStackOf } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
@@ -12,11 +12,12 @@ export const UNUSED_UPLOAD_RETENTION_MS = 7 * 24 * 3_600_000;
 /** Limits what one operator can add to the cluster state. */
 const MAX_UPLOADS_PER_STACK = 1_000;
 
-/** Returns the upload that a reference names for a service of `stack`. The stack's own name hides the cluster's. */
+/** Returns the upload that a reference names for a service of `stack`. A preview's own name hides its stack's, and that hides the cluster's. */
 export function findUpload(view: View, stack: string | undefined, reference: string): ImageUpload | undefined {
   if (reference.includes('@')) return undefined;
   return (
     view.get('imageUpload', imageUploadId(stack, reference)) ??
+    view.get('imageUpload', imageUploadId(parentStackOf(stack), reference)) ??
     view.get('imageUpload', imageUploadId(undefined, reference))
   );
 }

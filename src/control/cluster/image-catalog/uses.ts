@@ -1,5 +1,6 @@
 import {
   containerImageIds,
+  parentStackOf,
   pinOf,
   projectDirectories,
   projectImageName,
@@ -83,11 +84,17 @@ export function imagesToReplicate(view: View): ReadonlySet<string> {
   return ids;
 }
 
-/** Returns the IDs of the images without a registry that a stack has uploaded or uses. */
+/**
+ * Returns the IDs of the images without a registry that a stack has uploaded or uses. A preview also has those of its stack and of
+ * the other previews, so all of them share their layers and one limit.
+ */
 export function imagesOfStack(view: View, stack: string): ReadonlySet<string> {
   const ids = new Set<string>();
-  for (const use of imageUses(view)) if (use.stack === stack) for (const id of use.ids) ids.add(id);
+  const parent = parentStackOf(stack);
+  const isIncluded = (owner: string | undefined) =>
+    parent === undefined ? owner === stack : (parentStackOf(owner) ?? owner) === parent;
+  for (const use of imageUses(view)) if (isIncluded(use.stack)) for (const id of use.ids) ids.add(id);
   for (const { Spec } of view.list('imageUpload'))
-    if (Spec.Stack === stack) for (const { ID } of Spec.Images) ids.add(ID);
+    if (isIncluded(Spec.Stack)) for (const { ID } of Spec.Images) ids.add(ID);
   return ids;
 }

@@ -139,13 +139,12 @@ function sourceOf(view: View, first: BackupSnapshot, snapshots: readonly BackupS
 function planDump(
   view: View,
   replicas: readonly Replica[],
-  snapshot: BackupSnapshot,
+  dump: BackupSnapshot,
   request: RestoreRequest,
 ): RestorePlan {
   if (request.snapshots.length > 1) throw impossible('a dump must be restored on its own');
   if (request.name !== undefined) throw impossible('--as does not work with a dump; save it to a file with --output');
-  if (request.stack !== undefined)
-    throw impossible('--to-stack does not work with a dump; save it to a file with --output');
+  const snapshot = request.stack === undefined ? dump : dumpInStack(dump, request.stack);
   const { replica, source } = findLoader(view, replicas, snapshot, request.node);
   const node = request.node ?? defaultNode(view, replica, snapshot);
   const names = chooseEmptiedVolumes(replica, node, request.volumes);
@@ -170,6 +169,16 @@ function planDump(
       ...warningsAbout(nameOf('service', replica.service), { 'data-at-risk': dumpWarnings(replica) }),
     ],
   };
+}
+
+/** Describes a dump as if the service with the same key in another stack had written it, so that this service loads it. */
+function dumpInStack(dump: BackupSnapshot, stack: string): BackupSnapshot {
+  const { Service = '', Stack, ServiceID: _service, VolumeIDs: _volumes, ...rest } = dump;
+  if (Stack === stack) return dump;
+  if (Stack === undefined || !Service.startsWith(`${Stack}_`))
+    throw impossible(`service ${Service} is not named after a stack; save the dump to a file with --output`);
+  // The other stack may have fewer replicas.
+  return { ...rest, Stack: stack, Service: stack + Service.slice(Stack.length), Slot: 1 };
 }
 
 interface Replacement {

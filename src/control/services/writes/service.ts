@@ -57,6 +57,7 @@ import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { markClaims } from './claims.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
+import { checkPreviewExists, checkPreviewIsolation } from './preview-isolation.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
 import {
@@ -312,9 +313,15 @@ function resolveSpec(
   view: View,
   requested: ServiceSpec,
   serviceId: ServiceId | undefined,
-  { findNetwork = findNetworkExact, routeOwners }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners'>,
+  {
+    findNetwork = findNetworkExact,
+    routeOwners,
+    isAccepted,
+  }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners' | 'isAccepted'>,
 ): ServiceSpec {
   const spec = withNetworkIds(view, requested, findNetwork);
+  if (!isAccepted) checkPreviewExists(view, spec);
+  checkPreviewIsolation(view, spec);
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);

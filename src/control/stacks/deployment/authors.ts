@@ -2,6 +2,7 @@
  * Follows who has supplied each file, built image and variable of a stack. A deployment can take such an input from the cluster, and
  * its user then has not seen the content. See docs/design/checkouts.md.
  */
+
 import {
   type Author,
   equalCanonical,
@@ -20,8 +21,9 @@ import {
   stackVariablesId,
 } from '../../../model/index.ts';
 import { payloadsOf } from '../../services/rotated/index.ts';
-import { baseRevision, nameOfSpec } from './find.ts';
+import { nameOfSpec } from './find.ts';
 import { seriesName } from './payloads.ts';
+import { buildKey, findKeptPayload, inputRevision, inputStackOf } from './previews.ts';
 import type { InheritedInput, ProposedRevision } from './proposed-revision.ts';
 import { invalidStack } from './request.ts';
 
@@ -52,7 +54,7 @@ export function withAuthors(
   user: Author | undefined,
 ): ProposedRevision {
   const { view, stack, content, kept } = proposed;
-  const base = baseRevision(view, stack)?.content;
+  const base = inputRevision(view, stack)?.content;
   const { Groups, inherited } = new Attribution(proposed, base, request, user).run();
   // The services that a partial deployment leaves out still have the earlier values.
   const generation = kept?.size ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
@@ -109,7 +111,7 @@ class Attribution {
 
   #addStoredVariables(): void {
     const { view, stack } = this.#proposed;
-    const stored = view.get('stackVariables', stackVariablesId(stack))?.Internal.Variables;
+    const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)))?.Internal.Variables;
     const byName = new Map(stored?.map((variable) => [variable.Name, variable]));
     for (const name of new Set(this.#request.Variables?.Names)) {
       const variable = byName.get(name);
@@ -142,7 +144,7 @@ class Attribution {
   }
 
   #addPayloads(): void {
-    const { view, content } = this.#proposed;
+    const { view, stack, content } = this.#proposed;
     const idsOf = (spec: ServiceSpec) => payloadsOf(view, spec).map(({ ID }) => ID);
     const readers = indexSpecs(this.#specs, idsOf);
     const earlierReaders = indexSpecs(specsOf(this.#base), idsOf);
@@ -155,12 +157,17 @@ class Attribution {
         this.#addSent(key);
         continue;
       }
-      const { Rotation } = object.Internal;
+      // A preview has a copy of its stack's object, with the same authors.
+      const wanted = { kind: Kind, name: seriesName(object) };
+      const isPreview = inputStackOf(stack) !== stack;
+      const inherited = isPreview ? findKeptPayload(view, stack, this.#base, this.#request, wanted) : undefined;
+      const original = inherited && payloadOf(inherited).Data === payloadOf(object).Data ? inherited : object;
+      const { Rotation } = original.Internal;
       const rotatedBy = Rotation && (Rotation.Author === undefined ? [] : [Rotation.Author]);
       const authors = this.#inherit({
         kind: 'files',
         name: `the ${Kind} ${Name}`,
-        authors: this.#before.get(key) ?? rotatedBy ?? UNKNOWN_AUTHORS,
+        authors: this.#before.get(`${Kind} ${original.ID}`) ?? rotatedBy ?? UNKNOWN_AUTHORS,
         readers: readers.get(ID) ?? [],
         earlierReaders: earlierReaders.get(ID) ?? [],
       });
@@ -204,7 +211,7 @@ class Attribution {
     const keptImages = new Set(this.#request.KeptImages);
     const earlierBuilds = buildsOf(this.#base);
     for (const [name, { record, running }] of buildsOf(content)) {
-      const key = `build ${name}`;
+      const key = buildKey(name);
       const earlier = earlierBuilds.get(name);
       const isReplaced = Boolean(running?.ids && earlier?.running?.ids && running.ids !== earlier.running.ids);
       const isUnchanged = !isReplaced && equalCanonical(record, earlier?.record);

@@ -51,7 +51,10 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
  * @returns The updated stack, or `undefined` if it has been removed and has no volumes to remember.
  */
 export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Instant): StoredStack | undefined {
-  const { Result, ForgetsVolumes } = stack.Deployment;
+  const { Result } = stack.Deployment;
+  // `previewRemovalJob` deletes the volumes of a preview, and only then forgets it.
+  const isPreview = stack.Preview !== undefined;
+  const forgetsVolumes = stack.Deployment.ForgetsVolumes === true && !isPreview;
   assert(Result !== undefined, 'the result is decided before the cleanup', { id: stack.ID });
   const record = latestRecord(stack);
   const isRemoved = record.Origin === 'removal' && Result === 'succeeded';
@@ -59,7 +62,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
   if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
   removePayloads(stack, kept, isRemoved, batch);
-  if (isRemoved && ForgetsVolumes) {
+  if (isRemoved && forgetsVolumes) {
     forgetVolumes(view, stack, batch);
     removeVariables(view, stack, batch);
   }
@@ -72,7 +75,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
     recordPins(view, stack, batch);
     return running === undefined ? ended : { ...ended, Current: running };
   }
-  const isForgotten = ForgetsVolumes === true || stackVolumeLocations(view, stack.Spec.Name).length === 0;
+  const isForgotten = forgetsVolumes || (!isPreview && stackVolumeLocations(view, stack.Spec.Name).length === 0);
   for (const dropped of isForgotten ? stack.History : stack.History.slice(0, -1)) {
     const id = stackRevisionId(stack.Spec.Name, dropped.Number);
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id }] });

@@ -11,6 +11,7 @@
  * - `release-snapshots.ts` and `checkpoints.ts` save the data before a release, and `data-rollback.ts` restores it.
  * - `route-order.ts` and `route-transfer.ts` move host names and paths between services without a gap.
  * - `variables.ts` keeps the variables of `ruche env`, and `authors.ts` records who has supplied each file and variable.
+ * - `previews.ts` admits previews, and gives them the inputs of their stack.
  * - `rotation.ts` rotates a secret or config, and `../rotated` applies past rotations to the revisions.
  */
 
@@ -40,6 +41,15 @@ export {
 export { stackLoop } from './loop.ts';
 export { adviseMembers, awaitsCheck } from './members.ts';
 export { seriesName } from './payloads.ts';
+export {
+  admitPreview,
+  findKeptPayload,
+  inputRevision,
+  inputStackOf,
+  isRemoved,
+  isUndeployedPreview,
+  previewsOf,
+} from './previews.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
 export {
   type InheritedInput,

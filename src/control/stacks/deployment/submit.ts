@@ -57,6 +57,7 @@ import { plannedWaits } from './gates.ts';
 import { removedFirst, writtenVolumes } from './handover.ts';
 import { outageWarnings } from './outages.ts';
 import { portReleases } from './port-handover.ts';
+import { endForRemoval, previewFields } from './previews.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
 import { liveContent, type ProposedRevision } from './proposed-revision.ts';
 import { assessService } from './readiness.ts';
@@ -121,6 +122,7 @@ export interface Submission {
 export function decideSubmission(proposed: ProposedRevision, options: SubmitOptions): Submission {
   const { view, stack: name, content, origin } = proposed;
   const { now } = options;
+  const previews = previewFields(proposed, now);
   const { stored, ...earlier } = endEarlierDeployment(proposed, now);
   checkNoDumpRestore(view, name);
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
@@ -135,8 +137,9 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
-  const changesData = adoptsData || proposed.restores !== undefined;
-  if (stored !== undefined && !hasFailed(stored) && !changesData && fallback?.number !== undefined) {
+  // Every deployment of a preview postpones its expiry.
+  const needsRevision = adoptsData || proposed.restores !== undefined || previews.Preview !== undefined;
+  if (stored !== undefined && !hasFailed(stored) && !needsRevision && fallback?.number !== undefined) {
     // Another record changes no service, but the next checkout depends on it.
     const hasSameRecord = equalCanonical(recordOf(fallback.content), recordOf(content));
     const isUnchanged =
@@ -188,6 +191,7 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
     },
     Volumes: [],
     ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...previews,
     Internal: { Revision: 0 },
   };
   const transaction: Transaction = {
@@ -250,6 +254,10 @@ function planData(
 /** Returns the stack as a new revision finds it, after the end of a deployment that it may replace. */
 function endEarlierDeployment({ view, stack, origin, kept }: ProposedRevision, now: number) {
   const stored = view.get('stack', stackId(stack));
+  if (origin === 'removal' && stored?.Preview !== undefined) {
+    const stopped = endForRemoval(view, stored, now);
+    return { stored: stopped, history: stopped.History, warnings: [] };
+  }
   // A partial deployment would accept the failing versions of the services that it leaves out.
   const leavesRemains = stored?.Deployment.Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
   const ended = origin === 'deploy' && !leavesRemains ? endFailingDeployment(view, stored, now) : undefined;

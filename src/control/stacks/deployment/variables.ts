@@ -4,6 +4,7 @@ import {
   type Author,
   type CheckoutRecord,
   equalCanonical,
+  isReservedForPreviews,
   locatesProject,
   MAX_VARIABLES_BYTES,
   type RevisionContent,
@@ -48,6 +49,7 @@ interface VariableUpdate {
 /** @throws {RucheError} `stack-invalid` for an invalid name or value, for the removal of an unknown variable, or beyond a limit. */
 export function decideVariableChange(view: View, stack: string, change: VariableChange, now: Instant): VariableUpdate {
   if (!STACK_NAME.test(stack)) throw invalidStack('a stack name has up to 63 letters, digits, "_", "." and "-"');
+  if (isReservedForPreviews(stack)) throw invalidStack('a preview gets the variables of its stack; change them there');
   const ID = stackVariablesId(stack);
   const stored = view.get('stackVariables', ID);
   const base = baseRevision(view, stack)?.content;

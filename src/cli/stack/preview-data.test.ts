@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest';
+import type { BackupSnapshot } from '../../model/index.ts';
+import { chooseSources } from './preview-data.ts';
+
+const VOLUME = 'shop--preview-a_data';
+
+function snapshot(ID: string, day: number, fields: Partial<BackupSnapshot> = {}): BackupSnapshot {
+  const place = { ClusterID: 'cluster', NodeID: 'node', Hostname: 'node', Path: '', SizeBytes: 1 };
+  return {
+    ID,
+    Time: `2027-01-0${day}T00:00:00Z`,
+    Kind: 'files',
+    Stack: 'shop',
+    VolumeIDs: ['v1'],
+    ...place,
+    ...fields,
+  };
+}
+
+function choose(snapshots: readonly BackupSnapshot[], IsReplicated = false): string[] {
+  const records = [{ ID: 'v1', Name: 'shop_data', IsReplicated }];
+  const sources = chooseSources({ parent: 'shop', name: 'a' }, [VOLUME, 'shop--preview-a_new'], records, snapshots);
+  return sources.map(({ volume, snapshot: { ID } }) => `${volume} ${ID}`);
+}
+
+test('takes the newest data of the volume that the stack has now', () => {
+  const foreign = [snapshot('replaced', 8, { VolumeIDs: ['v0'] }), snapshot('other', 9, { Stack: 'blog' })];
+  const backups = [snapshot('dump', 3, { Kind: 'dump' }), snapshot('files', 2), ...foreign];
+  expect(choose(backups)).toEqual([`${VOLUME} dump`]);
+  const Local = { Reason: 'automatic', UnchangedUntil: '2027-01-04T00:00:00Z', ExpiresAt: '' } as const;
+  expect(choose([...backups, snapshot('local', 1, { Local })])).toEqual([`${VOLUME} local`]);
+});
+
+test('takes only a dump for a replicated database', () => {
+  expect(choose([snapshot('dump', 1, { Kind: 'dump' }), snapshot('files', 2)], true)).toEqual([`${VOLUME} dump`]);
+});

@@ -1,0 +1,117 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Command } from 'commander';
+import { formatMs, formatTimestamp, plural } from '../../base/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { v1 } from '../../contract/index.ts';
+import { DEFAULT_PREVIEW_LIMIT, parentStackOf } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
+import { cliError } from '../errors.ts';
+import { parseSeconds, parseWholeNumber } from '../options.ts';
+import { printable, printNote, printPlain, terminalText } from '../output.ts';
+import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { requireStack } from '../project.ts';
+import { confirm } from '../prompt.ts';
+import { followDeployment, screenOf } from './wait.ts';
+
+/** The leader repeats a deletion until the stopped containers have released the volumes. */
+const REMOVAL_WAIT_MS = 90_000;
+
+interface EnableFlags extends ConnectionOptions {
+  readonly limit?: number;
+  readonly ttl?: string;
+  readonly yes?: true;
+}
+
+export function registerPreviews(stack: Command): void {
+  const previews = stack.command('previews').description('Allow temporary copies of a stack, as for pull requests');
+  const argument = ['[stack]', 'Name of the stack (default: the project in this directory)'] as const;
+  withConnection(previews.command('enable'))
+    .description('Allow "ruche deploy --preview" for a stack, or change its settings. Previews get its secrets')
+    .argument(...argument)
+    .option('--limit <count>', `Most previews at a time (default: ${DEFAULT_PREVIEW_LIMIT})`, parseWholeNumber)
+    .option('--ttl <duration>', 'How long a preview stays after its last deployment (default: 7d)')
+    .option('-y, --yes', 'Do not prompt')
+    .action(enablePreviews);
+  withConnection(previews.command('disable'))
+    .description('Refuse further deployments of previews. The existing ones stay until they expire')
+    .argument(...argument)
+    .action(disablePreviews);
+}
+
+async function enablePreviews(argument: string | undefined, flags: EnableFlags): Promise<void> {
+  const name = await requireStack(argument);
+  const body = {
+    Enabled: true,
+    ...(flags.limit !== undefined && { Limit: flags.limit }),
+    ...(flags.ttl !== undefined && { TTLSeconds: parseSeconds('--ttl', flags.ttl) }),
+  };
+  const daemon = await resolveDaemon(flags);
+  const { Previews } = await fetchApi(daemon, v1('GET /stacks/{name}', { name }));
+  if (!Previews?.Enabled) {
+    printNote(
+      `Warning: Previews get the variables, secrets, untracked files and registry logins of ${name}. Everyone who can deploy one can read them, and reach whatever they unlock, such as an external database. Enable previews for a staging stack, and not for production.`,
+    );
+    if (!flags.yes) await confirm(`Enable previews of ${name}?`);
+  }
+  const { Limit, TTLSeconds } = await fetchApi(daemon, v1('POST /stacks/{name}/previews', { name, body }));
+  const days = TTLSeconds / 86_400;
+  const lifetime = Number.isInteger(days) ? plural(days, 'day') : formatMs(TTLSeconds * 1_000);
+  printPlain(
+    `The stack ${name} can have ${plural(Limit, 'preview')}. Each is removed with its volumes ${lifetime} after its last deployment.`,
+  );
+}
+
+async function disablePreviews(argument: string | undefined, flags: ConnectionOptions): Promise<void> {
+  const name = await requireStack(argument);
+  const daemon = await resolveDaemon(flags);
+  await fetchApi(daemon, v1('POST /stacks/{name}/previews', { name, body: { Enabled: false } }));
+  printPlain(`Previews of ${name} are disabled.`);
+  for (const { Name, Preview } of await fetchApi(daemon, v1('GET /stacks')))
+    if (Preview !== undefined && parentStackOf(Name) === name)
+      printPlain(
+        `${Name} keeps its copy of the secrets until it expires. To remove it now, run: ruche stack rm ${Name}`,
+      );
+}
+
+/** Says when a preview that has just been deployed expires. */
+export async function printExpiry(daemon: DaemonAddress, name: string, flags: { readonly json?: true }): Promise<void> {
+  const { Preview } = await fetchApi(daemon, v1('GET /stacks/{name}', { name }));
+  if (Preview === undefined) return;
+  const line = `Unless it is deployed again, the preview and its volumes are removed at ${formatTimestamp(Preview.ExpiresAt)}.`;
+  screenOf(flags).write(terminalText(`${line}\n`));
+}
+
+/**
+ * Starts the removal of a preview, and waits until the leader has deleted its volumes. A preview that does not exist is no error,
+ * because it may have expired before its pull request was closed.
+ *
+ * @returns False if the name belongs to an ordinary stack from before it was reserved.
+ */
+export async function removePreview(daemon: DaemonAddress, name: string, isConfirmed: boolean): Promise<boolean> {
+  const stored = (await fetchApi(daemon, v1('GET /stacks'))).find(({ Name }) => Name === name);
+  if (stored !== undefined && stored.Preview === undefined) return false;
+  if (stored !== undefined && !isConfirmed) await confirm(`Remove the preview ${name}, and delete its volumes?`);
+  const response = await callApi(daemon, v1('DELETE /stacks/{name}', { name, query: {} }));
+  if (!response.ok && response.status !== 404) throw responseError(response);
+  if (response.ok) {
+    await followDeployment(daemon, name, response.body.Revision);
+    await waitUntilForgotten(daemon, name);
+  }
+  printPlain(response.ok ? `The preview ${name} and its volumes are removed.` : `There is no preview ${name}.`);
+  return true;
+}
+
+async function waitUntilForgotten(daemon: DaemonAddress, name: string): Promise<void> {
+  const giveUpAt = performance.now() + REMOVAL_WAIT_MS;
+  for (;;) {
+    const stacks = await retryDuringOutage('update', () => fetchApi(daemon, v1('GET /stacks')));
+    const stored = stacks.find(({ Name }) => Name === name);
+    // Someone may already have deployed a new preview with this name.
+    if (stored?.Latest?.Origin !== 'removal') return;
+    if (performance.now() > giveUpAt) {
+      const reason = printable(stored.Preview?.RemovalError ?? 'some of its objects are still in use');
+      throw cliError('preview-removal-pending', { name, reason });
+    }
+    await delay(POLL_MS);
+  }
+}

@@ -1,0 +1,78 @@
+import { expect, test } from 'vitest';
+import { memoryFiles } from '../files.ts';
+import { loadProject } from '../load/project.ts';
+import { asPreview } from './preview.ts';
+import { translateProject } from './translate.ts';
+
+const PREVIEW = 'shop--preview-pr-1';
+
+function previewOf(file: object) {
+  const files = memoryFiles([
+    ['/shop/compose.yaml', { content: JSON.stringify(file) }],
+    ['/shop/users', { content: 'ada:secret' }],
+  ]);
+  const project = loadProject({ files, variables: new Map(), workingDirectory: '/shop' });
+  return translateProject(asPreview(project, 'pr-1'), files);
+}
+
+const specOf = (service: object, rest: object = {}) =>
+  previewOf({ services: { web: { image: 'web', ...service } }, ...rest }).services[0]?.spec;
+
+test('gives fixed, external and remote volumes and networks names of the preview', () => {
+  const { services, networks, volumes, notes } = previewOf({
+    services: {
+      web: { build: '.', volumes: ['fixed:/a', 'old:/b', 'nfs:/c', 'data:/d'], networks: ['proxy', 'back'] },
+    },
+    volumes: {
+      fixed: { name: 'data' },
+      old: { external: true },
+      nfs: { driver_opts: { type: 'nfs', device: ':/c' } },
+      data: {},
+    },
+    networks: { proxy: { external: true }, back: { name: 'back', ipam: { config: [{ subnet: '10.9.0.0/24' }] } } },
+  });
+  const suffixes = (objects: ReadonlyArray<{ kind: string; name: string }>) =>
+    objects.map(({ kind, name }) => `${kind} ${name.replace(PREVIEW, '')}`).sort();
+  expect(suffixes(volumes)).toEqual(['managed __data', 'managed __old', 'managed _data', 'managed _nfs']);
+  expect(suffixes(networks)).toEqual(['managed __back', 'managed __proxy']);
+  expect(JSON.stringify([services, networks])).not.toMatch(/DriverConfig|10\.9\./);
+  expect(notes.filter(({ message }) => message.includes('of its own'))).toHaveLength(4);
+  expect(services[0]?.build?.image).toBe('shop-web:latest');
+});
+
+test('prefixes every host name, renames the references in labels, and drops ports and the labels of proxies', () => {
+  const labels = {
+    'ruche.http.host': 'shop.test, *.shop.test',
+    'ruche.http.redirect-from': 'www.shop.test',
+    'ruche.http.port': '80',
+    'ruche.http.basic-auth': 'secret:shop_users',
+    'ruche.placement.apart': 'shop_db,cache',
+    'traefik.enable': 'true',
+  };
+  const service = { ports: ['127.0.0.1:80:80'], labels: { caddy: 'shop.test' }, deploy: { labels } };
+  const spec = specOf(service, { secrets: { users: { file: 'users' } } });
+  expect(spec?.Labels).toMatchObject({
+    'ruche.http.host': 'pr-1.shop.test,*.pr-1.shop.test',
+    'ruche.http.redirect-from': 'pr-1.www.shop.test',
+    'ruche.http.basic-auth': `secret:${PREVIEW}_users`,
+    'ruche.placement.apart': `${PREVIEW}_db,cache`,
+  });
+  expect(JSON.stringify(spec)).not.toMatch(/traefik|caddy|Ports|publish-addresses/);
+});
+
+test('runs one replica, unless the replicas depend on each other', () => {
+  const replicas = (service: object) => specOf(service)?.Mode?.Replicated?.Replicas ?? 1;
+  const labels = { 'ruche.autoscale.min': '2', 'ruche.autoscale.max': '6', 'ruche.autoscale.cpu': '70' };
+  expect(replicas({ deploy: { replicas: 3, labels } })).toBe(1);
+  expect(replicas({ scale: 0 })).toBe(0);
+  expect(specOf({ deploy: { mode: 'global' } })?.Mode?.Global).toBeUndefined();
+  expect(replicas({ hostname: 'db{{.Task.Slot}}', deploy: { replicas: 3 } })).toBe(3);
+});
+
+test('suspends schedules, and drops backups, snapshots and the standby', () => {
+  const job = specOf({ deploy: { mode: 'replicated-job', labels: { 'ruche.cron.schedule': '@daily' } } });
+  expect(job?.Labels).toMatchObject({ 'ruche.cron.schedule': '@daily', 'ruche.cron.suspend': 'true' });
+  const labels = { 'ruche.backup.schedule': '@daily', 'ruche.volume.snapshots': '1h', 'ruche.volume.standby': '10s' };
+  const db = specOf({ volumes: ['data:/data'], deploy: { labels } }, { volumes: { data: {} } });
+  expect(Object.keys(db?.Labels ?? {}).filter((label) => label in labels)).toEqual([]);
+});

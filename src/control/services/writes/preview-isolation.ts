@@ -1,0 +1,93 @@
+/**
+ * Keeps the services of a preview away from the data, the networks, the ports and the host names of other stacks. Every write of a
+ * service passes these checks, including an administrator's, because the client that adapts a project to them is not trusted.
+ */
+import {
+  claimingStack,
+  hostClaims,
+  isExcludedFromPreviews,
+  isHostOfPreview,
+  isReservedForPreviews,
+  isScheduled,
+  labelValue,
+  type Mount,
+  parsePreviewStack,
+  type ServiceSpec,
+  STACK_LABEL,
+  stackId,
+  taskNetworks,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+
+/** Many projects mount these files, and they have no data. */
+const TIME_ZONE_FILES = ['/etc/localtime', '/etc/timezone'];
+
+/**
+ * @param spec It refers to its networks by ID.
+ * @throws {RucheError} `preview-refused`
+ */
+export function checkPreviewIsolation(view: View, spec: ServiceSpec): void {
+  const stack = spec.Labels?.[STACK_LABEL] ?? '';
+  const preview = parsePreviewStack(stack);
+  if (preview === undefined) return;
+  const [reason] = findViolations(view, spec, stack, preview.name);
+  if (reason !== undefined) throw controlError('preview-refused', { reason });
+}
+
+/**
+ * Throws if a request outside a deployment would put a service into a preview that does not exist. Nothing would limit or remove it.
+ *
+ * @throws {RucheError} `preview-refused`
+ */
+export function checkPreviewExists(view: View, spec: ServiceSpec): void {
+  const stack = spec.Labels?.[STACK_LABEL] ?? '';
+  if (!isReservedForPreviews(stack)) return;
+  const stored = view.get('stack', stackId(stack));
+  if (stored?.Preview !== undefined && stored.History.at(-1)?.Origin !== 'removal') return;
+  const reason = `the stack name ${stack} is reserved for a preview; create one with "ruche deploy --preview NAME"`;
+  throw controlError('preview-refused', { reason });
+}
+
+function* findViolations(view: View, spec: ServiceSpec, stack: string, preview: string): Generator<string> {
+  const { Mounts = [], Labels } = spec.TaskTemplate?.ContainerSpec ?? {};
+  if (!spec.Name?.startsWith(`${stack}_`)) yield `the name of a preview's service must start with ${stack}_`;
+  for (const mount of Mounts) yield* mountViolations(mount, stack);
+  if (spec.EndpointSpec?.Ports?.length)
+    yield 'a preview cannot publish ports; use an HTTP route or "ruche port-forward"';
+  for (const { Target = '' } of taskNetworks(spec)) {
+    const network = view.get('network', Target)?.Spec;
+    if (network?.Labels?.[STACK_LABEL] !== stack || network.Driver !== 'overlay')
+      yield `a preview can join only its own overlay networks, and not ${network?.Name ?? Target}`;
+  }
+  for (const label of Object.keys({ ...spec.Labels, ...Labels }))
+    if (isExcludedFromPreviews(label)) yield `a preview cannot have the label ${label}`;
+  if (isScheduled(spec) && !labelValue(spec, 'ruche.cron.suspend'))
+    yield 'a preview runs no schedules; set the label ruche.cron.suspend=true';
+  for (const { host } of hostClaims(spec)) {
+    if (!isHostOfPreview(preview, host))
+      yield `the host names of this preview start with "${preview}.", unlike ${host}`;
+    if (isServedByWildcard(view, host, stack))
+      yield `a wildcard route of another stack serves ${host}, so a preview cannot take that name`;
+  }
+}
+
+function* mountViolations(mount: Mount, stack: string): Generator<string> {
+  const { Type, Source = '', ReadOnly, VolumeOptions = {} } = mount;
+  if (Type === 'tmpfs' || (Type === 'bind' && ReadOnly && TIME_ZONE_FILES.includes(Source))) return;
+  if (Type !== 'volume') {
+    yield `a preview cannot mount ${Source} from a node; replace the mount with a volume in an override file`;
+    return;
+  }
+  const { Name: driver, Options = {} } = VolumeOptions.DriverConfig ?? {};
+  if ((driver || 'local') !== 'local' || Object.keys(Options).length > 0)
+    yield 'the volumes of a preview cannot have a driver or driver options';
+  const owner = Source === '' ? (VolumeOptions.Labels?.[STACK_LABEL] ?? stack) : claimingStack(mount);
+  if (owner !== stack) yield `a preview can mount only its own volumes, and not ${Source || 'one of another stack'}`;
+}
+
+/** An exact host name takes precedence over a wildcard. Conflicts between equal names are checked for all services. */
+function isServedByWildcard(view: View, host: string, stack: string): boolean {
+  const wildcard = `*${host.slice(host.indexOf('.'))}`;
+  return [...view.find('service', 'host', wildcard)].some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack);
+}

@@ -1,0 +1,213 @@
+/**
+ * Removes previews with everything that they own. The next step follows from the stored state alone, so a new leader continues where
+ * the previous one has stopped. See docs/design/previews.md.
+ */
+import { formatList, type Instant, messageOf, Semaphore, sanitizeLine } from '../../../base/index.ts';
+import {
+  clockOffsetMs,
+  type Meta,
+  type NodeId,
+  nameOf,
+  parentStackOf,
+  STACK_LABEL,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+  VOLUME_CLAIM_LABEL,
+  type VolumeReference,
+} from '../../../model/index.ts';
+import type { Change, Changed, Transaction, View } from '../../../store/index.ts';
+import type { LeaderJob } from '../../runtime/leader-job.ts';
+import type { WriteContext } from '../../runtime/write-context.ts';
+import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
+import { serviceRemoval } from '../../services/writes/index.ts';
+import { activeOperations, changedOperation, hasVolumeHost } from '../../volumes/records/index.ts';
+import { decideSubmission, isRemoved, isUndeployedPreview, latestRecord, proposeRemoval } from '../deployment/index.ts';
+import { stackOf } from '../deployment/stack-of.ts';
+
+/** A deployment creates networks, secrets and volumes before its stack. They are abandoned if no stack follows within this time. */
+const ORPHAN_GRACE_MS = 3_600_000;
+/** A removal is repeated after this time if objects remain, such as a network that a stopping task still used. */
+const REPEAT_DELAY_MS = 30_000;
+const MAX_CONCURRENT_NODES = 16;
+const MAX_ERROR_CHARACTERS = 400;
+
+const LABELED_TABLES = ['service', 'network', 'secret', 'config'] as const;
+
+export interface PreviewVolumeIo {
+  list(
+    nodeId: NodeId,
+    withSizes: boolean,
+    signal: AbortSignal,
+  ): Promise<ReadonlyArray<{ Name: string; Stack?: string }>>;
+  /** Succeeds if the volume does not exist. */
+  forget(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void>;
+}
+
+type Step =
+  /** Submits the revision that removes the services, networks, secrets and configs. */
+  | { readonly kind: 'remove-objects'; readonly dueAt: Instant }
+  /** A one-off task would make that revision fail. */
+  | { readonly kind: 'stop-run'; readonly dueAt: Instant; readonly serviceId: string }
+  /** Deletes the volumes, and then forgets the preview. */
+  | { readonly kind: 'delete-volumes'; readonly stack: string; readonly nodes: readonly NodeVolumes[] };
+
+interface NodeVolumes {
+  readonly nodeId: NodeId;
+  readonly hostname: string;
+  readonly isReady: boolean;
+  /** The names of the volumes that the cluster has recorded there. */
+  readonly recorded: readonly string[];
+}
+
+export function previewRemovalJob(io: PreviewVolumeIo): LeaderJob<Step, void> {
+  return {
+    name: 'preview-removal',
+    timeoutMs: 600_000,
+    backoff: { initialMs: 1_000, maxMs: 60_000 },
+    concurrency: 4,
+    keys: (view) =>
+      onlyPreviews([
+        ...Array.from(view.list('stack'), ({ Spec }) => Spec.Name),
+        ...Array.from(view.list('volumeRecord'), ({ Stack }) => Stack),
+        ...[...view.list('network'), ...view.list('secret'), ...view.list('config')].map(stackOf),
+      ]),
+    changedKeys: ({ changes }, view) => onlyPreviews(changes.flatMap((changed) => affectedStacks(view, changed))),
+    input: nextStep,
+    dueAt(view, name) {
+      const step = nextStep(view, name);
+      return step?.kind === 'delete-volumes' ? 0 : step?.dueAt;
+    },
+    async perform(step, signal) {
+      if (step.kind === 'delete-volumes') await deleteVolumes(io, step.stack, step.nodes, signal);
+    },
+    record(view, name, outcome, context) {
+      const step = nextStep(view, name);
+      const stack = view.get('stack', stackId(name));
+      if (step?.kind === 'remove-objects') return removalSubmission(view, name, context);
+      if (step?.kind === 'stop-run') {
+        const run = view.get('service', step.serviceId);
+        return run && serviceRemoval(view, run, context.now);
+      }
+      if (step === undefined || stack === undefined) return undefined;
+      return outcome.kind === 'succeeded' ? forgetPreview(view, stack) : recordError(stack, outcome.error);
+    },
+  };
+}
+
+function onlyPreviews(stacks: ReadonlyArray<string | undefined>): Set<string> {
+  return new Set(stacks.flatMap((stack) => (stack !== undefined && parentStackOf(stack) !== undefined ? stack : [])));
+}
+
+function affectedStacks(view: View, changed: Changed): Array<string | undefined> {
+  switch (changed.table) {
+    case 'stack':
+      return [(changed.after ?? changed.before)?.Spec.Name];
+    case 'service':
+    case 'network':
+    case 'secret':
+    case 'config':
+      return [changed.before, changed.after].map((object) => object && stackOf(object));
+    case 'volumeRecord':
+      return [changed.before?.Stack, changed.after?.Stack];
+    case 'node':
+      if (changed.before?.Status.State === changed.after?.Status.State) return [];
+      return Array.from(view.find('volumeRecord', 'node', changed.id), ({ Stack }) => Stack);
+    default:
+      return [changedOperation(changed)?.after?.Spec.Stack];
+  }
+}
+
+function nextStep(view: View, name: string): Step | undefined {
+  // An operation would create its volume again after the deletion.
+  if (activeOperations(view).some(({ Spec }) => Spec.Stack === name)) return undefined;
+  const stack = view.get('stack', stackId(name));
+  if (stack === undefined) return orphanStep(view, name);
+  if (stack.Preview === undefined) return undefined;
+  if (!isRemoved(stack)) return removalStep(view, name, stack.Preview.ExpiresAt);
+  if (stack.Deployment.Phase !== 'ended') return undefined;
+  if (objectsOf(view, name).length === 0) return { kind: 'delete-volumes', stack: name, nodes: nodesOf(view, name) };
+  const { CreatedAt, EndedAt = CreatedAt } = latestRecord(stack);
+  return removalStep(view, name, Date.parse(EndedAt) - clockOffsetMs(view) + REPEAT_DELAY_MS);
+}
+
+function removalStep(view: View, name: string, dueAt: Instant): Step {
+  const run = [...view.find('service', 'stack', name)].find(({ Internal }) => Internal.Run !== undefined);
+  return run === undefined ? { kind: 'remove-objects', dueAt } : { kind: 'stop-run', dueAt, serviceId: run.ID };
+}
+
+/** Finds what a deployment has left that failed before its revision was stored, for example because it raced with a removal. */
+function orphanStep(view: View, name: string): Step | undefined {
+  if (!isUndeployedPreview(view, name)) return undefined;
+  const objects = [...objectsOf(view, name), ...view.find('volumeRecord', 'stack', name)];
+  if (objects.length === 0) return undefined;
+  const newestAt = objects.reduce((newest, { CreatedAt }) => Math.max(newest, Date.parse(CreatedAt)), 0);
+  return { kind: 'remove-objects', dueAt: newestAt - clockOffsetMs(view) + ORPHAN_GRACE_MS };
+}
+
+function objectsOf(view: View, name: string): Meta[] {
+  return LABELED_TABLES.flatMap((table): Meta[] => [...view.find(table, 'stack', name)]);
+}
+
+/** Some volumes have no record, so all ready nodes are searched. The removal waits for another node only if that has recorded data. */
+function nodesOf(view: View, name: string): NodeVolumes[] {
+  const records = [...view.find('volumeRecord', 'stack', name)];
+  return [...view.list('node')].filter(hasVolumeHost).flatMap((node) => {
+    const recorded = records.filter(({ NodeID }) => NodeID === node.ID).map(({ Name }) => Name);
+    const isReady = node.Status.State === 'ready';
+    if (!isReady && recorded.length === 0) return [];
+    return { nodeId: node.ID, hostname: nameOf('node', node), isReady, recorded: recorded.sort() };
+  });
+}
+
+function removalSubmission(view: View, name: string, { now, random }: WriteContext): Transaction | undefined {
+  const options = { now, random, user: '(expiry)', authorize: () => undefined };
+  return decideSubmission(proposeRemoval(view, name), options).transaction;
+}
+
+/** Deletes the volumes on all nodes that respond, and then throws if any node has failed. */
+async function deleteVolumes(io: PreviewVolumeIo, stack: string, nodes: readonly NodeVolumes[], signal: AbortSignal) {
+  const permits = new Semaphore(MAX_CONCURRENT_NODES);
+  // These labels make the node refuse a volume that belongs to anyone else.
+  const Labels = { [STACK_LABEL]: stack, [VOLUME_CLAIM_LABEL]: 'true' };
+  const deleteOn = async ({ nodeId, isReady, recorded }: NodeVolumes) => {
+    if (!isReady) throw new Error('the node is not ready');
+    const volumes = await io.list(nodeId, false, signal);
+    const own = volumes.filter(({ Stack }) => Stack === stack).map(({ Name }) => Name);
+    // The node may still have the mark of a volume that is gone.
+    const missing = recorded.filter((name) => !volumes.some(({ Name }) => Name === name));
+    for (const Name of [...own, ...missing]) await io.forget(nodeId, { Name, Labels }, true, signal);
+  };
+  const results = await Promise.allSettled(nodes.map((node) => permits.run(() => deleteOn(node), signal)));
+  const failures = results.flatMap((result, at) =>
+    result.status === 'rejected' ? `${nodes[at]?.hostname} (${messageOf(result.reason)})` : [],
+  );
+  if (failures.length > 0) throw new Error(`its volumes cannot be deleted on ${formatList(failures)}`);
+}
+
+function recordError(stack: StoredStack, error: unknown): Transaction | undefined {
+  const RemovalError = sanitizeLine(messageOf(error)).slice(0, MAX_ERROR_CHARACTERS);
+  if (stack.Preview === undefined || stack.Preview.RemovalError === RemovalError) return undefined;
+  return putIfUnchanged('stack', { ...stack, Preview: { ...stack.Preview, RemovalError } });
+}
+
+function forgetPreview(view: View, stack: StoredStack): Transaction {
+  const { Name } = stack.Spec;
+  const isOwn = ({ Spec }: { readonly Spec: { readonly Stack?: string } }) => Spec.Stack === Name;
+  const removals = (
+    table: 'volumeRecord' | 'imageUpload' | 'registryLogin',
+    objects: Iterable<{ readonly ID: string }>,
+  ) => Array.from(objects, ({ ID }): Change => ({ kind: 'remove', table, id: ID }));
+  return {
+    preconditions: [unchanged('stack', stack)],
+    changes: [
+      { kind: 'remove', table: 'stack', id: stack.ID },
+      ...stack.History.map(
+        (record): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(Name, record.Number) }),
+      ),
+      ...removals('volumeRecord', view.find('volumeRecord', 'stack', Name)),
+      ...removals('imageUpload', [...view.list('imageUpload')].filter(isOwn)),
+      ...removals('registryLogin', [...view.list('registryLogin')].filter(isOwn)),
+    ],
+  };
+}
