@@ -10,11 +10,12 @@ import { hostPaths } from '../../../src/lab/index.ts';
 import type { BackupSnapshot } from '../../../src/model/index.ts';
 import { measureDisk } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
-import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
+import { commandsOn, requiresBtrfs, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 import { SHORT_WAITS } from '../../support/short-waits.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
 
@@ -46,6 +47,7 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
   const history = async (): Promise<BackupSnapshot[]> => JSON.parse(await ruche('volume snapshot ls shop_app --json'));
   const operations = async () =>
     (await apiCallOk(swarm.socketOf('node1'), 'GET', '/ruche/v1/volume-operations')) as VolumeOperationInfo[];
+  const status = async () => (await tryRuche('status')).stdout;
   const volumesWith = (role: string) =>
     readdirSync(join(state, 'engine/volumes')).filter((name) => name.includes(`-${role}-`));
 
@@ -89,6 +91,18 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
       if (Phase === 'complete' || Phase === 'failed') return await started.then(() => Phase);
       await delay(remaining.size > 0 ? SLICE_MS : 500);
     }
+  }
+
+  /** Deletes the pool's file while the worker is off, and waits until the status reports the loss. */
+  async function losePool(): Promise<void> {
+    await labOk(['kill', '--lab', LAB, WORKER]);
+    await succeed('umount', ['--lazy', join(state, 'pool')]);
+    rmSync(join(state, 'pool.img'));
+    await swarm.start(WORKER);
+    await swarm.waitUntilRejoined(WORKER);
+    await expect.poll(status, { timeout: 120_000, interval: 3_000 }).toMatch(/shop_(data|log).*missing/);
+    const { docker } = commandsOn(() => swarm.socketOf(WORKER));
+    expect(await docker('ps -q --filter name=shop_app')).toBe('');
   }
 
   beforeAll(async () => {
@@ -166,7 +180,6 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     // The holds of the checkpoints end within about two minutes of the failure.
     const ids = async () => (await history()).map(({ ID }) => ID);
     await expect.poll(ids, { timeout: 300_000, interval: 5_000 }).toEqual(needed);
-    const status = async () => (await tryRuche('status')).stdout;
     await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).toContain('nearly full');
 
     for (const name of ['filler', 'rest']) rmSync(join(state, name), { force: true });
@@ -174,5 +187,25 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).not.toMatch(/volume pool|disk/);
     await ruche('stack rollback shop --data --yes');
     expect(await checksums()).toBe(original);
+  });
+
+  test('waits for a restore or a reset after it has lost its pool', { ...LONG, ...requiresRestic }, async () => {
+    const [repository, password] = [join(root, 'repository'), join(root, 'password')];
+    writeFileSync(password, 'correct horse battery');
+    await createFastRepository(repository, password);
+    await ruche(`backup repository set ${repository} --password-file ${password}`);
+    await ruche('backup now shop_app');
+
+    await losePool();
+    await ruche('volume restore shop_app --snapshot latest --yes');
+    expect(await checksums()).toBe(original);
+    expect(await isPooled()).toBe(true);
+
+    await losePool();
+    for (const volume of ['shop_data', 'shop_log']) await ruche(`volume reset ${volume} --yes`);
+    expect(await inside('find /data /log -mindepth 1')).toBe('');
+    expect(await isPooled()).toBe(true);
+    await ruche('volume snapshot create shop_app');
+    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).not.toMatch(/pool|missing/);
   });
 });
