@@ -9,7 +9,7 @@ import { setHeartbeat } from '../../support/heartbeat.ts';
 import { lab, labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
-import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
+import { buildPreviousRelease, nodeOf, withRelease } from '../../support/previous-release.ts';
 
 const LAB = 'postgres-lifecycle';
 const WAIT_MS = 240_000;
@@ -79,7 +79,8 @@ describe('PostgreSQL under writes', withRelease('0.4.0'), () => {
       await rm(directory, { recursive: true });
     }, WAIT_MS);
     const up = ['lab', 'up', '--lab', LAB, '--managers', '1', '--workers', '2'];
-    await succeed(process.execPath, [await buildPreviousRelease('0.4.0'), ...up], { timeoutMs: WAIT_MS });
+    const oldRelease = await buildPreviousRelease('0.4.0');
+    await succeed(nodeOf(oldRelease), [oldRelease, ...up], { timeoutMs: WAIT_MS });
     const swarm = await LabSwarm.attach(LAB);
     const { ruche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));
     const deploy = async (suffix: string) => {
