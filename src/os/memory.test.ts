@@ -1,4 +1,7 @@
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
 import { expect, test, vi } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { execOutput } from './exec.ts';
@@ -114,4 +117,12 @@ test('gives labs the same allocator settings as the systemd unit', () => {
   const unit = readFileSync('packaging/ruche.service', 'utf8');
   for (const [name, value] of Object.entries(ALLOCATOR_ENVIRONMENT))
     expect(unit).toContain(`Environment=${name}=${value}\n`);
+});
+
+test('threads that start together all get the collector', async () => {
+  const script = `
+    const { threadMemory } = require(${JSON.stringify(join(import.meta.dirname, 'memory.ts'))});
+    for (let round = 0; round < 100; round++) threadMemory();`;
+  const exits = Array.from({ length: 4 }, () => once(new Worker(script, { eval: true }), 'exit'));
+  expect((await Promise.all(exits)).flat()).toEqual([0, 0, 0, 0]);
 });

@@ -31,6 +31,9 @@ const MAX_SMALL_HEAP_BYTES = (isMainThread ? 96 : 32) * MIB;
 /** The growth of the heap between two full collections while data is streamed. It is the most that V8 would choose itself. */
 const STREAMING_HEAP_GROWTH_PERCENT = 300;
 
+/** An attempt to get the collector fails only if another thread has just succeeded. */
+const MAX_EXPOSE_ATTEMPTS = 1_000;
+
 /** The memory of one thread. */
 export interface ThreadMemory {
   /** Returns the resident size of the JavaScript heap, and the size of the buffers outside it. Both include garbage. */
@@ -132,9 +135,14 @@ export function threadMemory(): ThreadMemory {
 }
 
 function exposeCollector(): NodeJS.GCFunction {
-  // The flag must not stay set, because V8 rejects cached code that was compiled with other flags.
-  setFlagsFromString('--expose-gc');
-  const collect: NodeJS.GCFunction = runInNewContext('gc');
-  setFlagsFromString('--no-expose-gc');
-  return collect;
+  for (let attempt = 0; attempt < MAX_EXPOSE_ATTEMPTS; attempt++) {
+    setFlagsFromString('--expose-gc');
+    const collect: NodeJS.GCFunction | undefined = runInNewContext('globalThis.gc');
+    // All threads share the flag, so another one may have cleared it meanwhile.
+    if (collect === undefined) continue;
+    // The flag must not stay set, because V8 rejects cached code that was compiled with other flags.
+    setFlagsFromString('--no-expose-gc');
+    return collect;
+  }
+  throw new Error('V8 does not expose its garbage collector');
 }
