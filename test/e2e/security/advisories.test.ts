@@ -5,6 +5,8 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+import { DATA_ADDRESS, x86Program } from '../../support/programs-32-bit.ts';
+import { appliesIf } from '../../support/skip.ts';
 
 let fixture: DaemonFixture;
 let directory: string;
@@ -47,6 +49,28 @@ test.each(['--cap-add=AUDIT_WRITE', '--cap-drop=ALL'])('denies AF_ALG and AF_VSO
   const unixInetAndNetlink = ['1, 1, 0', '2, 1, 0', '16, 3, 0'];
   expect(await socketErrors([...denied, ...unixInetAndNetlink], flag)).toEqual([EPERM, EPERM, ENOSYS, 0, 0, 0]);
 });
+
+test(
+  '32-bit x86 programs run under the same rules, and cannot evade them',
+  appliesIf(process.arch === 'x64', 'needs amd64'),
+  async () => {
+    const { EPERM } = constants.errno;
+    const [SOCKETCALL, UNSHARE, SOCKET, SYS_SOCKET, CLONE_NEWUSER] = [102, 310, 359, 1, 0x10000000];
+    const programs = {
+      inet: x86Program(SOCKET, [2, 1, 0]),
+      alg: x86Program(SOCKET, [38, 5, 0]),
+      multiplexed: x86Program(SOCKETCALL, [SYS_SOCKET, DATA_ADDRESS], [38, 5, 0]),
+      unshare: x86Program(UNSHARE, [CLONE_NEWUSER]),
+    };
+    const folder = join(directory, 'programs');
+    await mkdir(folder);
+    for (const [name, program] of Object.entries(programs))
+      await writeFile(join(folder, name), program, { mode: 0o755 });
+    const script = `for name in ${Object.keys(programs).join(' ')}; do /programs/$name; echo $name=$?; done`;
+    const output = await run('-v', `${folder}:/programs:ro`, 'busybox', 'sh', '-c', script);
+    expect(output.split('\n')).toEqual(['inet=0', `alg=${EPERM}`, `multiplexed=${EPERM}`, `unshare=${EPERM}`]);
+  },
+);
 
 test('an audit socket looks unsupported without CAP_AUDIT_WRITE', async () => {
   expect(await socketErrors(['16, 3, 9'], '--cap-drop=ALL')).toEqual([constants.errno.EINVAL]);

@@ -8,6 +8,12 @@ import type { Capability } from './capabilities.ts';
 export interface SeccompProfile {
   readonly defaultAction: string;
   readonly defaultErrnoRet?: number;
+  readonly architectures?: readonly string[] | null;
+  /** For each native architecture, the others whose programs may run on it. */
+  readonly archMap?: ReadonlyArray<{
+    readonly architecture?: string;
+    readonly subArchitectures?: readonly string[] | null;
+  } | null> | null;
   readonly syscalls: readonly ProfileRule[];
 }
 
@@ -31,11 +37,11 @@ export interface SeccompTarget {
   readonly kernel: readonly [number, number];
 }
 
-/**
- * The filter covers only the native architecture, so 32-bit system calls are denied. Compiling it for the 32-bit
- * architectures too would take a third of container startup time (12 of 33 ms), and few images need them.
- */
-const architectureNames = { amd64: 'SCMP_ARCH_X86_64', arm64: 'SCMP_ARCH_AARCH64' } as const;
+/** The architectures of the default filter. A program of any other, such as x32, is killed. */
+const architectureNames = {
+  amd64: { native: 'SCMP_ARCH_X86_64', companion: 'SCMP_ARCH_X86' },
+  arm64: { native: 'SCMP_ARCH_AARCH64', companion: 'SCMP_ARCH_ARM' },
+} as const;
 
 /**
  * System calls that Docker allows only with a capability, but that the packaged profile (Debian's
@@ -79,6 +85,11 @@ const neverAllowed: readonly string[] = [
   'swapon',
   'userfaultfd',
 ];
+/**
+ * On 32-bit x86, this call takes the address family from memory, where a filter cannot read it. Every program, also a 64-bit one,
+ * could use it to evade `socketRules`. The separate calls, such as `socket`, remain.
+ */
+const SOCKET_MULTIPLEXER = 'socketcall';
 const EPERM = 1;
 const EINVAL = 22;
 const ENOSYS = 38;
@@ -130,6 +141,13 @@ function matchesExcludes(condition: Condition, target: SeccompTarget): boolean {
   );
 }
 
+/** Returns the native architecture, and the others that the profile names for it. */
+function architecturesOf({ architectures, archMap }: SeccompProfile, target: SeccompTarget): string[] {
+  const { native } = architectureNames[target.architecture];
+  const mapped = archMap?.find((entry) => entry?.architecture === native)?.subArchitectures;
+  return [...new Set([native, architectures ?? [], mapped ?? []].flat())];
+}
+
 /** Selects the rules of a profile that apply to a container and converts them to the OCI format. */
 export function resolveSeccomp(profile: SeccompProfile, target: SeccompTarget): OciSeccomp {
   const syscalls = profile.syscalls
@@ -143,7 +161,7 @@ export function resolveSeccomp(profile: SeccompProfile, target: SeccompTarget): 
   return {
     defaultAction: profile.defaultAction,
     ...(profile.defaultErrnoRet === undefined ? {} : { defaultErrnoRet: profile.defaultErrnoRet }),
-    architectures: [architectureNames[target.architecture]],
+    architectures: architecturesOf(profile, target),
     syscalls,
   };
 }
@@ -155,7 +173,7 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
   const allowed = capabilityRules.filter((rule) => has(rule.caps)).flatMap((rule) => rule.names);
   const denied = capabilityRules.flatMap((rule) => rule.names).filter((name) => !allowed.includes(name));
   const mayUnshare = has(['CAP_SYS_ADMIN']);
-  const overridden = new Set([...allowed, ...denied, ...neverAllowed, 'clone', 'clone3', 'socket']);
+  const overridden = new Set([...allowed, ...denied, ...neverAllowed, 'clone', 'clone3', 'socket', SOCKET_MULTIPLEXER]);
   const inherited = resolved.syscalls
     .map((rule) => ({ ...rule, names: rule.names.filter((name) => !overridden.has(name)) }))
     .filter((rule) => rule.names.length > 0);
@@ -171,7 +189,10 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
       ];
   return {
     ...resolved,
+    architectures: Object.values(architectureNames[target.architecture]),
     syscalls: [
+      // libseccomp derives rules for the multiplexer from those for the separate calls, unless it already has one without conditions.
+      { names: [SOCKET_MULTIPLEXER], action: 'SCMP_ACT_ERRNO', errnoRet: EPERM },
       ...inherited,
       ...(allowed.length > 0 ? [{ names: allowed, action: 'SCMP_ACT_ALLOW' }] : []),
       { names: [...denied, ...neverAllowed], action: 'SCMP_ACT_ERRNO', errnoRet: EPERM },
@@ -192,7 +213,9 @@ export function parseSeccompProfile(text: string, where: string): SeccompProfile
   }
   if (typeof profile !== 'object' || profile === null || !('defaultAction' in profile))
     throw invalidProfile('defaultAction is missing');
-  const { syscalls } = profile as { syscalls?: unknown }; // Validated below. runc validates the contents of each rule.
+  // Validated below. runc validates the contents of each rule.
+  const { syscalls, archMap } = profile as { syscalls?: unknown; archMap?: unknown };
+  if (!Array.isArray(archMap ?? [])) throw invalidProfile('archMap is not a list');
   if (syscalls !== undefined && syscalls !== null && !Array.isArray(syscalls))
     throw invalidProfile('syscalls is not a list');
   for (const rule of syscalls ?? []) {

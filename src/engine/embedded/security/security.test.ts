@@ -66,6 +66,17 @@ describe('seccomp', () => {
     expect(JSON.stringify(resolved)).not.toMatch(/includes|excludes|null/);
   });
 
+  test('covers the 32-bit architecture by default, and those that a custom profile names', () => {
+    const arm64 = { ...target, architecture: 'arm64' } as const;
+    expect(resolveDefaultSeccomp(profile, arm64).architectures).toEqual(['SCMP_ARCH_AARCH64', 'SCMP_ARCH_ARM']);
+    const archMap = [{ architecture: 'SCMP_ARCH_X86_64', subArchitectures: ['SCMP_ARCH_X86'] }];
+    expect(resolveSeccomp({ ...profile, archMap }, target).architectures).toEqual([
+      'SCMP_ARCH_X86_64',
+      'SCMP_ARCH_X86',
+    ]);
+    expect(resolveSeccomp({ ...profile, archMap }, arm64).architectures).toEqual(['SCMP_ARCH_AARCH64']);
+  });
+
   test('denies namespace, mount and keyring calls by default, as Docker does', () => {
     const resolved = resolveDefaultSeccomp(profile, target);
     for (const name of ['mount', 'unshare', 'setns', 'keyctl', 'io_uring_setup'])
