@@ -4,6 +4,8 @@ export interface Finding {
   readonly state: 'ok' | 'note' | 'missing';
   readonly detail: string;
   readonly fix?: string;
+  /** Set if a program or the kernel is too old. The installation and the status repeat these findings. */
+  readonly isOutdated?: true;
 }
 
 const stateLabels = { ok: 'ok', note: 'note', missing: 'MISSING' } as const;

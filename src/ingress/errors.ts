@@ -14,11 +14,6 @@ export const ingressError = defineErrors({
     message: ({ reason, httpReason }: { reason: string; httpReason: string | undefined }) =>
       `the DNS challenge failed: ${reason}${httpReason === undefined ? '' : `. The HTTP challenge failed too: ${httpReason}`}`,
   },
-  'lego-missing': {
-    kind: 'invalid',
-    message: ({ node }: { node: string }) =>
-      `lego is not installed on ${node}: run "apt-get install lego" on every manager`,
-  },
   'dns-provider-refused': {
     kind: 'invalid',
     message: ({ reason }: { reason: string }) => `the DNS provider cannot be used: ${reason}`,
@@ -29,15 +24,6 @@ export const ingressError = defineErrors({
       `lego cannot use the DNS provider ${name}: ${reason}. "lego dnshelp -c ${name}" lists the variables for --dns-credentials. ` +
       "Debian's build omits some of the providers in its help, such as cloudflare. For those, install version 4 from " +
       'https://github.com/go-acme/lego/releases as /usr/local/bin/lego on every manager',
-  },
-  'haproxy-missing': {
-    kind: 'unavailable',
-    message: () => 'HAProxy is not installed: run "apt-get install haproxy" on the node',
-  },
-  'haproxy-too-old': {
-    kind: 'unavailable',
-    message: ({ version, required }: { version: string; required: string }) =>
-      `HAProxy ${version} is too old: install version ${required} or later on the node`,
   },
   'haproxy-user-missing': {
     kind: 'unavailable',
@@ -52,10 +38,6 @@ export const ingressError = defineErrors({
     kind: 'unavailable',
     message: ({ user, directory }: { user: string; directory: string }) =>
       `the user ${user} cannot enter ${directory}: run "chmod o+x" on that directory and those above it, or choose another runDirectory`,
-  },
-  'keepalived-missing': {
-    kind: 'unavailable',
-    message: () => 'keepalived is not installed: run "apt-get install keepalived" on the node',
   },
   'floating-address-unusable': {
     kind: 'unavailable',

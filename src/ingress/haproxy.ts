@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir, open, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { constants } from 'node:os';
@@ -8,11 +7,14 @@ import {
   ExecError,
   errorCode,
   exec,
+  findProgram,
   identify,
   isAlive,
   killNow,
+  localProgramHost,
   type ProcessIdentity,
   readIfExists,
+  requireProgram,
   sendSignal,
   spawn,
   withoutOomProtection,
@@ -20,11 +22,6 @@ import {
 import { paths, renderCertificateCheck } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import { type Processes, parseProcesses, sendCommand } from './runtime-api.ts';
-
-const PROGRAMS = ['/usr/local/sbin/haproxy', '/usr/local/bin/haproxy', '/usr/sbin/haproxy', '/usr/bin/haproxy'];
-
-/** Earlier versions cannot add servers while they run. */
-const OLDEST_VERSION = '2.6';
 
 /** The system user that the packages of HAProxy create. */
 const USER = 'haproxy';
@@ -80,12 +77,12 @@ interface Installation {
 export class Haproxy {
   readonly #directory: string;
   readonly #clock: Clock;
-  readonly #programs: readonly string[];
+  readonly #program: string | undefined;
   #installation: Installation | undefined;
 
-  /** @param programs The paths at which HAProxy may be installed. */
-  constructor(directory: string, clock: Clock, programs: readonly string[] = PROGRAMS) {
-    this.#programs = programs;
+  /** @param program The path of another HAProxy than the machine's. */
+  constructor(directory: string, clock: Clock, program?: string) {
+    this.#program = program;
     this.#directory = directory;
     this.#clock = clock;
   }
@@ -279,18 +276,13 @@ export class Haproxy {
   }
 
   async #findInstallation(): Promise<Installation> {
-    this.#installation ??= await findInstallation(this.#programs);
+    this.#installation ??= await findInstallation(this.#program);
     return this.#installation;
   }
 }
 
-async function findInstallation(programs: readonly string[]): Promise<Installation> {
-  const program = programs.find((path) => existsSync(path));
-  if (program === undefined) throw ingressError('haproxy-missing');
-  const { stdout: banner } = await exec(program, ['-v'], { timeoutMs: LOAD_TIMEOUT_MS });
-  const version = /version (\d+\.\d+)/.exec(banner)?.[1];
-  if (version !== undefined && version.localeCompare(OLDEST_VERSION, 'en', { numeric: true }) < 0)
-    throw ingressError('haproxy-too-old', { version, required: OLDEST_VERSION });
+async function findInstallation(path = findProgram('haproxy')): Promise<Installation> {
+  const program = await requireProgram('haproxy', { ...localProgramHost(), find: () => path });
   const { stdout: account } = await exec('getent', ['passwd', USER], { timeoutMs: LOAD_TIMEOUT_MS });
   const [, , uid = 0, gid = 0] = account.split(':').map(Number);
   if (!(uid > 0 && gid > 0)) throw ingressError('haproxy-user-missing', { user: USER });

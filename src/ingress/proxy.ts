@@ -63,8 +63,8 @@ interface AccessLogStore {
 export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<FailoverOptions, 'takeoverCommand'> {
   /** The result of `proxyDirectory`. */
   readonly directory: string;
-  /** Replaces the usual paths of HAProxy. */
-  readonly programs?: readonly string[];
+  /** Replaces the usual path of HAProxy. */
+  readonly program?: string;
   readonly supportsOverlay: boolean;
   /** Returns the nodes that do not respond on the data path. Their tasks get no requests while others can serve them. */
   readonly unreachableNodes: () => readonly NodeId[];
@@ -126,7 +126,7 @@ export class IngressProxy {
     const { directory, clock, publishAddresses, sourceAddress } = options;
     this.#options = options;
     this.#host = { hasIpv6: existsSync('/proc/net/if_inet6'), publishAddresses, sourceAddress };
-    this.#haproxy = new Haproxy(directory, clock, options.programs);
+    this.#haproxy = new Haproxy(directory, clock, options.program);
     this.#failover = new Failover(options);
     this.#certificates = new CertificateStore(this.#haproxy);
     this.#passwordFiles = new PasswordFiles(this.#haproxy);

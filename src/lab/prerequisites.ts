@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import { packageCommand, readDistribution } from '../os/index.ts';
 import { labError } from './errors.ts';
 import type { LabSpec } from './plan/lab.ts';
 
@@ -14,8 +15,8 @@ export async function checkPrerequisites(engine?: LabSpec['engine']): Promise<vo
     ([name]) => !isOnPath(name),
   );
   if (missing.length === 0) return;
-  const packages = new Set(missing.map(([, packageName]) => packageName));
-  const installCommand = `apt-get install ${[...packages].join(' ')}`;
+  const packages = missing.map(([, packageName]) => packageName);
+  const installCommand = packageCommand(readDistribution(), packages);
   throw labError('lab-tools-missing', { tools: missing.map(([name]) => name).join(', '), installCommand });
 }
 

@@ -424,6 +424,7 @@ export {
   type CdiAlias,
   type DataPath,
   type DiskPressure,
+  MAX_UNMET_REQUIREMENTS,
   type ManagerProbe,
   type Node,
   type NodeAttachment,

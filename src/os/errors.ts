@@ -32,6 +32,11 @@ export const osError = defineErrors({
     message: ({ path, reason }: { path: string; reason: string }) =>
       `cannot start a process to access ${path}: ${reason}`,
   },
+  'program-unusable': {
+    kind: 'unavailable',
+    message: ({ name, node, detail, fix }: { name: string; node: string; detail: string; fix: string }) =>
+      `${name} on ${node}: ${detail}. To fix it: ${fix}`,
+  },
   'engine-tool-failed': {
     kind: 'unavailable',
     retryable: true,

@@ -7,6 +7,7 @@ export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
 export { systemClock } from './clock.ts';
 export { type DiskThresholds, type DiskUsage, findShortage, measureDisk, spareBytes } from './disk-space.ts';
+export { type Distribution, packageCommand, parseDistribution, readDistribution } from './distribution.ts';
 export { renameDurably, replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';
 export {
@@ -77,6 +78,17 @@ export {
   undefinedIfNotFound,
 } from './processes.ts';
 export { removeTree } from './remove-tree.ts';
+export {
+  findProgram,
+  inspectProgram,
+  installCommand,
+  localProgramHost,
+  missingProgramError,
+  PROGRAM_REQUIREMENTS,
+  type ProgramHost,
+  type ProgramName,
+  requireProgram,
+} from './requirements.ts';
 export { findRunc, parseRuncVersion, type RuncProgram } from './runc.ts';
 export { readScript, SCRIPT_NAMES } from './scripts.ts';
 export { type Retention, SegmentedFile } from './segmented-file.ts';

@@ -1,12 +1,11 @@
 import { expect, test } from 'vitest';
 import { findProblem, isInSwarm } from './install.ts';
 
-const debian = { system: 'Linux', kernel: '6.1.0-28-arm64', arch: 'aarch64', glibc: '2.36', init: 'systemd' };
+const debian = { system: 'Linux', kernelLacks: '', arch: 'aarch64', glibc: '2.36', init: 'systemd' };
 const problemWith = (info: object) => findProblem({ ...debian, freeKiB: '9000000', time: '0', ...info }, '1.2.0', 0);
 
 test.each([
   {},
-  { kernel: '5.17.0' },
   { installed: '1.1.0' },
   { format: 'deb', nft: 'missing' },
   { installed: '1.2.0', freeKiB: '1' },
@@ -15,12 +14,17 @@ test.each([
 });
 
 test.each([
-  [{ kernel: '5.4.0-200-generic' }, 'Linux 5.17 or newer'],
+  [
+    { kernelLacks: 'NETFILTER_EGRESS NFT_FWD_NETDEV ' },
+    'CONFIG_NETFILTER_EGRESS, CONFIG_NFT_FWD_NETDEV. To fix it: boot',
+  ],
+  [{ kernelLacks: 'NETFILTER_EGRESS ', ID: 'ubuntu', VERSION_ID: '"22.04"' }, 'install linux-generic-hwe-22.04'],
   [{ system: 'FreeBSD' }, 'it has FreeBSD'],
   [{ arch: 'armv7l' }, 'it has armv7l'],
-  [{ glibc: '' }, 'glibc 2.28'],
+  [{ arch: 'x86_64', glibc: '' }, 'glibc 2.28'],
+  [{ glibc: '2.31' }, 'glibc 2.34'],
   [{ installed: '1.10.0' }, 'newer than 1.2.0'],
-  [{ format: 'tar.gz', nft: 'missing' }, 'install the package nftables'],
+  [{ format: 'tar.gz', nft: 'missing', ID: 'fedora' }, 'dnf install nftables'],
   [{ time: '7200' }, 'its clock differs'],
 ])('rejects %j', (info, message) => {
   expect(problemWith(info)).toContain(message);

@@ -1,7 +1,8 @@
 import { hash } from 'node:crypto';
 import { formatBytes } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { readScript } from '../os/index.ts';
+import { type Finding, missingNftFeaturesFinding, nftFeaturesScript } from '../diagnostics/index.ts';
+import { packageCommand, parseDistribution, readScript } from '../os/index.ts';
 import type { Machine } from './machine.ts';
 import { isOlder, type Packages } from './packages.ts';
 
@@ -9,8 +10,8 @@ import { isOlder, type Packages } from './packages.ts';
 const MIN_FREE_BYTES = 500 * 1024 ** 2;
 /** Certificates are valid from one hour before they are issued, and two machines can be off in opposite directions. */
 const MAX_CLOCK_OFFSET_SECONDS = 1_800;
-const MIN_KERNEL = '5.17';
-const MIN_GLIBC = '2.28';
+/** Node.js needs the version for amd64, and the packaged runc needs that for arm64. */
+const MIN_GLIBC = { amd64: '2.28', arm64: '2.34' };
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' };
 const LOCK = '/run/ruche-install.lock';
 
@@ -23,7 +24,8 @@ dpkg --configure -a; apt-get -q update
 apt-get -qy --no-remove --reinstall -o DPkg::Lock::Timeout=600 install ./ruche.deb`;
 const INSTALL_TARBALL = 'tar -xzf ruche.tar.gz && sh ruche/install.sh';
 
-const START = `findings=$(ruche doctor) || { echo "$findings" | sed -n '/^MISSING/,$p' >&2; exit 1; }
+/** Prints the findings of `ruche doctor` as JSON. */
+const START = `ruche doctor --json || { ruche doctor | sed -n '/^MISSING/,$p' >&2; exit 1; }
 systemctl enable --quiet ruche.service; systemctl start ruche.service`;
 const START_FAILURE = 'the daemon cannot start; for details, run there: journalctl -u ruche';
 
@@ -44,7 +46,7 @@ export interface CheckedMachine {
 export async function checkMachine(machine: Machine, packages: Packages): Promise<CheckedMachine> {
   machine.report('checking the system');
   const output = await machine.run(
-    `${WAIT_FOR_INSTALLATION}\n${readScript('inspect-machine.sh')}`,
+    [WAIT_FOR_INSTALLATION, readScript('inspect-machine.sh'), 'printf kernelLacks=', nftFeaturesScript()].join('\n'),
     'the system could not be checked',
   );
   const info: SystemInfo = Object.fromEntries(output.split('\n').map((line) => line.split('=')));
@@ -64,17 +66,26 @@ export function isInSwarm({ swarm, swarmState }: SystemInfo): boolean {
 
 /** Returns why `version` cannot be installed on a machine with this system, if there is a reason. */
 export function findProblem(info: SystemInfo, version: string, nowSeconds: number): string | undefined {
-  const { system, kernel = '', arch = '', glibc, init, installed, fullest } = info;
+  const { system, kernelLacks, arch = '', glibc, init, installed, fullest } = info;
   const isBelow = (actual: string, minimum: string) => actual.localeCompare(minimum, 'en', { numeric: true }) < 0;
   const unsupported = (need: string) => `this system is not supported; Ruche needs ${need}`;
-  if (system !== 'Linux' || isBelow(kernel, MIN_KERNEL))
-    return unsupported(`Linux ${MIN_KERNEL} or newer, but it has ${system} ${kernel}`);
+  if (system !== 'Linux') return unsupported(`Linux, but it has ${system}`);
   if (ARCHITECTURES[arch] === undefined) return unsupported(`an amd64 or arm64 CPU, but it has ${arch}`);
-  if (!glibc || isBelow(glibc, MIN_GLIBC)) return unsupported(`glibc ${MIN_GLIBC} or newer`);
+  const minGlibc = arch === 'aarch64' ? MIN_GLIBC.arm64 : MIN_GLIBC.amd64;
+  if (!glibc || isBelow(glibc, minGlibc)) return unsupported(`glibc ${minGlibc} or newer`);
   if (init !== 'systemd') return unsupported('systemd');
-  // The Debian package installs its dependencies itself.
+  const distribution = parseDistribution(
+    Object.entries(info)
+      .map(([name, value]) => `${name}=${value}`)
+      .join('\n'),
+  );
+  // The Debian package installs its dependencies itself. On a machine without nft, `ruche doctor` probes the kernel after that.
   if (info.format === 'tar.gz' && info.nft === 'missing')
-    return 'it has no nft, which the networks need; install the package nftables';
+    return `it has no nft, which the networks need. To fix it: ${packageCommand(distribution, ['nftables'])}`;
+  if (kernelLacks) {
+    const { detail, fix } = missingNftFeaturesFinding(kernelLacks.trim().split(' '), distribution);
+    return `${detail}. To fix it: ${fix}`;
+  }
   if (installed && isOlder(version, installed))
     return `it has Ruche ${installed}, which is newer than ${version}; select other packages with --packages`;
   const freeBytes = Number(info.freeKiB) * 1024;
@@ -105,9 +116,13 @@ echo '${hash('sha256', archive)}  ruche.${format}' | sha256sum --quiet -c >&2
     throw machine.error(`it still runs Ruche ${running}; check the unit with: systemctl cat ruche`);
 }
 
-/** Runs `ruche doctor`, and starts the daemon unless it is running. */
+/** Runs `ruche doctor`, reports outdated programs, and starts the daemon unless it is running. */
 export async function startDaemon(machine: Machine): Promise<void> {
-  await machine.run(START, START_FAILURE);
+  const output = await machine.run(START, START_FAILURE);
+  // A login script may print something before the list.
+  const findings: readonly Finding[] = JSON.parse(output.slice(output.search(/^\[(\{|$)/m)));
+  for (const { name, detail, fix } of findings.filter(({ isOutdated }) => isOutdated))
+    machine.report(`warning: ${name}: ${detail}. To fix it: ${fix}`);
 }
 
 /** Returns a daemon's Ruche version, or `undefined` if it is a Docker Engine. */

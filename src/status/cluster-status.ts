@@ -32,6 +32,7 @@ import { describeNoLeader } from './no-leader.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
 import { registryProblems } from './registries.ts';
+import { requirementWarnings } from './requirement-warnings.ts';
 import { runtimeWarnings } from './runtime-warnings.ts';
 import { budgetProblems } from './services/budget.ts';
 import { imageProblems } from './services/image-problems.ts';
@@ -291,6 +292,7 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
   if (conflicts.length > 0)
     add('port-conflict', `other processes use published ports: ${formatList(conflicts.sort())}`);
   add('data-path', ...dataPathWarnings(view));
+  add('requirement', ...requirementWarnings(view));
   add('recording', ...recordingWarnings(view));
   const networks = [...view.list('network')].flatMap((network) => {
     const [Message, Stack] = [addressWarning(view, network), stackOf(network)];

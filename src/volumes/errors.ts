@@ -23,10 +23,6 @@ export const volumeDataError = defineErrors({
     message: ({ name }: { name: string }) =>
       `volume ${name} is in a volume pool that is missing or not mounted; see "ruche status"`,
   },
-  'restic-missing': {
-    kind: 'unavailable',
-    message: ({ node }: { node: string }) => `restic is not installed on ${node}; install it on every manager`,
-  },
   'restic-wrong-password': {
     kind: 'conflict',
     message: () =>

@@ -1,40 +1,31 @@
 import { expect, test } from 'vitest';
 import { parseConfiguration } from '../../daemon/configuration.ts';
+import type { ProgramHost } from '../../os/index.ts';
 import { formatFindings } from '../findings.ts';
-import {
-  checkHost,
-  checkProgram,
-  engineRestartFinding,
-  groupFinding,
-  programFinding,
-  programs,
-  runCheck,
-} from './checks.ts';
+import { checkHost, checkProgram, engineRestartFinding, groupFinding, runCheck } from './checks.ts';
 
 const configuration = parseConfiguration('{}', 'test');
 
-test.each(
-  programs.map((program) => [program.name, program] as const),
-)('reports a missing %s with the command that installs it', (name, program) => {
-  const finding = programFinding(program, undefined);
-  expect(finding).toEqual({
-    name,
-    state: 'missing',
-    detail: `not found; ${program.purpose}`,
-    fix: `apt-get install ${program.packageName}`,
-  });
-  expect(formatFindings([finding])).toContain(`MISSING ${name}`);
-  expect(programFinding(program, '/usr/bin/it')).toEqual({ name, state: 'ok', detail: '/usr/bin/it' });
+const hostWith = (output: string | undefined): ProgramHost => ({
+  distribution: { release: 'debian 12', packageManager: 'apt' },
+  find: () => (output === undefined ? undefined : '/usr/bin/it'),
+  run: async () => output ?? '',
 });
 
-test.each(['conmon', 'ip', 'nft'])('reports an installed %s that does not work', async (name) => {
-  const program = programs.find((candidate) => candidate.name === name) ?? expect.unreachable();
-  expect(await checkProgram(program, '/usr/bin/it', async () => 'version 1')).toMatchObject({ state: 'ok' });
-  expect(await checkProgram(program, '/usr/bin/it', () => Promise.reject(new Error('it timed out')))).toMatchObject({
-    state: 'missing',
-    detail: 'it timed out',
-    fix: expect.stringContaining(`--reinstall ${program.packageName}`),
+test('reports a missing program with the command that installs it', async () => {
+  const finding = await checkProgram('nft', hostWith(undefined));
+  expect(formatFindings([finding])).toMatch(/^MISSING nft +not found; required .*\n +fix: apt-get install nftables$/);
+  expect(await checkProgram('restic', hostWith(undefined))).toMatchObject({ state: 'note' });
+});
+
+test('reports the version of a program, and fails for an old one only if the daemon needs it', async () => {
+  expect(await checkProgram('nft', hostWith('nftables v1.0.6'))).toEqual({
+    name: 'nft',
+    state: 'ok',
+    detail: '/usr/bin/it, version 1.0.6',
   });
+  expect(await checkProgram('nft', hostWith('nftables v0.9.8'))).toMatchObject({ state: 'missing', isOutdated: true });
+  expect(await checkProgram('restic', hostWith('restic 0.12.1'))).toMatchObject({ state: 'note', isOutdated: true });
 });
 
 test('reports a missing default group as a note and any other missing group as an error', () => {
@@ -74,6 +65,7 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
     'keepalived',
     'restic',
     'rsync',
+    'SELinux',
     'netfilter',
     'connection resets',
     'cgroups',

@@ -2,9 +2,19 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
-import { findRunc, findUserNamespaceObstacle } from '../../os/index.ts';
+import {
+  findProgram,
+  findRunc,
+  findUserNamespaceObstacle,
+  inspectProgram,
+  localProgramHost,
+  PROGRAM_REQUIREMENTS,
+  type ProgramHost,
+  type ProgramName,
+  readIfExists,
+} from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
-import { type Run, runOnHost } from '../network/inspect.ts';
+import { runOnHost } from '../network/inspect.ts';
 import { checkNftFeatures } from '../network/nft-features.ts';
 import { checkSocketDestroy } from '../network/socket-destroy.ts';
 import {
@@ -13,6 +23,7 @@ import {
   cgroupV1Finding,
   cgroupV2Finding,
   overlayFinding,
+  selinuxFinding,
   wireguardFinding,
 } from './kernel.ts';
 import { checkDockerRunc, checkEmbeddedRunc } from './runc.ts';
@@ -27,109 +38,15 @@ interface HostSettings {
 
 type Check = (configuration: HostSettings) => Promise<Finding>;
 
-interface Program {
-  readonly name: string;
-  readonly files: readonly string[];
-  readonly packageName: string;
-  readonly purpose: string;
-  /** True if the daemon can run without it. */
-  readonly isOptional?: boolean;
-  /** Set for the programs whose failure gives the node a condition. The check runs them with this option. */
-  readonly versionOption?: string;
-}
-
 /** The check warns below this much free space, because images and logs will soon fill the disk. */
 const LOW_DISK_BYTES = 2 * 1024 ** 3;
 /** On cgroup v2, the monitor process of each container uses one inotify instance. */
 const MIN_INOTIFY_INSTANCES = 1024;
 
-const binaryPaths = (name: string) =>
-  ['/usr/sbin', '/usr/bin', '/usr/local/sbin', '/usr/local/bin'].map((directory) => `${directory}/${name}`);
-
-/** The programs and files that the embedded engine and the data plane need. */
-export const programs: readonly Program[] = [
-  {
-    name: 'conmon',
-    files: binaryPaths('conmon'),
-    packageName: 'conmon',
-    purpose: 'required to monitor containers',
-    versionOption: '--version',
-  },
-  {
-    name: 'seccomp profile',
-    files: ['/usr/share/containers/seccomp.json'],
-    packageName: 'golang-github-containers-common',
-    purpose: 'required to restrict the system calls of containers',
-  },
-  {
-    name: 'catatonit',
-    files: [...binaryPaths('catatonit'), '/usr/libexec/catatonit/catatonit'],
-    packageName: 'catatonit',
-    purpose: 'required for containers that use --init',
-  },
-  {
-    name: 'ip',
-    files: [...binaryPaths('ip'), '/sbin/ip'],
-    packageName: 'iproute2',
-    purpose: 'required to create network namespaces',
-    versionOption: '-V',
-  },
-  {
-    name: 'nft',
-    files: binaryPaths('nft'),
-    packageName: 'nftables',
-    purpose: 'required for overlay networks, published ports and outbound traffic',
-    versionOption: '--version',
-  },
-  {
-    name: 'conntrack',
-    files: binaryPaths('conntrack'),
-    packageName: 'conntrack',
-    purpose: 'required to clear connections to stopped tasks',
-  },
-];
-
-/** Both engines need HAProxy on an ingress node. */
-const haproxy: Program = {
-  name: 'haproxy',
-  files: binaryPaths('haproxy'),
-  packageName: 'haproxy',
-  purpose: 'without it, this node cannot serve HTTP routes',
-  isOptional: true,
-};
-
-const perl: Program = {
-  name: 'perl',
-  files: binaryPaths('perl'),
-  packageName: 'perl-base',
-  purpose: 'without it, the health URL of the HTTP proxy and the floating address do not work on this node',
-  isOptional: true,
-};
-
-const keepalived: Program = {
-  name: 'keepalived',
-  files: binaryPaths('keepalived'),
-  packageName: 'keepalived',
-  purpose: 'without it, this node cannot hold a floating address',
-  isOptional: true,
-};
-
-/** Only managers run restic, but any node may be promoted. */
-const restic: Program = {
-  name: 'restic',
-  files: binaryPaths('restic'),
-  packageName: 'restic',
-  purpose: 'without it, this node cannot back up or restore volumes as a manager',
-  isOptional: true,
-};
-
-const rsync: Program = {
-  name: 'rsync',
-  files: binaryPaths('rsync'),
-  packageName: 'rsync',
-  purpose: 'without it, volumes cannot move to or from this node',
-  isOptional: true,
-};
+const NETWORK_PROGRAMS: readonly ProgramName[] = ['nft', 'conntrack'];
+const EMBEDDED_PROGRAMS: readonly ProgramName[] = ['conmon', 'seccomp profile', 'catatonit', 'ip', ...NETWORK_PROGRAMS];
+/** Both engines use these. Only managers run restic, but any node may be promoted. */
+const FEATURE_PROGRAMS: readonly ProgramName[] = ['haproxy', 'perl', 'keepalived', 'restic', 'rsync'];
 
 const root: Check = async ({ engine }) => {
   if (process.getuid?.() === 0) return { name: 'root', state: 'ok', detail: 'running as root' };
@@ -142,30 +59,28 @@ const root: Check = async ({ engine }) => {
 };
 
 const program =
-  (required: Program): Check =>
+  (name: ProgramName): Check =>
   () =>
-    checkProgram(required, firstExisting(required.files), runOnHost);
+    checkProgram(name, { ...localProgramHost(), run: runOnHost });
 
-/** Like `programFinding`, but it also reports a program that is installed and fails or hangs. */
-export async function checkProgram(required: Program, found: string | undefined, run: Run): Promise<Finding> {
-  const { name, packageName, versionOption } = required;
-  try {
-    if (found !== undefined && versionOption !== undefined) await run([found, versionOption]);
-  } catch (error) {
-    const fix = `check the kernel log, and reinstall the program: apt-get install --reinstall ${packageName}`;
-    return { name, state: 'missing', detail: messageOf(error), fix };
-  }
-  return programFinding(required, found);
+/** Checks a program against its requirement. A problem with an optional program is only a note. */
+export async function checkProgram(name: ProgramName, host: ProgramHost): Promise<Finding> {
+  const found = await inspectProgram(name, host);
+  if (found.kind === 'usable')
+    return { name, state: 'ok', detail: found.version ? `${found.path}, version ${found.version}` : found.path };
+  const state = PROGRAM_REQUIREMENTS[name].isOptional ? 'note' : 'missing';
+  return { name, state, detail: found.detail, fix: found.fix, ...(found.kind === 'too-old' && { isOutdated: true }) };
 }
 
-/** Returns the finding for a program. `found` is its path, or `undefined` if it is not installed. */
-export function programFinding(
-  { name, packageName, purpose, isOptional }: Program,
-  found: string | undefined,
-): Finding {
-  if (found !== undefined) return { name, state: 'ok', detail: found };
-  const state = isOptional ? 'note' : 'missing';
-  return { name, state, detail: `not found; ${purpose}`, fix: `apt-get install ${packageName}` };
+/** Returns the findings of `checkHost` about programs and kernel features that are too old, without its other checks. */
+export async function findOutdated(): Promise<Finding[]> {
+  const host = localProgramHost();
+  const versioned = [...EMBEDDED_PROGRAMS, ...FEATURE_PROGRAMS].filter(
+    (name) => PROGRAM_REQUIREMENTS[name].oldestVersion,
+  );
+  const findings = await Promise.all(versioned.map((name) => checkProgram(name, host)));
+  if (process.getuid?.() === 0 && host.find('nft') !== undefined) findings.push(await checkNftFeatures());
+  return findings.filter(({ isOutdated }) => isOutdated);
 }
 
 const runc: Check = async () => checkEmbeddedRunc(await findRunc(), runOnHost);
@@ -185,8 +100,7 @@ const wireguard: Check = async () => {
   );
   const modules = (await Promise.all(lists)).join('').replaceAll(/:.*/g, '');
   const loaded = firstExisting(['/sys/module/wireguard']);
-  const tool = firstExisting(binaryPaths('wg'));
-  return wireguardFinding(tool !== undefined, `${modules}${loaded ?? ''}`, firstExisting(binaryPaths('wireguard-go')));
+  return wireguardFinding(findProgram('wg') !== undefined, `${modules}${loaded ?? ''}`, findProgram('wireguard-go'));
 };
 
 const netfilter: Check = async () =>
@@ -208,7 +122,7 @@ const btrfs: Check = async () =>
   btrfsFinding({
     filesystems: await readFile('/proc/filesystems', 'utf8'),
     modules: await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => ''),
-    hasTools: firstExisting([...binaryPaths('btrfs'), '/bin/btrfs']) !== undefined,
+    hasTools: findProgram('btrfs') !== undefined,
     hasLoopDevices: existsSync('/dev/loop-control'),
   });
 
@@ -231,11 +145,10 @@ const seccomp: Check = async () => {
 
 const appArmor: Check = async () => {
   const enabled = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
-  return appArmorFinding(
-    enabled.startsWith('Y'),
-    firstExisting([...binaryPaths('apparmor_parser'), '/sbin/apparmor_parser']),
-  );
+  return appArmorFinding(enabled.startsWith('Y'), findProgram('apparmor_parser'));
 };
+
+const selinux: Check = async () => selinuxFinding(await readIfExists('/sys/fs/selinux/enforce'));
 
 const inotify: Check = async () => {
   const limit = Number(await readFile('/proc/sys/fs/inotify/max_user_instances', 'utf8'));
@@ -297,26 +210,24 @@ const dockerEngine: Check = async ({ dockerSocket }) => {
  */
 export function checkHost(configuration: HostSettings, readDockerVersion: () => Promise<unknown>): Promise<Finding[]> {
   const dockerRunc: Check = () => checkDockerRunc(readDockerVersion);
-  const networkPrograms = programs.filter(({ name }) => ['nft', 'conntrack'].includes(name));
   const engine =
     configuration.engine === 'docker'
-      ? [dockerEngine, dockerRunc, ...networkPrograms.map(program), wireguard]
-      : [runc, ...programs.map(program), wireguard, overlay, btrfs, seccomp, appArmor, userNamespaces, inotify];
+      ? [dockerEngine, dockerRunc, ...NETWORK_PROGRAMS.map(program), wireguard]
+      : [
+          runc,
+          ...EMBEDDED_PROGRAMS.map(program),
+          wireguard,
+          overlay,
+          btrfs,
+          seccomp,
+          appArmor,
+          userNamespaces,
+          inotify,
+        ];
   return Promise.all(
-    [
-      root,
-      group,
-      ...engine,
-      program(haproxy),
-      program(perl),
-      program(keepalived),
-      program(restic),
-      program(rsync),
-      netfilter,
-      connectionResets,
-      cgroups,
-      disk,
-    ].map((check) => runCheck(check, configuration)),
+    [root, group, ...engine, ...FEATURE_PROGRAMS.map(program), selinux, netfilter, connectionResets, cgroups, disk].map(
+      (check) => runCheck(check, configuration),
+    ),
   );
 }
 

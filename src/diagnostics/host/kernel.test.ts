@@ -5,6 +5,7 @@ import {
   cgroupV1Finding,
   cgroupV2Finding,
   overlayFinding,
+  selinuxFinding,
   wireguardFinding,
 } from './kernel.ts';
 
@@ -65,4 +66,8 @@ test('names what a host is missing for a volume pool', () => {
   expect(btrfsFinding({ ...host, filesystems: '' })).toMatchObject({ state: 'note', fix: 'boot a kernel with btrfs' });
   expect(btrfsFinding({ ...host, hasTools: false }).fix).toContain('btrfs-progs');
   expect(btrfsFinding({ ...host, hasLoopDevices: false }).fix).toContain('modprobe loop');
+});
+
+test('notes SELinux only if it is enforcing', () => {
+  expect([undefined, '0', '1'].map((enforce) => selinuxFinding(enforce).state)).toEqual(['ok', 'ok', 'note']);
 });

@@ -1,3 +1,4 @@
+import { installCommand } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 
 /**
@@ -34,7 +35,7 @@ export function wireguardFinding(hasTool: boolean, modules: string, userspacePat
     name,
     state: 'note',
     detail: 'not found; this node cannot run tasks on encrypted networks',
-    fix: `apt-get install wireguard-tools${isInKernel ? '' : ' wireguard-go'} && systemctl restart ruche`,
+    fix: `${installCommand(isInKernel ? ['wg'] : ['wg', 'wireguard-go'])} && systemctl restart ruche`,
   };
 }
 
@@ -58,7 +59,7 @@ export function btrfsFinding({ filesystems, modules, hasTools, hasLoopDevices }:
   });
   const isInKernel = /\tbtrfs$/m.test(filesystems) || /(^|\/)btrfs\.ko(\.\w+)?:/m.test(modules);
   if (!isInKernel) return lacking('not supported by the kernel', 'boot a kernel with btrfs');
-  if (!hasTools) return lacking('btrfs-progs was not found', 'apt-get install btrfs-progs');
+  if (!hasTools) return lacking('btrfs-progs was not found', installCommand(['btrfs']));
   if (!hasLoopDevices)
     return lacking('there are no loop devices', 'modprobe loop, or set "volumePool" to a btrfs mount');
   return { name, state: 'ok', detail: 'supported by the kernel' };
@@ -73,7 +74,21 @@ export function appArmorFinding(isEnabled: boolean, parserPath: string | undefin
     name,
     state: 'missing',
     detail: 'enabled, but apparmor_parser was not found; it is required to load the container profile',
-    fix: 'apt-get install apparmor',
+    fix: installCommand(['apparmor_parser']),
+  };
+}
+
+/** Reports the mode of SELinux, given `/sys/fs/selinux/enforce`, which exists only if it is enabled. */
+export function selinuxFinding(enforce: string | undefined): Finding {
+  const name = 'SELinux';
+  if (enforce === undefined) return { name, state: 'ok', detail: 'not enabled on this host' };
+  if (enforce.trim() === '0') return { name, state: 'ok', detail: 'permissive, so it denies nothing' };
+  return {
+    name,
+    state: 'note',
+    detail:
+      'enforcing; Ruche has no policy and is not tested with it, and the embedded engine does not label containers',
+    fix: 'if something fails with "permission denied", list the denials with: ausearch -m avc -ts recent',
   };
 }
 

@@ -1,6 +1,12 @@
 import { messageOf } from '../../base/index.ts';
 import { dockerRuncReport, type RuncReport, runcReport, runcWarning } from '../../model/index.ts';
-import { parseRuncVersion, type RuncProgram } from '../../os/index.ts';
+import {
+  installCommand,
+  PROGRAM_REQUIREMENTS,
+  parseRuncVersion,
+  type RuncProgram,
+  readDistribution,
+} from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 import type { Run } from '../network/inspect.ts';
 
@@ -9,7 +15,12 @@ const name = 'runc';
 /** Checks that the embedded engine's runc exists, works and has no known escapes. */
 export async function checkEmbeddedRunc(program: RuncProgram | undefined, run: Run): Promise<Finding> {
   if (program === undefined)
-    return { name, state: 'missing', detail: 'not found; required to run containers', fix: 'apt-get install runc' };
+    return {
+      name,
+      state: 'missing',
+      detail: `not found; ${PROGRAM_REQUIREMENTS.runc.purpose}`,
+      fix: installCommand(['runc']),
+    };
   const { path, isPackaged } = program;
   try {
     const version = parseRuncVersion(await run([path, '--version']));
@@ -18,7 +29,9 @@ export async function checkEmbeddedRunc(program: RuncProgram | undefined, run: R
       `${path}, from ${isPackaged ? 'the Ruche package' : 'the host'}`,
     );
   } catch (error) {
-    const reinstall = isPackaged ? 'the Ruche package' : 'the program: apt-get install --reinstall runc';
+    const reinstall = isPackaged
+      ? 'the Ruche package'
+      : `the program: ${installCommand(['runc'], readDistribution(), 'reinstall')}`;
     return {
       name,
       state: 'missing',

@@ -1,4 +1,5 @@
 import type { Clock, Instant } from '../../base/index.ts';
+import { type Distribution, readDistribution } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 import { type Run, runOnHost } from './inspect.ts';
 
@@ -27,9 +28,12 @@ const NO_TPROXY_IMPACT =
 
 const ISOLATED_NFT = ['unshare', '--net', 'nft'];
 
-/** Loads a chain in a temporary namespace, because `nft --check` does not verify that rules suit their hook. */
-function acceptsChain(run: Run, family: string, chain: string): Promise<boolean> {
-  return run([...ISOLATED_NFT, '-f', '-'], `table ${family} probe { chain probe { ${chain} }; }\n`).then(
+const probeTable = (family: string, chain: string, name = 'probe') =>
+  `table ${family} ${name} { chain probe { ${chain} }; }`;
+
+/** Loads tables in a temporary namespace, because `nft --check` does not verify that rules suit their hook. */
+function acceptsTables(run: Run, ...tables: readonly string[]): Promise<boolean> {
+  return run([...ISOLATED_NFT, '-f', '-'], `${tables.join('\n')}\n`).then(
     () => true,
     () => false,
   );
@@ -37,7 +41,29 @@ function acceptsChain(run: Run, family: string, chain: string): Promise<boolean>
 
 /** Reports whether the kernel supports `tproxy`. Networks also work without it. */
 export function hasTproxy(run: Run): Promise<boolean> {
-  return acceptsChain(run, 'inet', `${FILTER} tcp flags syn tproxy ip to ip daddr;`);
+  return acceptsTables(run, probeTable('inet', `${FILTER} tcp flags syn tproxy ip to ip daddr;`));
+}
+
+/**
+ * Returns the probes of `checkNftFeatures` as a shell script, for a machine on which Ruche is not installed yet. It prints the options that
+ * the kernel lacks, each followed by a space. It prints nothing if nft cannot run.
+ */
+export function nftFeaturesScript(): string {
+  const probes = REQUIRED_FEATURES.map(
+    ([option, family, chain]) =>
+      `  echo '${probeTable(family, chain)}' | unshare --net nft -f - || printf '${option} '`,
+  );
+  return ['if unshare --net nft --version >/dev/null; then', ...probes, 'fi'].join('\n');
+}
+
+/** Describes a kernel that lacks these options, which are named without `CONFIG_`. */
+export function missingNftFeaturesFinding(options: readonly string[], distribution: Distribution): Finding {
+  const fix =
+    distribution.release === 'ubuntu 22.04'
+      ? 'apt-get install linux-generic-hwe-22.04, and reboot'
+      : 'boot a distribution kernel of version 5.17 or newer, and use nftables 1.0.1 or newer; if the kernel was just upgraded, reboot, because the old modules may have been removed';
+  const detail = `the kernel lacks options that networks require: ${options.map((option) => `CONFIG_${option}`).join(', ')}`;
+  return { name: 'netfilter', state: 'missing', detail, fix, isOutdated: true };
 }
 
 /**
@@ -47,16 +73,15 @@ export function hasTproxy(run: Run): Promise<boolean> {
 export async function checkNftFeatures(run: Run = runOnHost): Promise<Finding> {
   const name = 'netfilter';
   await run([...ISOLATED_NFT, '--version']);
+  const tables = REQUIRED_FEATURES.map(([option, family, chain]) => ({
+    option,
+    table: probeTable(family, chain, `has_${option}`),
+  }));
   const missing: string[] = [];
-  for (const [option, family, chain] of REQUIRED_FEATURES)
-    if (!(await acceptsChain(run, family, chain))) missing.push(`CONFIG_${option}`);
-  if (missing.length > 0)
-    return {
-      name,
-      state: 'missing',
-      detail: `the kernel lacks options that networks require: ${missing.join(', ')}`,
-      fix: 'boot a distribution kernel of version 5.17 or newer; if the kernel was just upgraded, reboot, because the old modules may have been removed',
-    };
+  // Every daemon runs this check, and one attempt is enough on a suitable kernel.
+  if (!(await acceptsTables(run, ...tables.map(({ table }) => table))))
+    for (const { option, table } of tables) if (!(await acceptsTables(run, table))) missing.push(option);
+  if (missing.length > 0) return missingNftFeaturesFinding(missing, readDistribution());
   if (await hasTproxy(run)) return { name, state: 'ok', detail: 'all required nftables features are supported' };
   return { name, state: 'note', detail: `the kernel lacks CONFIG_NFT_TPROXY; ${NO_TPROXY_IMPACT}` };
 }

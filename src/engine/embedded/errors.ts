@@ -191,11 +191,6 @@ export const embeddedError = defineErrors({
     retryable: true,
     message: () => 'the standard input of the process is closed',
   },
-  'engine-tool-missing': {
-    kind: 'unavailable',
-    message: ({ tool, package: name }: { tool: string; package: string }) =>
-      `${tool} is missing: install it, for example with "apt-get install ${name}"`,
-  },
   'engine-needs-root': {
     kind: 'unavailable',
     message: () => 'the embedded engine requires root: start the daemon with sudo',

@@ -68,7 +68,7 @@ export async function createAccountKey(): Promise<{ readonly privateKey: string;
  *
  * @param runDirectory See `runLego`.
  * @returns The chain and the private key in PEM format, not yet checked.
- * @throws {RucheError} `acme-validation-failed`, `acme-dns-failed`, `lego-missing`, or `acme-failed` with the property
+ * @throws {RucheError} `acme-validation-failed`, `acme-dns-failed`, `program-unusable`, or `acme-failed` with the property
  *   `retryAfterMs` if the CA requests a pause.
  */
 export async function orderCertificate(order: AcmeOrder, runDirectory: string, signal: AbortSignal): Promise<string> {

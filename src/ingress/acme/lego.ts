@@ -1,20 +1,16 @@
 // Passes DNS-01 challenges with the program lego. See docs/decisions/97-dns-challenges.md.
 import { createPrivateKey } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { AcmeOrder } from '../../control/index.ts';
 import type { DnsProvider } from '../../model/index.ts';
-import { describeExit, exec, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { describeExit, exec, requireProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { ingressError } from '../errors.ts';
 import { createUntrustedCertificate } from '../untrusted-certificate.ts';
-
-const PROGRAMS = ['/usr/local/bin/lego', '/usr/bin/lego'];
 
 /** lego names an account's files after an email address. The CA never sees it, because the account already exists. */
 const ACCOUNT = 'account@ruche.invalid';
@@ -38,11 +34,10 @@ type LegoResult =
  * Orders a certificate for a new key, which lego never sees.
  *
  * @param runDirectory Holds the account's key while lego runs, so it must not be on a disk.
- * @throws {RucheError} `lego-missing`
+ * @throws {RucheError} `program-unusable`
  */
 export async function runLego(order: DnsOrder, runDirectory: string, signal: AbortSignal): Promise<LegoResult> {
-  const program = PROGRAMS.find((path) => existsSync(path));
-  if (program === undefined) throw ingressError('lego-missing', { node: hostname() });
+  const program = await requireProgram('lego');
   const { Name, Credentials, Resolvers } = order.dnsProvider;
   const { request, privateKey } = await newSigningRequest(order.host);
   const confinement = ['--pdeathsig=KILL', '--no-new-privs', '--inh-caps=-all', '--bounding-set=-all'];
@@ -107,7 +102,7 @@ export function failureReason(log: string, credentials: DnsProvider['Credentials
  * Checks that this host's lego has a provider, and that none of its variables is missing. lego has no command for that, but
  * it sets up the provider after it has read a CA's directory and before its next request. A local server plays that CA.
  *
- * @throws {RucheError} `lego-missing`, `dns-provider-refused` or `dns-provider-unusable`
+ * @throws {RucheError} `program-unusable`, `dns-provider-refused` or `dns-provider-unusable`
  */
 export async function checkDnsProvider(
   dnsProvider: DnsProvider,

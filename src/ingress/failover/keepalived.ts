@@ -1,13 +1,9 @@
-import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/index.ts';
-import { execOutput, readIfExists } from '../../os/index.ts';
-import { ingressError } from '../errors.ts';
+import { execOutput, readIfExists, requireProgram } from '../../os/index.ts';
 import { DetachedProcess, updateFile } from './detached-process.ts';
 import type { Placement } from './plan.ts';
-
-const PROGRAMS = ['/usr/local/sbin/keepalived', '/usr/sbin/keepalived', '/usr/bin/keepalived'];
 
 const CONFIGURATION_FILE = 'keepalived.conf';
 
@@ -96,8 +92,7 @@ export class Keepalived {
 
   async #start(address: string): Promise<void> {
     await this.#removeAddress();
-    const program = PROGRAMS.find((path) => existsSync(path));
-    if (program === undefined) throw ingressError('keepalived-missing');
+    const program = await requireProgram('keepalived');
     const [mainPid, vrrpPid] = [this.#path('keepalived.pid'), this.#path('vrrp.pid')];
     for (const path of [mainPid, vrrpPid]) await rm(path, { force: true });
     await updateFile(this.#path(ADDRESS_FILE), address);

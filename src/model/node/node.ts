@@ -87,10 +87,15 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly UnmappedServices?: readonly string[];
     /** The IDs of the services with running tasks that have no user namespaces, because the node had an obstacle when it created them. */
     readonly ServicesAwaitingUserNamespace?: readonly string[];
+    /** The programs and kernel features that are too old, each as one line with its remedy. */
+    readonly UnmetRequirements?: readonly string[];
     /** Read it with `runcWarning`. */
     readonly Runc?: RuncReport;
   };
 };
+
+/** This is more than the number of requirements that can be outdated. */
+export const MAX_UNMET_REQUIREMENTS = 16;
 
 /** Why a node fails to keep the logs of removed tasks, or to store its resource usage. Each value is one line. */
 export interface RecordingErrors {

@@ -242,6 +242,7 @@ export class ActiveMember {
             isPoolUnsupported: context.pool?.isSupported !== true || context.configuration.engine === 'docker',
             poolProblem: active.#monitors.poolProblem,
             recordingErrors: active.#monitors.recordingErrors,
+            unmetRequirements: active.#monitors.unmetRequirements,
             devices: active.#monitors.devices.report,
           });
         },

@@ -1,10 +1,12 @@
 import type { Agent } from '../../agent/index.ts';
+import { findOutdated } from '../../diagnostics/index.ts';
 import { type TrafficReading, UsageArchive } from '../../history/index.ts';
 import type { NodeId, RecordingErrors } from '../../model/index.ts';
 import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
 import { diskCheck } from '../conditions/disk-check.ts';
 import { ConditionMonitor, toOneLine } from '../conditions/monitor.ts';
 import { PeerReport } from '../conditions/peer-report.ts';
+import { RequirementReport } from '../conditions/requirement-report.ts';
 import { NodeDevices } from '../devices/node-devices.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
@@ -32,6 +34,7 @@ export class MemberMonitors {
   readonly #sampler: UsageSampler;
   readonly #conditions: ConditionMonitor;
   readonly #peerReport: PeerReport;
+  readonly #requirements: RequirementReport;
   #disk: NodeDisk | undefined;
 
   constructor(options: MemberMonitorsOptions) {
@@ -57,6 +60,11 @@ export class MemberMonitors {
     });
     this.#conditions = new ConditionMonitor({ ...context, onChange: () => agent()?.checkDescription() });
     this.devices = new NodeDevices({ ...context, onChange: () => agent()?.checkDescription() });
+    this.#requirements = new RequirementReport({
+      ...context,
+      check: findOutdated,
+      onChange: () => agent()?.checkDescription(),
+    });
     this.#peerReport = new PeerReport(clock, () => context.node.network.status.unreachablePeers());
   }
 
@@ -80,6 +88,10 @@ export class MemberMonitors {
       ...(logs !== undefined && { Logs: toOneLine(logs) }),
       ...(usage !== undefined && { Usage: toOneLine(usage) }),
     };
+  }
+
+  get unmetRequirements(): readonly string[] {
+    return this.#requirements.unmet;
   }
 
   get poolProblem(): string | undefined {
@@ -113,6 +125,8 @@ export class MemberMonitors {
       startsCheck(agent, this.#conditions),
     ]);
     this.#peerReport.start(() => agent.checkDescription());
+    // An engine that stores nothing runs no real containers, so it needs nothing from the host.
+    if (node.storage !== undefined) void this.#requirements.run();
   }
 
   startSampling(): void {
@@ -124,6 +138,7 @@ export class MemberMonitors {
     this.#sampler.stop();
     this.#conditions.stop();
     this.#peerReport.stop();
+    this.#requirements.stop();
     this.devices.stop();
   }
 

@@ -35,6 +35,7 @@ export interface InternalDetails {
   readonly hasPool?: boolean;
   readonly isPoolUnsupported?: boolean;
   readonly poolProblem?: string | undefined;
+  readonly unmetRequirements?: readonly string[];
   readonly devices?: DeviceReport;
 }
 
@@ -48,6 +49,7 @@ export const rucheVersion = (version: string): RucheVersion => ({ Version: versi
 export function withInternal(described: Partial<NodeDescription>, details: InternalDetails): Partial<NodeDescription> {
   const { version, managerAddress: ManagerAddr, network, dataPath: DataPath, diskPressure: DiskPressure } = details;
   const { conditions: Conditions = [], unreachablePeers: UnreachablePeers } = details;
+  const { unmetRequirements: UnmetRequirements = [] } = details;
   const TunnelKeys = network.status.tunnelKeys();
   const ConflictingPorts = network.status.portConflicts().slice(0, MAX_REPORTED_CONFLICTS);
   const { paths: Devices = [], resources = [], aliases: CdiAliases = [] } = details.devices ?? {};
@@ -73,6 +75,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(details.hasPool && { HasPool: true }),
       ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
       ...(details.isPoolUnsupported && { PoolUnsupported: true }),
+      ...(UnmetRequirements.length > 0 && { UnmetRequirements }),
       ...(Devices.length > 0 && { Devices }),
       ...(CdiAliases.length > 0 && { CdiAliases }),
     },

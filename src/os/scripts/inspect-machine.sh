@@ -1,6 +1,7 @@
 #!/bin/sh
 # Prints the facts that decide whether and how Ruche can be installed on a machine, as lines of NAME=VALUE.
-echo "system=$(uname -s)"; echo "kernel=$(uname -r)"; echo "arch=$(uname -m)"
+echo "system=$(uname -s)"; echo "arch=$(uname -m)"
+grep -E '^(ID|ID_LIKE|VERSION_ID)=' /etc/os-release || true
 echo "glibc=$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)"
 [ ! -d /run/systemd/system ] || echo init=systemd
 df -Pk /usr /var/lib /var/tmp | sed 1d | sort -nk 4 | awk 'NR == 1 { print "freeKiB=" $4; print "fullest=" $6 }'

@@ -15,6 +15,8 @@ import {
 } from '../../model/index.ts';
 import {
   describeExit,
+  missingProgramError,
+  requireProgram,
   spawn,
   streamProgram,
   TOOL_ENVIRONMENT,
@@ -66,7 +68,10 @@ interface Invocation extends AsyncDisposable {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** All methods throw `restic-missing`, `restic-wrong-password` or `restic-failed`. */
+/** Set once restic has met its requirement, so that each command needs only one process. */
+let _checkedProgram: string | undefined;
+
+/** All methods throw `program-unusable`, `restic-wrong-password` or `restic-failed`. */
 export class Restic {
   readonly #options: ResticOptions;
 
@@ -357,6 +362,7 @@ export class Restic {
     const { cacheDirectory, runDirectory } = this.#options;
     const location = parseBackupLocation(Location);
     assert(location !== undefined, 'the location of a repository was validated');
+    _checkedProgram ??= await requireProgram('restic');
     const { Password, S3, Sftp } = Credentials;
     const temporary = join(cacheDirectory, 'tmp');
     for (const path of [runDirectory, temporary]) await mkdir(path, { recursive: true, mode: 0o700 });
@@ -394,7 +400,7 @@ export class Restic {
   }
 
   #checkExit(command: string, status: { readonly code: number; readonly stderr: string }): void {
-    if (status.code === COMMAND_NOT_FOUND) throw volumeDataError('restic-missing', { node: this.#options.nodeName() });
+    if (status.code === COMMAND_NOT_FOUND) throw missingProgramError('restic');
     if (status.code === 0) return;
     // The last lines have the cause, and the earlier ones report retries.
     const reason = describeExit(status).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);

@@ -3,7 +3,14 @@ import { existsSync } from 'node:fs';
 import { lstat, readdir, readFile, realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { basename, join } from 'node:path';
-import { execOutput, readGenerations, readIfExists, TOOL_ENVIRONMENT, undefinedIfNotFound } from '../../os/index.ts';
+import {
+  execOutput,
+  findProgram,
+  readGenerations,
+  readIfExists,
+  TOOL_ENVIRONMENT,
+  undefinedIfNotFound,
+} from '../../os/index.ts';
 
 /** Most commands wait for a commit, which writes all dirty data of the pool. */
 const COMMAND_TIMEOUT_MS = 5 * 60_000;
@@ -17,7 +24,7 @@ export function runTool(program: string, args: readonly string[], signal?: Abort
 
 /** Reports whether btrfs-progs is installed, and the kernel has btrfs or a module for it. */
 export function isBtrfsAvailable(): boolean {
-  const hasTools = (TOOL_ENVIRONMENT.PATH ?? '').split(':').some((directory) => existsSync(join(directory, 'btrfs')));
+  const hasTools = findProgram('btrfs') !== undefined;
   return hasTools && [SYSFS, `/lib/modules/${release()}/kernel/fs/btrfs`].some((path) => existsSync(path));
 }
 

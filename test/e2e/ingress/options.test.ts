@@ -42,7 +42,7 @@ function at(path: string, headers: http.OutgoingHttpHeaders = {}, name = 'web.te
 function newProxy(): IngressProxy {
   return new IngressProxy({
     directory: join(parent, 'proxy'),
-    programs: [program],
+    program,
     publishAddresses: [],
     sourceAddress: '127.0.0.1',
     supportsOverlay: true,

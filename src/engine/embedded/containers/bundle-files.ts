@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ImageRunConfig } from '../../../images/index.ts';
-import { readIfExists } from '../../../os/index.ts';
+import { missingProgramError, readIfExists } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -139,7 +139,6 @@ async function networkFileSteps(
 
 function initOptions(context: EngineContext, create: ContainerCreate): { readonly initPath?: string } {
   if (create.HostConfig?.Init !== true) return {};
-  if (context.host.initPath === undefined)
-    throw embeddedError('engine-tool-missing', { tool: 'catatonit', package: 'catatonit' });
+  if (context.host.initPath === undefined) throw missingProgramError('catatonit');
   return { initPath: context.host.initPath };
 }

@@ -1,7 +1,6 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { osError, readIfExists, runCommand } from '../../../os/index.ts';
-import { embeddedError } from '../errors.ts';
+import { missingProgramError, osError, readIfExists, runCommand } from '../../../os/index.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 /** dockerd's profile. Ruche uses it if it is loaded, so that containers of both engines are confined alike. */
@@ -72,8 +71,7 @@ export async function defaultAppArmorProfile(
   const kernelList = (await readIfExists(LOADED_PROFILES)) ?? '';
   const { name, textToLoad } = chooseProfile(kernelList, await readIfExists(path));
   if (textToLoad === undefined) return name;
-  if (parserPath === undefined)
-    throw embeddedError('engine-tool-missing', { tool: 'apparmor_parser', package: 'apparmor' });
+  if (parserPath === undefined) throw missingProgramError('apparmor_parser');
   const tempPath = `${path}.new`;
   await writeFile(tempPath, textToLoad, { mode: 0o600 });
   const { code, stderr } = await runCommand(parserPath, ['--skip-cache', '--replace', tempPath]);

@@ -1,6 +1,15 @@
-import { access, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
-import { findRunc, parseRuncVersion, readBoot, readIfExists, runCommand } from '../../../os/index.ts';
+import {
+  findProgram,
+  findRunc,
+  missingProgramError,
+  parseRuncVersion,
+  readBoot,
+  readIfExists,
+  requireProgram,
+  runCommand,
+} from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';
@@ -36,34 +45,10 @@ export interface HostInfo {
   readonly runcVersion: string;
 }
 
-const SECCOMP_PATHS = ['/usr/share/containers/seccomp.json', '/etc/containers/seccomp.json'] as const;
-const toolDirectories = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
-
-async function findTool(name: string): Promise<string | undefined> {
-  for (const directory of toolDirectories) {
-    const path = `${directory}/${name}`;
-    const exists = await access(path).then(
-      () => true,
-      () => false,
-    );
-    if (exists) return path;
-  }
-  return undefined;
-}
-
-async function requireTool(name: string, packageName: string): Promise<string> {
-  const path = await findTool(name);
-  if (path === undefined) throw embeddedError('engine-tool-missing', { tool: name, package: packageName });
-  return path;
-}
-
 async function readSeccomp(): Promise<SeccompProfile> {
-  for (const path of SECCOMP_PATHS) {
-    const text = await readIfExists(path);
-    if (text !== undefined) return parseSeccompProfile(text, path);
-  }
   // Running containers without a seccomp filter would silently weaken security.
-  throw embeddedError('engine-tool-missing', { tool: SECCOMP_PATHS[0], package: 'golang-github-containers-common' });
+  const path = await requireProgram('seccomp profile');
+  return parseSeccompProfile(await readFile(path, 'utf8'), path);
 }
 
 function cgroupMounts(mountInfo: string): { readonly version: 1 | 2; readonly mounts: string[] } {
@@ -85,12 +70,9 @@ function hostArchitecture(): 'amd64' | 'arm64' {
 /** Inspects the host. If a prerequisite for containers is missing, the error explains how to fix it. */
 export async function readHostInfo(runDirectory: string, bootIdFile?: string): Promise<HostInfo> {
   if (process.getuid?.() !== 0) throw embeddedError('engine-needs-root');
-  const [runc, conmonPath, initPath] = await Promise.all([
-    findRunc(),
-    requireTool('conmon', 'conmon'),
-    findTool('catatonit'),
-  ]);
-  if (runc === undefined) throw embeddedError('engine-tool-missing', { tool: 'runc', package: 'runc' });
+  const [runc, conmonPath, initPath] = [await findRunc(), findProgram('conmon'), findProgram('catatonit')];
+  if (runc === undefined) throw missingProgramError('runc');
+  if (conmonPath === undefined) throw missingProgramError('conmon');
   const [status, limitCeilings, mountInfo, boot, oomScoreAdj, version, seccomp, appArmorProfile] = await Promise.all([
     readFile('/proc/self/status', 'utf8'),
     readLimitCeilings(),
@@ -99,7 +81,7 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
     readFile('/proc/self/oom_score_adj', 'utf8'),
     runCommand(runc.path, ['--version']),
     readSeccomp(),
-    findTool('apparmor_parser').then((parser) => defaultAppArmorProfile(runDirectory, parser)),
+    defaultAppArmorProfile(runDirectory, findProgram('apparmor_parser')),
   ]);
   const mask = (name: string): Set<Capability> =>
     parseCapabilityMask(new RegExp(`^${name}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? '0');
