@@ -53,7 +53,7 @@ const artifacts = () =>
 
 async function runcFor(architecture: Architecture): Promise<PackagedRunc | undefined> {
   const reason = withoutRunc ? '--without-runc is set' : whyRuncIsUnavailable(architecture);
-  if (reason === undefined) return await fetchRunc();
+  if (reason === undefined) return await fetchRunc(architecture);
   process.stderr.write(
     `Warning: the ${architecture} packages include no runc, because ${reason}. Nodes will use their distribution's, which may have known escapes.\n`,
   );

@@ -14,10 +14,10 @@ for directory in /run/netns /run/docker/plugins; do
   mount -t tmpfs -o mode=755 tmpfs "$directory"
 done
 
-# With --packaged-runc, that runc comes first in the search path.
+# With --packaged-runc or --debian-13, those programs come first in the search path.
 if [ -d "$run/sbin" ]; then
   mount --bind "$run/sbin" /usr/local/sbin
-  /usr/local/sbin/runc --version
+  echo "Programs that replace this machine's:" $(ls /usr/local/sbin)
 fi
 
 # A sysfs mount shows the links of the network namespace in which it was mounted.

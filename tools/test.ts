@@ -14,6 +14,7 @@ import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
 import { startCostMeter } from '../test/support/cost-meter.ts';
 import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
+import { installDebian13Programs } from '../test/support/debian-13-programs.ts';
 import { installReferenceEngine, requiresReferenceDocker } from '../test/support/reference-docker.ts';
 import { isSoak } from '../test/support/tier.ts';
 import { pureFolders } from '../test/tidy/rules.ts';
@@ -73,6 +74,7 @@ const USAGE = `Usage: npm test
   --shard N/COUNT  run one of COUNT parts, such as 1/3 (not for the gate)
   --base COMMIT    prefer the areas that have changed since this commit (only for the gate; default: main)
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
+  --debian-13      use HAProxy, restic, nft and the other programs of Debian 13 instead of this machine's
   --system-docker  use this machine's Docker Engine instead of version 26
 `;
 
@@ -80,6 +82,7 @@ const USAGE = `Usage: npm test
 const STEP_DEADLINE_MINUTES = { fast: 40, full: 300, soak: 600, vm: 90 };
 /** If more files fail, load is not the likely cause, and repeating them one by one would take too long. */
 const MAX_REPEATED_FILES = 15;
+const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : 'arm64';
 const COMMIT_LENGTH = 12;
 const PARENT_CHECK_INTERVAL_MS = 500;
 /** The conventional exit status of an interrupted process. */
@@ -117,7 +120,9 @@ const workDirectory = await createRunDirectory();
 const scratch = join(workDirectory, 't');
 mkdirSync(scratch);
 // test-sandbox.sh mounts this directory.
-if (options['packaged-runc']) writeRunc(await fetchRunc(), join(workDirectory, 'sbin'), '/usr/local/sbin');
+const programsDirectory = join(workDirectory, 'sbin');
+if (options['debian-13']) await installDebian13Programs(programsDirectory);
+if (options['packaged-runc']) writeRunc(await fetchRunc(ARCHITECTURE), programsDirectory, '/usr/local/sbin');
 
 const logsDirectory = resolve('dist/test-logs', new Date().toISOString().replaceAll(':', '-'));
 const results = new TestResults();
@@ -199,7 +204,9 @@ function selectTests(): readonly string[] {
 function describeVariant(): string {
   const deviations = [
     ...(isSoak ? ['the soak tier'] : []),
-    ...(['packaged-runc', 'system-docker'] as const).filter((name) => options[name]).map((name) => `--${name}`),
+    ...(['packaged-runc', 'debian-13', 'system-docker'] as const)
+      .filter((name) => options[name])
+      .map((name) => `--${name}`),
     ...WORKLOAD_VARIABLES.filter((name) => process.env[name] !== undefined).map(
       (name) => `${name}=${process.env[name]}`,
     ),
@@ -278,13 +285,14 @@ async function useReferenceEngine(): Promise<void> {
 async function runVmTier(): Promise<void> {
   if (!isRoot || process.arch !== 'x64') results.errors.push('vm: requires root on an x86-64 machine');
   else if (await buildBundle())
-    for (const DEBIAN_SUITE of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie').split(',')) {
-      const { name, command } = vitest(`vm-${DEBIAN_SUITE}`, 'test/vm/vitest.config.ts', [], 'verbose');
+    for (const platform of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie,arm64').split(',')) {
+      const file = platform === 'arm64' ? 'test/vm/arm64.test.ts' : 'test/vm/scenario.test.ts';
+      const { name, command } = vitest(`vm-${platform}`, 'test/vm/vitest.config.ts', [file], 'verbose');
       await runInForeground({
         name,
         command: sandboxed(workDirectory, command),
-        env: { DEBIAN_SUITE },
-        platform: DEBIAN_SUITE,
+        env: { DEBIAN_SUITE: platform },
+        platform,
       });
     }
   await checkForLeaks();
@@ -456,12 +464,14 @@ function readArguments() {
         resume: flag,
         shard: { type: 'string' },
         'packaged-runc': flag,
+        'debian-13': flag,
         'system-docker': flag,
       },
     });
-    if (!values.full && (values.list || values.resume || values.shard || values['packaged-runc'] || names.length > 0))
+    const replacesPrograms = values['packaged-runc'] || values['debian-13'];
+    if (!values.full && (values.list || values.resume || values.shard || replacesPrograms || names.length > 0))
       throw new Error('this tier takes no arguments');
-    const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(process.arch === 'x64' ? 'amd64' : 'arm64');
+    const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(ARCHITECTURE);
     if (obstacle) throw new Error(`cannot use --packaged-runc, because ${obstacle}`);
     if (values.gate && (values.shard !== undefined || names.length > 0))
       throw new Error('the gate chooses its own tests; to name some, use `npm run test:full`');

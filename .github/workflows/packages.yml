@@ -16,8 +16,9 @@ jobs:
       - uses: actions/checkout@v5
       - name: Check that the tag matches the version
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
-      # The packages get their runc from conda-forge.
+      # The packages get their runc from conda-forge on amd64, and from Debian on arm64.
       - uses: mamba-org/setup-micromamba@v2
+      - run: sudo apt-get update && sudo apt-get install -y mmdebstrap debian-archive-keyring
       - run: npm run package
       - uses: actions/upload-artifact@v6
         with:

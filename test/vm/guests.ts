@@ -10,8 +10,8 @@ import { buildPackages } from '../support/machines/machines.ts';
 
 /** Emulated guests are about twenty times slower than their host. */
 export const STEP_TIMEOUT_MS = 10 * 60_000;
-const CACHE = resolve('node_modules/.cache/ruche-vm');
-const GATEWAY = 254;
+export const CACHE = resolve('node_modules/.cache/ruche-vm');
+export const GATEWAY = 254;
 const guests = new Map<number, ChildProcess>();
 
 /** Returns the address of the guest `vm1`, `vm2` and so on. */
@@ -21,13 +21,14 @@ export const address = (index: number) => `198.18.0.${index}`;
  * Returns the directory with the image of a Debian suite, and builds it unless it is cached. The guests are offline, so
  * the image contains the dependencies that the package declares.
  */
-export async function buildImage(suite: string): Promise<string> {
-  const script = join(import.meta.dirname, 'build-image.sh');
+export async function buildImage(suite: string, architecture: 'amd64' | 'arm64' = 'amd64'): Promise<string> {
+  const script = join(import.meta.dirname, architecture === 'amd64' ? 'build-image.sh' : 'build-arm64-image.sh');
+  const parent = join(CACHE, architecture === 'amd64' ? suite : `${suite}-${architecture}`);
   const [, depends = ''] = /^Depends: (.+)/m.exec(await readFile('packaging/debian/control', 'utf8')) ?? [];
   const packages = depends.replace(/\(.*?\)| /g, '');
-  const image = join(CACHE, suite, hash('sha256', packages + (await readFile(script, 'utf8'))).slice(0, 12));
+  const image = join(parent, hash('sha256', packages + (await readFile(script, 'utf8'))).slice(0, 12));
   if (existsSync(join(image, 'disk.img'))) return image;
-  await rm(join(CACHE, suite), { recursive: true, force: true });
+  await rm(parent, { recursive: true, force: true });
   await succeedOnline(script, [suite, image, packages], { timeoutMs: STEP_TIMEOUT_MS });
   return image;
 }
@@ -111,6 +112,12 @@ export async function boot(directory: string, image: string, index: number): Pro
     ],
     { stdio: ['ignore', 'ignore', 'inherit'] },
   );
+  await waitForGuest(index, qemu);
+}
+
+/** Waits until the guest that `qemu` runs accepts SSH. `powerOff` ends it. */
+export async function waitForGuest(index: number, qemu: ChildProcess): Promise<void> {
+  const name = `vm${index}`;
   guests.set(index, qemu);
   await waitFor(
     `${name} accepts SSH (its console is in ${CACHE}/${name}.log)`,

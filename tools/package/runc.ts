@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { basename, delimiter, join, resolve } from 'node:path';
 import { execOutput } from '../../src/os/index.ts';
 import type { Architecture, NativeComponent } from './components.ts';
+import { fetchDebianRunc } from './debian-runc.ts';
 
 const CACHE_DIRECTORY = resolve('node_modules/.cache/ruche-runc');
 const DOWNLOAD_TIMEOUT_MS = 240_000;
@@ -32,23 +33,30 @@ const pins = {
 
 export interface PackagedRunc {
   readonly program: Buffer;
-  readonly libseccomp: Buffer;
+  /** Absent if the program uses the host's library. */
+  readonly libseccomp?: Buffer;
   readonly components: readonly NativeComponent[];
 }
 
 /** Returns why this machine cannot get the pinned runc, or `undefined` if it can. */
 export function whyRuncIsUnavailable(architecture: Architecture): string | undefined {
-  if (architecture !== 'amd64') return `no runc is pinned for ${architecture}`;
+  const tool = architecture === 'amd64' ? 'micromamba' : 'mmdebstrap';
   const directories = (process.env.PATH ?? '').split(delimiter);
-  return directories.some((path) => existsSync(join(path, 'micromamba'))) ? undefined : 'micromamba is not installed';
+  return directories.some((path) => existsSync(join(path, tool))) ? undefined : `${tool} is not installed`;
 }
 
 /**
- * Downloads the pinned runc and its libseccomp with micromamba, unless they are cached.
+ * Downloads the pinned runc, unless it is cached.
  *
  * @throws {Error} If the download fails or does not match its checksum.
  */
-export async function fetchRunc(): Promise<PackagedRunc> {
+export async function fetchRunc(architecture: Architecture): Promise<PackagedRunc> {
+  if (architecture === 'amd64') return fetchCondaRunc();
+  const { program, component } = await fetchDebianRunc(CACHE_DIRECTORY);
+  return { program, components: [component] };
+}
+
+async function fetchCondaRunc(): Promise<PackagedRunc> {
   const specs = Object.entries(pins).map(([name, { version, build }]) => `${name}=${version}=${build}`);
   const root = join(CACHE_DIRECTORY, sha256(CACHE_DIRECTORY + specs.join()).slice(0, 16));
   // Several builds may run at once, so a lock guards the download. The marker file shows that it is complete.
@@ -87,9 +95,13 @@ function readDownload(root: string, name: keyof typeof pins): { data: Buffer; co
   return { data, component };
 }
 
-/** Writes runc and libseccomp to `directory`. They can run containers once that directory is at the absolute path `installedAt`. */
+/** Writes runc and its libseccomp, if any, to `directory`. They can run containers once that directory is at the absolute path `installedAt`. */
 export function writeRunc({ program, libseccomp }: PackagedRunc, directory: string, installedAt: string): void {
   mkdirSync(directory, { recursive: true });
+  if (libseccomp === undefined) {
+    writeFileSync(join(directory, 'runc'), program, { mode: 0o755 });
+    return;
+  }
   // $ORIGIN is enough for `runc --version`. To start a container, runc executes a copy of itself that has no directory.
   writeFileSync(join(directory, 'runc'), withLibraryPath(program, `${installedAt}:$ORIGIN`), { mode: 0o755 });
   writeFileSync(join(directory, 'libseccomp.so.2'), libseccomp, { mode: 0o644 });

@@ -19,7 +19,7 @@ const leftovers = () =>
     ip netns; nft list ruleset; { ip address; cat /etc/group; } | grep ruche || true
     ps -eo comm | grep -vE '^(COMMAND|systemd|systemd-journal|sshd.*|bash|ps|grep)$' || true`);
 
-const includesRunc = ARCHITECTURE === 'amd64' && whyRuncIsUnavailable(ARCHITECTURE) === undefined;
+const includesRunc = whyRuncIsUnavailable(ARCHITECTURE) === undefined;
 
 /** Checks that the installation under `prefix` uses its own runc if it has one, and the host's otherwise. */
 async function expectRunc(prefix: string): Promise<void> {
@@ -30,7 +30,7 @@ async function expectRunc(prefix: string): Promise<void> {
   expect(await server('pgrep -a conmon')).toContain(runc);
   expect(await docker(`exec ${id} grep Seccomp: /proc/self/status`)).toBe('Seccomp:\t2');
   await docker(`rm -f ${id}`);
-  if (!includesRunc) return;
+  if (!includesRunc || ARCHITECTURE === 'arm64') return;
   const librarySearch = await server(`LD_DEBUG=libs ${runc} --version 2>&1`);
   expect(librarySearch).toContain(`calling init: ${prefix}/lib/ruche/libseccomp.so.2`);
   expect(librarySearch).not.toContain('/home/');

@@ -7,12 +7,13 @@ import { removeCgroups } from '../../../src/lab/processes.ts';
 import { type CommandOptions, run, succeed, succeedOnline, waitFor } from '../command.ts';
 import { TEST_TIMEOUT_MS } from '../timing.ts';
 
-export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
+export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : 'arm64';
 export const INSTALL_TIMEOUT_MS = TEST_TIMEOUT_MS;
 
-/** Builds packages for this machine's architecture into `output`. */
+/** Builds packages for this machine's architecture into `output`, unless the flags name another. */
 export async function buildPackages(output: string, ...flags: string[]): Promise<void> {
-  const args = ['tools/package.ts', '--fast', '--arch', ARCHITECTURE, '--output', output, ...flags];
+  const architecture = flags.includes('--arch') ? [] : ['--arch', ARCHITECTURE];
+  const args = ['tools/package.ts', '--fast', ...architecture, '--output', output, ...flags];
   await succeedOnline(process.execPath, args, { timeoutMs: INSTALL_TIMEOUT_MS });
 }
 
