@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '../../base/index.ts';
-import { fetchApi, streamTransport } from '../../client/index.ts';
+import { callApi, fetchApi, streamTransport } from '../../client/index.ts';
 import { parseDigest, type SavedImage, withSavedImages } from '../../images/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { printable } from '../output.ts';
@@ -60,10 +60,11 @@ async function runDockerBuild(builder: Builder, request: BuildRequest): Promise<
   try {
     const build = await prepareContext(builder, request, join(directory, 'context'));
     const idFile = join(directory, 'id');
+    const metadataFile = join(directory, 'metadata');
     const options = [
       ...translateBuild(build, builder.kind).options,
       // A buildx builder in a container keeps its result to itself without --load.
-      builder.client === 'buildx' ? '--load' : '--force-rm',
+      ...(builder.client === 'buildx' ? ['--load', `--metadata-file=${metadataFile}`] : ['--force-rm']),
       ...(platform === undefined ? [] : [`--platform=${platform}`]),
       `--iidfile=${idFile}`,
     ];
@@ -78,7 +79,14 @@ async function runDockerBuild(builder: Builder, request: BuildRequest): Promise<
     child.stdin?.end(build.dockerfile_inline);
     const { code } = await waitForExit(child);
     if (code !== 0) throw deployBuildError('deploy-build-stopped', { reason: 'see the output above' });
-    return (await readFile(idFile, 'utf8')).trim();
+    const id = parseDigest((await readFile(idFile, 'utf8')).trim(), 'the ID of the built image');
+    if (builder.client !== 'buildx') return id;
+
+    // Buildx can report the digest of the configuration, although Docker's containerd image store knows only that of the manifest.
+    const image = await callApi(builder.address, `/images/${id}/json`, { signal });
+    if (image.ok || image.status !== 404) return id;
+    const metadata: { 'containerimage.digest'?: string } = JSON.parse(await readFile(metadataFile, 'utf8'));
+    return metadata['containerimage.digest'] ?? id;
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
