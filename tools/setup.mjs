@@ -68,6 +68,8 @@ const packages = {
     ['iputils-ping', 'runs without raw sockets in tests', ['/usr/bin/ping', '/bin/ping']],
     ['fuse3', 'mounts the volumes of rclone', ['/usr/bin/fusermount3', '/bin/fusermount3']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
+    ['curl', 'runs in the example workflows', ['/usr/bin/curl']],
+    ['jq', 'reads the plans in those workflows', ['/usr/bin/jq']],
     ['gpg', 'signs a release in tests', ['/usr/bin/gpg']],
     ['gpg-agent', 'holds the key of that release', ['/usr/bin/gpg-agent']],
     ['mmdebstrap', 'unpacks a current Docker as the reference of tests', ['/usr/bin/mmdebstrap']],

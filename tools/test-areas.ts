@@ -16,6 +16,7 @@ export const AREAS: readonly Area[] = [
     tests: [
       'services/deploy',
       'services/previews',
+      'demos/ci',
       'services/run-',
       'conformance/compose',
       'ingress/releases',

@@ -20,7 +20,10 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
   [/^test\/sim\//, /^(unit|sim-.*)$/],
   [/^packaging\/|^CHANGELOG\.md$/, /^(install|daemon|demos)$/],
   // Tests run the commands of the guides and the examples.
-  [/^(docs|examples|site)\/|^[^/]+\.md$/, /^(demos|cluster|conformance|daemon|game-day|install|recipes|services)$/],
+  [
+    /^(docs|examples|site|skills)\/|^[^/]+\.md$/,
+    /^(demos|cluster|conformance|daemon|game-day|install|recipes|services)$/,
+  ],
   [/^bench\//, /^(unit|daemon|network)$/],
   [/^web\//, /^(unit|dashboard|demos|cluster|ingress|services)$/],
   // Every end-to-end suite runs the whole daemon, but the simulator does not run these packages.

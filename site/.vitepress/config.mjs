@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitepress';
-import { collectPages, ROOT } from '../pages.mjs';
+import { collectPages, ROOT, writeAgentFiles } from '../pages.mjs';
 
 const read = (path) => readFileSync(join(ROOT, path), 'utf8');
 const base = process.env.DOCS_BASE ?? '/';
@@ -32,6 +32,7 @@ export default defineConfig({
   base,
   srcDir: collectPages(),
   outDir: join(ROOT, 'dist/site'),
+  buildEnd: ({ outDir }) => writeAgentFiles(outDir, base),
   ignoreDeadLinks: 'localhostLinks',
   head: [['link', { rel: 'icon', href: `${base}logo.svg` }]],
   markdown: {

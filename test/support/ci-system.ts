@@ -2,6 +2,7 @@ import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
 import Provider, { type Client, type ClientMetadata, type SigningAlgorithmWithNone } from 'oidc-provider';
 
 /** The claims of a job that GitHub Actions or Forgejo has started for a push. */
@@ -68,6 +69,8 @@ export async function startCiSystem() {
         ACTIONS_ID_TOKEN_REQUEST_TOKEN: token,
       };
     },
+    /** Serves a connection that has arrived elsewhere, as from another network namespace. */
+    accept: (connection: Duplex) => void server.emit('connection', connection),
     replaceKey() {
       provider = newProvider(issuer);
     },

@@ -66,7 +66,7 @@ test.each([...renamedCommands.keys()])('the old spelling "%s" is hidden, and lea
 });
 
 test('guides and messages use the current spellings', () => {
-  const files = globSync(['README.md', '{docs,examples}/**/*.md', '{src,web}/**/*.{ts,tsx}']);
+  const files = globSync(['README.md', '{docs,examples,skills}/**/*.md', '{src,web}/**/*.{ts,tsx}']);
   const isOutdated = (line: string) => currentSpelling(program, line.split(' ')).join(' ') !== line;
   const outdated = files.flatMap((file) => {
     const lines = readFileSync(file, 'utf8').match(/(?<=\bruche )[a-z-]+( [\w./-]*\w)+/g) ?? [];

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
-const pages = globSync(['*.md', '{bench,docs,examples,packaging,src,test,tools}/**/*.md'], { cwd: ROOT }).sort();
+const pages = globSync(['*.md', '{bench,docs,examples,packaging,skills,src,test,tools}/**/*.md'], { cwd: ROOT }).sort();
 
 describe('Markdown files', () => {
   test('are found', () => {

@@ -14,7 +14,7 @@ test('bundles every script', () => {
 });
 
 test('the shell scripts that run on nodes pass shellcheck', requires('shellcheck'), () => {
-  const files = globSync([`${FOLDER}/*.sh`, 'packaging/*.sh']);
+  const files = globSync([`${FOLDER}/*.sh`, 'packaging/*.sh', 'examples/ci/pull/*.sh']);
   const { status, stdout } = spawnSync('shellcheck', files, { encoding: 'utf8' });
   expect({ status, stdout }).toEqual({ status: 0, stdout: '' });
 });

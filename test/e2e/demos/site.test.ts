@@ -1,3 +1,4 @@
+import { existsSync, readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { launchBrowser } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
@@ -19,4 +20,11 @@ test('the documentation site builds without broken links, and its search finds a
   await page.getByRole('link', { name: 'Back up and restore volumes > Schedule backups' }).click();
   await page.getByRole('heading', { name: 'Schedule backups' }).waitFor();
   expect(errors).toEqual([]);
+});
+
+test('llms.txt links to copies of the sources of the pages', () => {
+  const links = readFileSync('dist/site/llms.txt', 'utf8').match(/(?<=\]\()[^)]+/g) ?? [];
+  expect(links).toEqual(expect.arrayContaining(['/docs/guides/deploy.md', '/examples/ci/README.md']));
+  expect(links.filter((link) => !existsSync(`dist/site${link}`))).toEqual([]);
+  expect(readFileSync('dist/site/skills/ruche/SKILL.md', 'utf8')).toBe(readFileSync('skills/ruche/SKILL.md', 'utf8'));
 });

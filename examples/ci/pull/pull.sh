@@ -1,0 +1,31 @@
+#!/bin/sh
+# Deploys the newest commit of $BRANCH as $STACK. It tries each commit once, so that it neither repeats a failed release
+# nor undoes a manual rollback. With the argument "again", it also deploys a commit that it has tried.
+set -eu
+
+git init --quiet --initial-branch "$BRANCH" /state/checkout
+cd /state/checkout
+git fetch --quiet -- "$(cat /run/secrets/repository)" "refs/heads/$BRANCH"
+commit=$(git rev-parse FETCH_HEAD)
+if [ "${1-}" = again ]; then rm -f /state/result; fi
+
+case $(cat /state/result 2>/dev/null) in
+  "$commit deployed")
+    echo "There is no commit after $commit."
+    exit 0
+    ;;
+  "$commit attempted")
+    echo "The deployment of $commit did not succeed. Push a fix, or run this script with the argument \"again\"." >&2
+    exit 1
+    ;;
+esac
+
+git reset --quiet --hard "$commit"
+RUCHE_TOKEN=$(cat /run/secrets/token)
+export RUCHE_TOKEN
+# An expired token or an unavailable cluster does not use up the attempt.
+ruche whoami
+
+echo "$commit attempted" >/state/result
+ruche deploy -p "$STACK"
+echo "$commit deployed" >/state/result
