@@ -52,6 +52,7 @@ export const AREAS: readonly Area[] = [
       'sim-data',
       'sim-snapshots',
       'sim-standby',
+      'sim-failover',
       'sim-single-writer',
     ],
   },

@@ -40,6 +40,7 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'test/sim/multi-manager.test.ts',
   'test/sim/overload.test.ts',
   'test/sim/pool/pool.test.ts',
+  'test/sim/failover.test.ts',
   'test/sim/previews.test.ts',
   'test/sim/recovery.test.ts',
   'test/sim/regressions.test.ts',
@@ -72,6 +73,7 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-data', `--plan data --seeds ${repetitions(40)}`],
   ['sim-snapshots', `--plan snapshots --seeds ${repetitions(20)}`],
   ['sim-standby', `--plan standby --seeds ${repetitions(20)}`],
+  ['sim-failover', `--plan failover --seeds ${repetitions(20)}`],
   ['sim-join-storm', `--plan join-storm --seeds ${repetitions(3)}`],
   ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],
 ]);

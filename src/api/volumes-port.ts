@@ -10,6 +10,7 @@ import type {
   ProjectEntry,
   ProjectFileSet,
   ReportedSnapshot,
+  StandbyInventory,
   VolumeCheck,
   VolumeReference,
 } from '../model/index.ts';
@@ -79,6 +80,8 @@ export interface VolumesPort {
     volumes: readonly VolumeReference[],
     signal: AbortSignal,
   ): Promise<readonly ReportedSnapshot[]>;
+  /** Returns what a node has of some volumes as their standby. */
+  describeStandby(nodeId: NodeId, recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory>;
   listLocalSnapshots(nodeId: NodeId, signal: AbortSignal): Promise<readonly ReportedSnapshot[]>;
   /** Streams a tar archive. The stream is complete, or it throws. */
   readLocalSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;

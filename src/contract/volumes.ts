@@ -255,10 +255,13 @@ const operationSchema = Type.Object(
   {
     ID: Type.String(),
     CreatedAt: time('When the operation started.'),
-    Kind: choice(['node', 'snapshot', 'local-snapshot', 'dump', 'upload', 'conversion'], 'Where the data comes from.'),
+    Kind: choice(
+      ['node', 'standby', 'snapshot', 'local-snapshot', 'dump', 'upload', 'conversion'],
+      'Where the data comes from.',
+    ),
     Source: text('The hostname of the node, the short IDs of the snapshots, or "upload".'),
     Target: text('The hostname of the node that gets the data.'),
-    Replica: Type.Optional(text('The replica that the request for a move named.')),
+    Replica: Type.Optional(text('The replica that the request for a move named, or one that a failover starts.')),
     Stack: Type.Optional(Type.String()),
     Volumes: Type.Array(Type.String()),
     Phase: choice(OPERATION_PHASES, 'The tasks run during staging, and no data changes before swapping.'),
@@ -267,6 +270,7 @@ const operationSchema = Type.Object(
     ProgressBytes: integer('What the phase has transferred. A move can exceed TotalBytes, because files change.'),
     TotalBytes: integer('It is 0 until it is known. A snapshot counts twice, because it is also verified.'),
     OldCopies: list(Type.Object({ Name: text(), Hostname: text() }), 'The volumes that have the previous data.'),
+    WritesMissingSince: Type.Optional(time('A failover has given up the writes after this time.')),
     UndoCommand: Type.Optional(text('The command that undoes a complete operation.')),
     StoppedMs: Type.Optional(integer('The time from the request to stop the tasks until all of them ran again.')),
   },
@@ -369,10 +373,13 @@ const moveRequestSchema = Type.Object(
     Service: Type.String({ maxLength: 255, description: 'the name or ID of a service' }),
     Slot: Type.Optional(Type.Integer({ minimum: 0, description: 'the number of a replica' })),
     Node: Type.String({ maxLength: 255, description: 'the name or ID of the target node' }),
+    AcceptsDataLoss: Type.Optional(
+      Type.Boolean({ description: 'true to use the copy on the target, which is the standby of a lost node' }),
+    ),
     Confirmed: Type.Optional(Type.Boolean({ description: 'true to accept a plan that needs confirmation' })),
     DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
   },
-  strict('MoveRequest', 'Service, Slot, Node, Confirmed and DryRun'),
+  strict('MoveRequest', 'Service, Slot, Node, AcceptsDataLoss, Confirmed and DryRun'),
 );
 export type MoveRequest = Type.Static<typeof moveRequestSchema>;
 
@@ -383,6 +390,9 @@ const movePlanSchema = Type.Object(
     Target: Type.String(),
     Volumes: Type.Array(
       Type.Object({ Name: Type.String(), Exists: Type.Boolean({ description: 'Whether the target has that name.' }) }),
+    ),
+    WritesMissingSince: Type.Optional(
+      time("With AcceptsDataLoss, the standby's copy lacks the writes after this time."),
     ),
     Replicas: Type.Array(Type.String(), { description: 'The replicas that move.' }),
     Services: Type.Array(Type.String()),

@@ -89,6 +89,10 @@ export {
 } from './data/backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
 export {
+  chooseCopy,
+  findFailoverObstacle,
+  findStartObstacle,
+  isPrimaryLost,
   loadStart,
   type OperationPlan,
   operationAbort,
@@ -98,7 +102,9 @@ export {
   phaseCompletion,
   planDataRollback,
   planImport,
+  planManualFailover,
   planMove,
+  planPassOfMove,
   planRestore,
   type RestorePlan,
   replicasWithDataOn,
@@ -118,6 +124,8 @@ export {
   type StandbyGroup,
   type StandbyIo,
   type StandbyReport,
+  standbyGroupsOn,
+  standbyNodeOf,
   standbyReport,
   templatesOfStandby,
 } from './data/standby/index.ts';

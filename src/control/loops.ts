@@ -1,7 +1,7 @@
 import { featureLevelLoop } from './cluster/feature-level/index.ts';
 import { recoveryLoop } from './cluster/recovery/index.ts';
 import { rootRotationLoop } from './cluster/root-rotation/index.ts';
-import { conversionLoop, operationCreation, planDataRollback } from './data/operations/index.ts';
+import { conversionLoop, operationCreation, planDataRollback, takeoverLoop } from './data/operations/index.ts';
 import { standbyLoop } from './data/standby/index.ts';
 import { allocateLoop } from './network/allocator/index.ts';
 import { affinityLoop } from './placement/affinity/index.ts';
@@ -31,7 +31,7 @@ import { volumeRecordLoop } from './volumes/records/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Primaries, root CA rotation, the feature level, the
- * deployments of stacks, the transfers of routes, recoveries, conversions, standbys and the expiry of one-off tasks have separate loops.
+ * deployments of stacks, the transfers of routes, recoveries, conversions, standbys, their takeovers and the expiry of one-off tasks have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [
@@ -47,6 +47,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     recoveryLoop(),
     conversionLoop(),
     standbyLoop(),
+    takeoverLoop(),
   ];
 }
 

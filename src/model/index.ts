@@ -564,7 +564,7 @@ export type {
 } from './service/container-spec.ts';
 export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
-export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
+export { checkExclusiveSpec, isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export { hostnamePatternOf, MAX_HOSTNAME_LENGTH, matchesHostname } from './service/hostname-pattern.ts';
 export {
@@ -876,6 +876,7 @@ export {
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
 export {
+  type FailoverDecision,
   findCompleteCopy,
   type StandbyAssignment,
   type StandbyCopy,
@@ -888,6 +889,7 @@ export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export type { VolumeLocation } from './volume/volume-location.ts';
 export {
+  changesNode,
   type DumpSource,
   derivedVolumeName,
   hasOperationEnded,

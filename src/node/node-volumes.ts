@@ -4,7 +4,9 @@ import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
-import { VOLUME_NAME } from '../model/index.ts';
+import { probeAddressOf } from '../manager/index.ts';
+import { type Node, VOLUME_NAME } from '../model/index.ts';
+import { isHostRunning } from '../rpc/index.ts';
 import {
   BackupRunner,
   exportVolume,
@@ -24,6 +26,7 @@ import {
   StandbyRunner,
   Subpaths,
   serveOperation,
+  standbySteps,
   TaskMounts,
   TaskUsers,
   takeSnapshots,
@@ -96,7 +99,7 @@ export async function openNodeVolumes(
   });
   const users = new TaskUsers(node.engine, node.volumes);
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
-  const standby = new StandbyHost({ pool, snapshots, marks: host.marks, clock, stateDirectory });
+  const standby = new StandbyHost({ pool, snapshots, host, clock, stateDirectory });
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
     if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);
@@ -139,6 +142,7 @@ export async function openNodeVolumes(
     exportCluster: backupPort({ manager }, wall, random),
   };
   const backups = new BackupRunner(options);
+  const runner = new StandbyRunner(options);
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
@@ -160,6 +164,7 @@ export async function openNodeVolumes(
       exportVolume: (...request) => exportVolume(options, manager().view(), ...request),
       takeSnapshots: (nodeId, volumes, signal) =>
         takeSnapshots(options, manager().view(), { nodeId, volumes, reason: 'manual' }, signal),
+      describeStandby: (...request) => transport.describeStandby(...request),
       listLocalSnapshots: (nodeId, signal) => transport.listSnapshots(nodeId, signal),
       readLocalSnapshot: (nodeId, id, signal) =>
         transport.readSnapshot(nodeId, { id, listsProjectFiles: false }, signal),
@@ -177,9 +182,12 @@ export async function openNodeVolumes(
     leaderIo: {
       ready: attached.promise,
       backups,
-      operations: operationRunner(options),
+      operations: {
+        ...operationRunner(options),
+        ...standbySteps({ ...options, runner, isHostRunning: isNodeHostRunning }),
+      },
       checks: transport,
-      standby: new StandbyRunner(options),
+      standby: runner,
       previews: transport,
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
@@ -193,4 +201,9 @@ export async function openNodeVolumes(
     },
     close: () => host.close(),
   };
+}
+
+async function isNodeHostRunning(node: Node): Promise<boolean> {
+  const address = probeAddressOf(node);
+  return address !== undefined && (await isHostRunning(address));
 }

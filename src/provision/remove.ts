@@ -58,7 +58,7 @@ export async function removeNode(
   session.report(name, 'removed');
 }
 
-/** Waits until the tasks of a drained node have stopped. */
+/** Waits until the tasks of a drained node have stopped, and their standbys have got the last writes. */
 export async function waitUntilDrained(
   cluster: DaemonAddress,
   node: Node,
@@ -73,9 +73,20 @@ export async function waitUntilDrained(
       const tasks = await liveTasks(cluster, node);
       const error = tasks.find(({ Status }) => Status.Err)?.Status.Err;
       if (error !== undefined) return `it still has tasks: ${error}`;
-      return tasks.length > 0 ? 'it still has tasks' : undefined;
+      return tasks.length > 0 ? 'it still has tasks' : await describeDeparture(cluster, node);
     },
   );
+}
+
+/** A drain moves each service with a standby there, and that move needs the node until it has handed over the data. */
+async function describeDeparture(cluster: DaemonAddress, node: Node): Promise<string | undefined> {
+  if ((await dataReplicas(cluster, node)).length === 0) return undefined;
+  const operations = await fetchApi(cluster, v1('GET /volume-operations'));
+  const move = operations.find(
+    ({ Kind, Source, Phase }) =>
+      Kind === 'node' && Source === nameOf(node) && !['starting', 'complete', 'failed'].includes(Phase),
+  );
+  return move && `${move.Replica} is still moving to ${move.Target}`;
 }
 
 /** Makes a node a worker, and waits until it has left the Raft group. */

@@ -13,6 +13,7 @@ import {
 } from '../control/index.ts';
 import {
   type ClusterProblem,
+  changesNode,
   clockOffsetMs,
   describeVolumes,
   hasOperationEnded,
@@ -176,7 +177,7 @@ export function backupWarnings(
     const { ID, Spec, Status } = operation;
     if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;
     const what = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
-    const Key = `${Spec.Source.Kind === 'node' ? 'move' : 'restore'}/${ID}`;
+    const Key = `${changesNode(Spec.Source) ? 'move' : 'restore'}/${ID}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };
     if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
     else problems.push({ Key, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });

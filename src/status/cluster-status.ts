@@ -26,6 +26,7 @@ import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
 import { evictionPauseWarnings } from './eviction-pause.ts';
+import { failoverFindings } from './failovers.ts';
 import { imageWarnings } from './images.ts';
 import { type IngressEnvironment, ingressProblems } from './ingress.ts';
 import { describeNoLeader } from './no-leader.ts';
@@ -120,6 +121,7 @@ export function* assessCluster(
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
       ...withCode('data', conversionFindings(view, permissions)),
+      ...withCode('data', failoverFindings(view, manager.storeNow(), permissions)),
       ...withCode('backup', backups.problems),
       ...withCode('data', backups.notes),
       ...withCode('cron-run', cron.problems),

@@ -10,15 +10,17 @@ import {
   withoutCommandOutput,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { pastFailovers } from './failovers.ts';
 import { statusProblems } from './status-problems.ts';
 
 type Failure = Findings['failures'][number];
 
-/** Returns what notifications report: the problems in a status, and the failed deployments. */
+/** Returns what notifications report: the problems in a status, the failovers, and the failed deployments. */
 export function findingsOf(view: View, status: ClusterStatus): Findings {
+  const failovers = pastFailovers(view).map((failover) => ({ ...failover, Type: 'failover' }) as const);
   return {
     problems: statusProblems(status).map(withoutSecrets),
-    failures: failedDeployments(view).map(withoutSecrets),
+    failures: [...failovers, ...failedDeployments(view).map(withoutSecrets)],
   };
 }
 

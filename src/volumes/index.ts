@@ -30,6 +30,7 @@ export { SnapshotHost } from './snapshot-host.ts';
 export { StandbyHost } from './standby/host.ts';
 export { type LedgerState, StandbyLedger } from './standby/ledger.ts';
 export { StandbyRunner, type StandbyTransport } from './standby/runner.ts';
+export { standbySteps } from './standby/steps.ts';
 export { resultOf } from './streams.ts';
 export { isInPool, takeSnapshots } from './take-snapshots.ts';
 export { prepareTask } from './task-preview.ts';

@@ -4,6 +4,7 @@ import { type NodeId, sourceAs } from '../model/index.ts';
 import type { RunnerOptions } from './backups/backup-runner.ts';
 import { withProgress } from './backups/progress.ts';
 import { moveRunner } from './move-runner.ts';
+import type { standbySteps } from './standby/steps.ts';
 import { counted, resultOf, withStallTimeout } from './streams.ts';
 import { takeSnapshots } from './take-snapshots.ts';
 import type { Staging } from './transport/operations.ts';
@@ -15,7 +16,9 @@ const SWAP_TIMEOUT_MS = 60_000;
 const DISCARD_TIMEOUT_MS = 30 * 60_000;
 
 /** Returns the I/O of moves, restores and imports on the leader. */
-export function operationRunner(options: Omit<RunnerOptions, 'exportImage' | 'exportCluster'>): VolumeOperationIo {
+export function operationRunner(
+  options: Omit<RunnerOptions, 'exportImage' | 'exportCluster'>,
+): Omit<VolumeOperationIo, keyof ReturnType<typeof standbySteps>> {
   const { clock, manager, transport, restic } = options;
 
   function reporting<T>(id: string, TotalBytes: number, work: (onBytes: (bytes: number) => void) => Promise<T>) {

@@ -30,6 +30,7 @@ const phases: Readonly<Record<VolumeOperationInfo['Phase'], State>> = {
 
 const nouns = {
   node: 'move',
+  standby: 'failover',
   snapshot: 'restore',
   'local-snapshot': 'restore',
   dump: 'restore',

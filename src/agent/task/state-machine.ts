@@ -4,6 +4,7 @@ import {
   containerLabelValue,
   type DesiredState,
   hasHttpRoutes,
+  hasStandby,
   isMutableReference,
   isTerminal,
   labelValue,
@@ -323,7 +324,11 @@ export function taskPolicy(
     ...(isUnpinned && { reportsImage: true }),
     ...(probes.length > 0 && { probes }),
     ...(hasHttpRoutes(template?.ServiceLabels) && { requestWaitMs: stopGraceMs(template) }),
-    restartsOffline: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
+    // A standby may have taken over while this node was away.
+    restartsOffline:
+      template !== undefined &&
+      restartPolicy(template.Spec).condition !== 'none' &&
+      !hasStandby({ Labels: template.ServiceLabels }),
     isLoadBalanced: hasLoadBalancers && NetworksAttachments.length > 0,
   };
 }

@@ -86,7 +86,7 @@ export function stackOfTaskId(view: View, id: string): string | undefined {
 /** Reports whether a user may see an event. Everyone sees the events of nodes. */
 export function isEventVisible(permissions: Permissions, view: View, { Type, Actor, stack }: ApiEvent): boolean {
   if (Type === 'node' || permissions.viewsAllStacks) return true;
-  if (['task', 'rollout', 'certificate', 'backup', 'restore', 'move', 'conversion'].includes(Type))
+  if (['task', 'rollout', 'certificate', 'backup', 'restore', 'move', 'failover', 'conversion'].includes(Type))
     return permissions.views(Actor.Attributes[STACK_LABEL]);
   if (Type === 'container') return permissions.views(stackOfServiceId(view, Actor.Attributes[SERVICE_ID_LABEL]));
   return permissions.views(stack ?? (Type === 'service' ? stackOfServiceId(view, Actor.ID) : undefined));

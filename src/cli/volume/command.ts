@@ -53,6 +53,7 @@ export function registerVolume(program: Command): void {
   withConnection(volume.command('move [service] [node]'))
     .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes')
     .option('--dry-run', 'Print the plan, and change nothing')
+    .option('--accept-data-loss', 'Start from the copy on the node, which is the standby of a lost node')
     .option('-y, --yes', 'Do not prompt before replacing a volume on the node or stopping other replicas')
     .addOption(
       new Option('-d, --detach', 'Return as soon as the move has started').conflicts(['dryRun', 'cancel', 'json']),
@@ -61,7 +62,7 @@ export function registerVolume(program: Command): void {
     .addOption(new Option('--json').hideHelp())
     .action(move);
   withConnection(volume.command('history'))
-    .description('Show the moves, restores and imports of the last day, including those in progress')
+    .description('Show the moves, failovers, restores and imports of the last day, including those in progress')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listOperations);

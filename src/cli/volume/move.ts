@@ -3,7 +3,7 @@ import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type MovePlanInfo, type MoveRequest, v1 } from '../../contract/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
-import { printPlain } from '../output.ts';
+import { formatUtcTime, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, listOperations, START_OPTIONS } from './operation.ts';
@@ -15,6 +15,7 @@ interface MoveOptions {
 }
 
 interface MoveFlags extends ConnectionOptions, MoveOptions {
+  readonly acceptDataLoss?: true;
   readonly cancel?: string;
   readonly json?: true;
 }
@@ -22,7 +23,7 @@ interface MoveFlags extends ConnectionOptions, MoveOptions {
 export async function move(name: string | undefined, node: string | undefined, flags: MoveFlags): Promise<void> {
   if (name !== undefined && (flags.cancel ?? flags.json) !== undefined)
     throw usageError('--cancel and --json take no service');
-  const isMoveIntended = name !== undefined || flags.dryRun || flags.yes || flags.detach;
+  const isMoveIntended = name !== undefined || flags.dryRun || flags.yes || flags.detach || flags.acceptDataLoss;
   if (isMoveIntended && node === undefined)
     throw usageError('name a service and the node to move it to: ruche volume move SERVICE NODE');
   const daemon = await resolveDaemon(flags);
@@ -31,7 +32,8 @@ export async function move(name: string | undefined, node: string | undefined, f
   if (name === undefined || node === undefined) return await listOperations(flags);
   // The name of a service has no dot.
   const [, Service = name, slot] = /^(.+)\.(\d{1,9})$/.exec(name) ?? [];
-  await moveReplica(daemon, { Service, ...(slot !== undefined && { Slot: Number(slot) }), Node: node }, flags);
+  const replica = { Service, ...(slot !== undefined && { Slot: Number(slot) }) };
+  await moveReplica(daemon, { ...replica, Node: node, ...(flags.acceptDataLoss && { AcceptsDataLoss: true }) }, flags);
 }
 
 /**
@@ -48,18 +50,33 @@ export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, o
 
   const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
   if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume history`);
-  await awaitOperation(daemon, 'move', ID, ({ Target, StoppedMs = 0 }) => {
+  await awaitOperation(daemon, 'move', ID, ({ Target, StoppedMs = 0, WritesMissingSince }) => {
     const seconds = (StoppedMs / 1000).toFixed(1);
-    printPlain(`Moved ${formatList(plan.Replicas)} to ${Target}. The stop lasted ${seconds} seconds.`);
+    const cost =
+      WritesMissingSince === undefined
+        ? `The stop lasted ${seconds} seconds.`
+        : `The writes after ${formatUtcTime(WritesMissingSince)} are missing.`;
+    printPlain(`Moved ${formatList(plan.Replicas)} to ${Target}. ${cost}`);
   });
 }
 
-function describePlan({ Source, Target, Volumes, Replicas, Warnings }: MovePlanInfo): string[] {
+function describePlan({ Source, Target, Volumes, Replicas, Warnings, WritesMissingSince }: MovePlanInfo): string[] {
   const existing = Volumes.filter(({ Exists }) => Exists);
+  const volumes = describeVolumes(Volumes.map(({ Name }) => Name));
+  const [first, last] =
+    WritesMissingSince === undefined
+      ? [
+          `Copy ${volumes} from ${Source} to ${Target}.`,
+          `Stop ${formatList(Replicas)} for the last changes, and start ${Replicas.length === 1 ? 'it' : 'them'} on ${Target}.`,
+        ]
+      : [
+          `Use the copy of ${volumes} on ${Target}, and give up what was written on ${Source} after ${formatUtcTime(WritesMissingSince)}.`,
+          `Start ${formatList(Replicas)} on ${Target}.`,
+        ];
   return [
-    `Copy ${describeVolumes(Volumes.map(({ Name }) => Name))} from ${Source} to ${Target}.`,
+    first,
     ...existing.map(({ Name }) => `Replace volume ${Name} on ${Target}, and keep its data under another name.`),
-    `Stop ${formatList(Replicas)} for the last changes, and start ${Replicas.length === 1 ? 'it' : 'them'} on ${Target}.`,
+    last,
     ...Warnings.map((warning) => `Warning: ${warning}.`),
   ];
 }

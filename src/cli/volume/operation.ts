@@ -91,7 +91,9 @@ export async function listOperations(flags: ConnectionOptions & ListFlags): Prom
       one.Source,
       one.Target,
       one.Phase,
-      one.Error ?? '',
+      one.Error ??
+        (one.WritesMissingSince && `the writes after ${formatUtcTime(one.WritesMissingSince)} are missing`) ??
+        '',
     ]),
   );
 }

@@ -316,7 +316,7 @@ export const labelRegistry = {
     level: LEVEL_0_5,
     privilege: 'none',
     description:
-      "Is not finished, and does not protect a service yet. It updates a copy of the service's volumes on another node at this interval, but nothing can start from that copy. It implies ruche.volume.snapshots=24h.",
+      "Is not finished, because no command shows the age of the copy. It updates a copy of the service's volumes on another node at this interval, which takes over if the node is drained or lost. It implies ruche.volume.snapshots=24h. Adding or removing it replaces the tasks.",
   },
   ...containerOptionLabels,
   ...portLabels,

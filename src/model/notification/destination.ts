@@ -25,7 +25,7 @@ export function isOutage({ Key }: { readonly Key?: string }): boolean {
 }
 
 export interface NotificationEvent extends ClusterProblem {
-  readonly Type: 'problem-started' | 'problem-ended' | 'deployment-failed' | 'test';
+  readonly Type: 'problem-started' | 'problem-ended' | 'deployment-failed' | 'failover' | 'test';
   /** When the leader first saw the change. */
   readonly Time: Timestamp;
   /** When the problem started. Only `problem-ended` has it. */

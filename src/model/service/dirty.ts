@@ -8,6 +8,7 @@ import { hasViewerSocket } from './api-socket.ts';
 import { normalPlacement, normalTask } from './equivalence.ts';
 import { isExclusive } from './exclusive.ts';
 import { isSameImage } from './image.ts';
+import { hasStandby } from './local-volumes.ts';
 
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';
@@ -17,7 +18,8 @@ export function haveSameTaskEffects(a: Labels | undefined, b: Labels | undefined
   return (
     hasViewerSocket(a) === hasViewerSocket(b) &&
     hasHttpRoutes(a) === hasHttpRoutes(b) &&
-    isExclusive(a) === isExclusive(b)
+    isExclusive(a) === isExclusive(b) &&
+    hasStandby({ Labels: a }) === hasStandby({ Labels: b })
   );
 }
 

@@ -18,7 +18,13 @@ export interface StandbyAssignment {
   readonly PassError?: string;
   /** Why the node could not start the tasks, such as an image that it cannot pull. */
   readonly StartError?: string;
+  readonly Failover?: FailoverDecision;
 }
+
+/** What the leader has decided about one outage of the primary, which is identified by the node's `DownSince`. */
+export type FailoverDecision =
+  | { readonly DownSince: Instant; readonly OperationID: string }
+  | { readonly DownSince: Instant; readonly Refusal: string };
 
 /** A volume record as both nodes of a pass see it. */
 export interface StandbyVolume {

@@ -1,4 +1,4 @@
-/** Moves, restores and imports. All times are store times. See docs/design/volume-operations.md. */
+/** Moves, failovers, restores and imports. All times are store times. See docs/design/volume-operations.md. */
 import * as Type from 'typebox';
 import { assert, type Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
@@ -47,6 +47,17 @@ export interface NodeSource extends OperationNode, SlotReference {
   readonly Replica: string;
   /** The services for which the user was authorized, sorted. */
   readonly ServiceIDs: readonly ServiceId[];
+  /** The target is the standby of the volumes, so passes carry the data. */
+  readonly UsesStandby?: true;
+}
+
+/** The copy that the target has as a standby. The node is the lost primary. */
+export interface StandbySource extends OperationNode {
+  readonly Kind: 'standby';
+  /** The name of a replica that writes to the volumes, such as `db.1`. */
+  readonly Replica: string;
+  /** When the primary was marked down. It is absent if a user has accepted a copy of any age. */
+  readonly DownSince?: Instant;
 }
 
 /** A dump, and the replica that loads it into empty volumes. */
@@ -60,6 +71,7 @@ export interface DumpSource extends SlotReference {
 
 export type VolumeSource =
   | NodeSource
+  | StandbySource
   | DumpSource
   /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
   | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
@@ -73,6 +85,7 @@ export type VolumeSource =
 /** What users call an operation with each source. */
 export const OPERATION_NOUNS = {
   node: 'move',
+  standby: 'failover',
   snapshot: 'restore',
   'local-snapshot': 'restore',
   dump: 'restore',
@@ -109,6 +122,10 @@ export interface VolumeOperation extends Meta {
     readonly UploadDeadline?: Instant;
     /** What the target has returned for each volume, to recognize its staged data. */
     readonly Receipts?: readonly string[];
+    /** The standby's copy that a failover has staged has every write from before this time. */
+    readonly CopiedAt?: Instant;
+    /** When that copy got the next generation. Without this time, a failover has given up no write. */
+    readonly PromotedAt?: Instant;
     /** The volumes on the target that have the replaced data. */
     readonly KeptVolumes?: readonly string[];
     /** The IDs of the local snapshots that have the replaced data. */
@@ -165,8 +182,13 @@ export function locksOf(operation: Specified): string[] {
   return [...operation.Spec.HeldSlots, ...ofVolumes];
 }
 
+/** Reports whether an operation takes the current data of some replicas to another node, instead of replacing it. */
+export function changesNode(source: VolumeSource): source is NodeSource | StandbySource {
+  return source.Kind === 'node' || source.Kind === 'standby';
+}
+
 export function nodesOfOperation({ Spec: { Source, Target } }: Specified): OperationNode[] {
-  return Source.Kind === 'node' ? [Source, Target] : [Target];
+  return changesNode(Source) ? [Source, Target] : [Target];
 }
 
 export function volumesOfOperation({ Spec }: Specified): string[] {
@@ -204,7 +226,7 @@ export function nameOfOperation({ ID, Spec }: VolumeOperation): string {
 /** Returns a phrase such as `db.1 to node2` or `volume data on node2`. */
 export function subjectOfOperation(operation: Specified): string {
   const { Source, Target } = operation.Spec;
-  if (Source.Kind === 'node') return `${Source.Replica} to ${Target.Hostname}`;
+  if (changesNode(Source)) return `${Source.Replica} to ${Target.Hostname}`;
   return `${describeVolumes(volumesOfOperation(operation))} on ${Target.Hostname}`;
 }
 

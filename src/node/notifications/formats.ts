@@ -33,6 +33,7 @@ const labels: Readonly<Record<EventKind, string>> = {
   'problem-started': 'PROBLEM',
   'problem-ended': 'RESOLVED',
   'deployment-failed': 'FAILED',
+  failover: 'FAILOVER',
   test: 'TEST',
 };
 
@@ -70,7 +71,8 @@ export function formatDelivery(
 function ntfyUrgency({ Events }: Notification): { priority: string; tags: string } {
   const kinds = new Set(Events.map(kindOf));
   if (kinds.has('outage-started')) return { priority: 'urgent', tags: 'rotating_light' };
-  if (kinds.has('problem-started') || kinds.has('deployment-failed')) return { priority: 'high', tags: 'warning' };
+  if (kinds.has('problem-started') || kinds.has('deployment-failed') || kinds.has('failover'))
+    return { priority: 'high', tags: 'warning' };
   return { priority: 'default', tags: 'white_check_mark' };
 }
 
@@ -94,6 +96,7 @@ function summarize({ Events, OmittedEvents }: Notification): string {
     ...part('outage-started', 'outage', 'started'),
     ...part('problem-started', 'problem', 'started'),
     ...part('deployment-failed', 'deployment', 'failed'),
+    ...part('failover', 'failover', 'happened'),
     ...part('problem-ended', 'problem', 'ended'),
     ...(OmittedEvents > 0 ? [plural(OmittedEvents, 'further change')] : []),
   ].join(', ');

@@ -204,6 +204,13 @@ export class VolumeHost {
     }
   }
 
+  /** @throws {RucheError} `volume-operation-refused` if a container that can write to a volume is running or paused. */
+  async requireStopped(name: string, signal: AbortSignal): Promise<void> {
+    const writers = await inspectUsers(this.#engines, name, 'writers', signal);
+    const running = writers.find(({ State }) => State.Running);
+    if (running !== undefined) throw refused(`${describeContainer(running)} still uses volume ${name}`);
+  }
+
   async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
     const directory = this.#dataPath(expectedVolume.Name);
     if (directory !== undefined && (await isLost(this.#engines.pool, directory)))
@@ -339,9 +346,7 @@ export class VolumeHost {
 
   /** Like `#readUnused`, for a move. That cannot accept a paused writer, which would continue on the old copy. */
   async *#readStopped<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
-    const writers = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
-    const running = writers.find(({ State }) => State.Running);
-    if (running !== undefined) throw refused(`${describeContainer(running)} still uses volume ${volume.Name}`);
+    await this.requireStopped(volume.Name, signal);
     return yield* this.#readUnused(volume, signal, read);
   }
 }

@@ -135,6 +135,20 @@ export class SnapshotStore {
     });
   }
 
+  /** Makes a snapshot part of this node's history, even if it was received. It is not thinned until the wall time `expiresAt`. */
+  keepUntil(id: string, expiresAt: number): Promise<void> {
+    return this.#lock.run(async () => {
+      const { isReceived: _received, ...snapshot } = this.#require(id);
+      const kept = {
+        ...snapshot,
+        reason: 'before-restore',
+        expiresAt: Math.max(expiresAt, snapshot.expiresAt),
+      } as const;
+      await this.#write(kept);
+      this.#snapshots.set(id, kept);
+    });
+  }
+
   /**
    * Adds or releases a hold, durably. The hold also ends unless the leader lists its holder; see `reconcileHolds`.
    *

@@ -1,12 +1,12 @@
 import { addAbortListener } from 'node:events';
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, Semaphore, unreachable } from '../../base/index.ts';
+import { type Clock, Semaphore, unreachable, wallTime } from '../../base/index.ts';
 import { standbyHolder } from '../../model/index.ts';
 import { readIfExists, replaceFile } from '../../os/index.ts';
 import { refused } from '../errors.ts';
-import type { VolumeMarks } from '../host/marks.ts';
 import { SPACE_CHECK_MS } from '../host/space.ts';
+import type { VolumeHost } from '../host/volume-host.ts';
 import { dataOf } from '../pool/pooled-data.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
 import { sendSnapshot } from '../pool/streams.ts';
@@ -19,7 +19,7 @@ import { type LedgerState, StandbyLedger } from './ledger.ts';
 export interface StandbyHostOptions {
   readonly pool: VolumePool;
   readonly snapshots: Pick<SnapshotHost, 'take'>;
-  readonly marks: VolumeMarks;
+  readonly host: Pick<VolumeHost, 'marks' | 'requireStopped'>;
   readonly clock: Clock;
   readonly stateDirectory: string;
 }
@@ -32,7 +32,7 @@ export class StandbyHost {
   readonly #receiving = new Map<string, Semaphore>();
 
   constructor(options: StandbyHostOptions) {
-    const { pool, marks, stateDirectory } = options;
+    const { pool, host, stateDirectory } = options;
     // Outside the pool, a confirmation does not make the next flush of the pool commit a transaction.
     const file = join(stateDirectory, 'standby.json');
     let state: LedgerState | undefined;
@@ -54,11 +54,12 @@ export class StandbyHost {
       },
       listSnapshots: () => pool.listSnapshots(),
       setHold: (id: string, holder: string, isHeld: boolean) => pool.snapshots.setHold(id, holder, isHeld),
+      keep: (id: string, durationMs: number) => pool.snapshots.keepUntil(id, wallTime(options.clock) + durationMs),
       areRelated: async (a: LocalSnapshot, b: LocalSnapshot) =>
         (await lineageOf(pool, a)) === (await lineageOf(pool, b)),
     };
     this.#options = options;
-    this.#ledger = new StandbyLedger(storage, marks);
+    this.#ledger = new StandbyLedger(storage, host.marks);
   }
 
   /** Runs a manager's request. They are documented in `transport/transport.ts`. */
@@ -67,6 +68,7 @@ export class StandbyHost {
       case 'standby-describe':
         return await this.#ledger.describe(request.recordIds, signal);
       case 'standby-take': {
+        for (const name of request.stoppedVolumes ?? []) await this.#options.host.requireStopped(name, signal);
         const take = () => this.#options.snapshots.take(request.snapshots, 'automatic', signal);
         return await this.#ledger.take(request.volumes, request.offeredIds, take, signal);
       }
@@ -79,8 +81,6 @@ export class StandbyHost {
       }
       case 'standby-commit':
         return await this.#ledger.commit(request, signal);
-      case 'standby-fence':
-        return await this.#ledger.fence(request.volumes, signal);
       default:
         return unreachable(request);
     }

@@ -7,11 +7,12 @@ import type { CommitRequest, CommitResponse, PassSnapshot } from '../transport/o
 
 /** The snapshot of the last pass and one of an interrupted pass are enough. The others help after an exchange of roles. */
 const MAX_OFFERED_SNAPSHOTS = 4;
+/** How long a standby keeps the last copy of a generation that has been replaced. */
+const REPLACED_COPY_MS = 7 * 24 * 3_600_000;
 
 export interface LedgerState {
   readonly sequence: number;
-  /** `minGeneration` is set by a fence. */
-  readonly entries: ReadonlyArray<StandbyEntry & { readonly minGeneration?: number }>;
+  readonly entries: readonly StandbyEntry[];
 }
 
 /** The I/O of `StandbyLedger`. A write is durable when it resolves. */
@@ -21,6 +22,8 @@ export interface LedgerStorage {
   /** It throws if the pool is not mounted. */
   listSnapshots(): readonly LocalSnapshot[];
   setHold(id: string, holder: string, isHeld: boolean): Promise<void>;
+  /** Makes a snapshot part of this node's own history for at least `durationMs`, so that users can restore and export it. */
+  keep(id: string, durationMs: number): Promise<void>;
   /** Reports whether two snapshots descend from the same subvolume. */
   areRelated(a: LocalSnapshot, b: LocalSnapshot): Promise<boolean>;
 }
@@ -106,6 +109,12 @@ export class StandbyLedger {
       if (isOvertaken) return { isAccepted: false, inventory: this.#inventory(state, recordIds) };
 
       for (const { recordId, snapshotId } of volumes) await this.#hold(recordId, snapshotId);
+      // After a lost primary was restored from an older backup, the previous copy is the only one with the writes in between.
+      for (const { recordId, generation } of volumes) {
+        const previous = entryOf(state, recordId);
+        if (previous !== undefined && previous.generation < generation)
+          await this.#storage.keep(previous.snapshotId, REPLACED_COPY_MS);
+      }
       const sequence = state.sequence + 1;
       const added = volumes.map(({ recordId, snapshotId, generation }) => {
         return { recordId, snapshotId, generation, sequence, confirmedAt };
@@ -115,24 +124,6 @@ export class StandbyLedger {
       await this.#storage.write(next);
       for (const { recordId, snapshotId } of volumes) await this.#holdOnly(recordId, [snapshotId]);
       return { isAccepted: true, inventory: this.#inventory(next, recordIds) };
-    }, signal);
-  }
-
-  /** Durably refuses all passes below the given generations, so that the copy in the result stays as it is. Nothing lifts a fence. */
-  fence(volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<StandbyInventory> {
-    return this.#lock.run(async () => {
-      const state = await this.#read();
-      const entries = state.entries.map((entry) => {
-        const volume = volumes.find(({ recordId }) => recordId === entry.recordId);
-        return volume === undefined
-          ? entry
-          : { ...entry, minGeneration: Math.max(volume.generation, lowestAccepted(entry)) };
-      });
-      await this.#storage.write({ ...state, entries });
-      return this.#inventory(
-        state,
-        volumes.map(({ recordId }) => recordId),
-      );
     }, signal);
   }
 
@@ -152,9 +143,7 @@ export class StandbyLedger {
     });
     return {
       sequence,
-      entries: entries
-        .filter(({ recordId }) => recordIds.includes(recordId))
-        .map(({ minGeneration: _fence, ...entry }) => entry),
+      entries: entries.filter(({ recordId }) => recordIds.includes(recordId)),
       snapshotIds: offered.map(({ id }) => id),
     };
   }
@@ -177,7 +166,7 @@ export class StandbyLedger {
     const mark = await this.#marks.markOf(name, signal);
     // The mark of a superseded volume has the generation of its successor. Any other mark means that the original is here.
     const lowestForMark = mark?.ID === recordId ? mark.Generation + (mark.IsSuperseded ? 0 : 1) : 0;
-    if (generation < Math.max(lowestForMark, entry === undefined ? 0 : lowestAccepted(entry)))
+    if (generation < Math.max(lowestForMark, entry?.generation ?? 0))
       throw refused(`generation ${generation} of volume ${name} has been replaced by a newer one`);
   }
 
@@ -209,8 +198,4 @@ export class StandbyLedger {
 
 function entryOf(state: LedgerState | undefined, recordId: string) {
   return state?.entries.find((entry) => entry.recordId === recordId);
-}
-
-function lowestAccepted({ generation, minGeneration = 0 }: LedgerState['entries'][number]): number {
-  return Math.max(generation, minGeneration);
 }

@@ -19,6 +19,7 @@ class FakeNode {
   readonly marks = new Map<string, VolumeMark>();
   state: LedgerState | undefined;
   isRelated = true;
+  readonly kept: string[] = [];
   readonly ledger = new StandbyLedger(
     {
       read: async () => this.state,
@@ -29,6 +30,7 @@ class FakeNode {
       setHold: async (id, holder, isHeld) => {
         this.snapshots.set(id, { ...(this.snapshots.get(id) ?? expect.unreachable()), holds: isHeld ? [holder] : [] });
       },
+      keep: async (id) => void this.kept.push(id),
       areRelated: async () => this.isRelated,
     },
     new VolumeMarks({
@@ -94,6 +96,7 @@ function start() {
     },
     commitStandby: (id, request) => nodeOf(id).ledger.commit(request, never),
     measureSnapshot: async () => 1,
+    cloneSnapshot: () => expect.unreachable(),
     prepare: () => expect.unreachable(),
   };
   const manager = () => ({ view: () => expect.unreachable(), storeNow: () => clock.now() });
@@ -181,15 +184,25 @@ test('a pass that another one has overtaken takes new snapshots instead of putti
   expect(await b.copy()).toEqual(['newer', 'newer']);
 });
 
-test('a fence refuses the deposed generation, even in the middle of its pass', async () => {
+test('a promoted standby refuses the deposed generation, even in the middle of its pass', async () => {
   const { a, b, hooks, pass, write } = start();
   await pass();
   write(a, 'late');
-  hooks.onStream = async (stream) => stream.startsWith('files') && b.ledger.fence(volumesOf(2), never);
+  hooks.onStream = async (stream) => stream.startsWith('files') && b.own(2);
   await expect(pass()).rejects.toThrow('generation 1 of volume db has been replaced');
-  await b.ledger.fence(volumesOf(1), never);
-  await expect(pass()).rejects.toThrow('has been replaced');
   expect(await b.copy()).toEqual(['first', 'first']);
+});
+
+test('the last copy of a replaced generation becomes part of the history', async () => {
+  const { a, b, pass, write } = start();
+  await pass();
+  write(a, 'latest');
+  await pass();
+  expect(b.kept).toEqual([]);
+  a.own(2);
+  write(a, 'restored');
+  await pass('a', 2);
+  expect(b.kept).toEqual(['db=latest', 'files=latest']);
 });
 
 test('after a promotion, the old primary gets only the differences, and can no longer act as the primary', async () => {

@@ -35,7 +35,13 @@ const STREAMS_PER_PAIR = { full: 1, incremental: 4 } as const;
 
 export type StandbyTransport = Pick<
   VolumeTransport,
-  'describeStandby' | 'takeForStandby' | 'relaySnapshot' | 'commitStandby' | 'measureSnapshot' | 'prepare'
+  | 'describeStandby'
+  | 'takeForStandby'
+  | 'relaySnapshot'
+  | 'commitStandby'
+  | 'measureSnapshot'
+  | 'cloneSnapshot'
+  | 'prepare'
 >;
 
 export interface StandbyRunnerOptions {
@@ -113,7 +119,8 @@ export class StandbyRunner implements StandbyIo {
     const { manager, transport } = this.#options;
     // The snapshots are taken later, so they have every write from before this time, however long the pass takes.
     const confirmedAt = manager().storeNow();
-    const request = { volumes: plan.volumes, snapshots: plan.snapshots, offeredIds: known.snapshotIds };
+    const { from: _from, to: _to, ...contents } = plan;
+    const request = { ...contents, offeredIds: known.snapshotIds };
     const taken = await this.#call('taking the snapshots', FLUSH_TIMEOUT_MS, signal, (inner) =>
       transport.takeForStandby(plan.from, request, inner),
     );

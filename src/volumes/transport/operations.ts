@@ -117,6 +117,8 @@ export interface TakeRequest {
   readonly snapshots: SnapshotGroup;
   /** The snapshots that the standby has, with the best parents first. */
   readonly offeredIds: readonly string[];
+  /** The node refuses if a container that can write to one of these volumes is running. */
+  readonly stoppedVolumes?: readonly string[];
 }
 
 /** Announces the stream of one snapshot. Without a parent, it is a full one. */
@@ -145,8 +147,7 @@ export type StandbyRequest =
   | ({ readonly operation: 'standby-take' } & TakeRequest)
   | { readonly operation: 'standby-send'; readonly id: string; readonly parentId?: string }
   | ({ readonly operation: 'standby-receive' } & StreamRequest)
-  | ({ readonly operation: 'standby-commit' } & CommitRequest)
-  | { readonly operation: 'standby-fence'; readonly volumes: readonly StandbyVolume[] };
+  | ({ readonly operation: 'standby-commit' } & CommitRequest);
 
 export function isStandbyRequest(request: NodeRequest): request is StandbyRequest {
   return request.operation.startsWith('standby-');
@@ -294,6 +295,5 @@ export const resultSchemas = {
   'standby-describe': inventorySchema,
   'standby-take': Type.Array(passSnapshotSchema, { maxItems: MAX_LISTED_VOLUMES }),
   'standby-commit': Type.Object({ isAccepted: Type.Boolean(), inventory: inventorySchema }),
-  'standby-fence': inventorySchema,
 } satisfies Partial<Record<NodeRequest['operation'], Type.TSchema>>;
 export type VolumeResults = { [Name in keyof typeof resultSchemas]: Type.Static<(typeof resultSchemas)[Name]> };

@@ -30,7 +30,6 @@ import {
   type SnapshotHolder,
   type SnapshotReason,
   type StandbyInventory,
-  type StandbyVolume,
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
@@ -274,11 +273,6 @@ export class VolumeTransport {
   /** Completes a pass. See `StandbyLedger.commit`. */
   commitStandby(nodeId: NodeId, request: CommitRequest, signal: AbortSignal): Promise<CommitResponse> {
     return this.#result(nodeId, { operation: 'standby-commit', ...request }, signal);
-  }
-
-  /** Has a standby refuse all passes below these generations for good, and returns its final copy. See `StandbyLedger.fence`. */
-  fenceStandby(nodeId: NodeId, volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<StandbyInventory> {
-    return this.#result(nodeId, { operation: 'standby-fence', volumes }, signal);
   }
 
   /** Streams the output of a shell command in a container. It throws at the end unless there was output and the exit code is 0. */

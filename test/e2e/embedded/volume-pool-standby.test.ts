@@ -35,7 +35,13 @@ async function createNode(cleanup: AsyncDisposableStack) {
   cleanup.defer(() => pool.close());
   const unused = () => expect.unreachable();
   const marks = new VolumeMarks({ read: async () => undefined, write: unused, remove: unused, fingerprint: unused });
-  const host = new StandbyHost({ pool, snapshots: { take: unused }, marks, clock, stateDirectory });
+  const host = new StandbyHost({
+    pool,
+    snapshots: { take: unused },
+    host: { marks, requireStopped: unused },
+    clock,
+    stateDirectory,
+  });
   const pathOf = (id: string) =>
     pool.snapshots.pathOf(pool.snapshots.list().find((each) => each.id === id) ?? unused());
   return {

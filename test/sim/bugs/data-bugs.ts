@@ -1,8 +1,9 @@
 import type { LeaderJob } from '../../../src/control/index.ts';
-import type { SnapshotHolder } from '../../../src/model/index.ts';
+import { type SnapshotHolder, type StandbyEntry, TAKEOVER_DELAY_MS } from '../../../src/model/index.ts';
 import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
 import { backupAfterDeletion, failedRelease, lifeOfStandby, unresolvedFailure } from '../workload/data.ts';
+import { afterSetUp, lossAfterRestore, lossOfPrimary, lossWithOldCopy } from '../workload/failovers.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -23,6 +24,19 @@ function holdBug(name: string, description: string, change: (input: HoldInput) =
       return { ...job, input };
     });
   return { name, description, seams: () => ({ jobs }) };
+}
+
+/** Changes what a standby reports about its copy. */
+function copyBug(name: string, description: string, change: (entry: StandbyEntry) => StandbyEntry): Bug {
+  return dataBug(name, description, {
+    standbyTransport: (transport) => ({
+      ...transport,
+      async describeStandby(...request) {
+        const inventory = await transport.describeStandby(...request);
+        return { ...inventory, entries: inventory.entries.map(change) };
+      },
+    }),
+  });
 }
 
 /** Returns a plan that continues until the holds of some events have ended. */
@@ -127,5 +141,46 @@ export const dataBugs: readonly Bug[] = [
     plan: quietAfter(lifeOfStandby()),
     seed: 3,
     symptom: 'from before its confirmation',
+  },
+  {
+    ...dataBug('failover-before-lease-ends', 'a standby is promoted as soon as its primary is down', {
+      loops: (loops) =>
+        loops.map((loop) =>
+          loop.name === 'takeover'
+            ? {
+                ...loop,
+                reconcile: (view, context) =>
+                  loop.reconcile(view, { ...context, now: context.now + TAKEOVER_DELAY_MS }),
+              }
+            : loop,
+        ),
+    }),
+    plan: afterSetUp([lossOfPrimary('partition')]),
+    seed: 3,
+    symptom: 'while its task still runs',
+  },
+  {
+    ...dataBug('failover-of-live-host', 'a host with a dead daemon counts as dead', { hostProbe: () => false }),
+    plan: afterSetUp([lossOfPrimary('crash')]),
+    seed: 3,
+    symptom: 'while its task still runs',
+  },
+  {
+    ...copyBug('failover-to-old-copy', 'a copy counts as younger than it is', (entry) => ({
+      ...entry,
+      confirmedAt: entry.confirmedAt + 70_000,
+    })),
+    plan: afterSetUp(lossWithOldCopy),
+    seed: 3,
+    symptom: 'has lost entries from before',
+  },
+  {
+    ...copyBug('failover-undoes-restore', 'a copy counts as one of the next generation', (entry) => ({
+      ...entry,
+      generation: entry.generation + 1,
+    })),
+    plan: afterSetUp(lossAfterRestore),
+    seed: 3,
+    symptom: 'has undone a restore',
   },
 ];

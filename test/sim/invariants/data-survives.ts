@@ -36,6 +36,8 @@ export const dataSurvives: Invariant = {
           const { Source, Volumes } = after.Spec;
           const { Phase } = after.Status;
           world.count(`branch operation from ${Source.Kind} ${Phase}`);
+          if (Source.Kind === 'node' && Source.UsesStandby && Phase === 'starting')
+            world.count('branch move through the standby');
           // The clients of a dump are released when its replica has resumed.
           const hasResumed = before?.Status.Phase === 'resuming' && (Phase === 'starting' || Phase === 'complete');
           if (Source.Kind !== 'dump' || !hasResumed) continue;

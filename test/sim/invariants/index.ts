@@ -13,6 +13,7 @@ import { downNodesEvicted } from './down-nodes-evicted.ts';
 import { drainKeepsReplicas } from './drain-keeps-replicas.ts';
 import { drainedNodesEmpty } from './drained-nodes-empty.ts';
 import { exitStatusAccurate } from './exit-status-accurate.ts';
+import { failoversAreSafe } from './failovers-are-safe.ts';
 import { featureLevelSupported } from './feature-level-supported.ts';
 import { globalUpdatesPassFullNodes } from './global-updates-pass-full-nodes.ts';
 import { historyWithinLimit } from './history-within-limit.ts';
@@ -63,6 +64,7 @@ export const invariants: readonly Invariant[] = [
   placementMatchesSpec,
   pendingOnlyWithoutCapacity,
   tasksStayWithVolumes,
+  failoversAreSafe,
   dataSurvives,
   holdsMatchNeeds,
   standbysAreSound,

@@ -148,6 +148,23 @@ export const standbyPlan: Plan = {
   workload: { ...snapshotsPlan.workload, dataEveryMs: 12_000, hasStandby: true },
 };
 
+/**
+ * The same with leases, and with outages that outlast them. No daemon crashes, because one that restarts during a partition gives its
+ * tasks a new lease.
+ */
+export const failoverPlan: Plan = {
+  ...standbyPlan,
+  name: 'failover',
+  faultPhaseMs: 600_000,
+  workload: { ...standbyPlan.workload, dataEveryMs: 20_000, failsOver: true },
+  faults: [
+    { kind: 'partition', everyMs: 90_000, on: 'any', forMs: [20_000, 80_000] },
+    { kind: 'powerLoss', everyMs: 90_000, on: 'workers', forMs: [20_000, 90_000] },
+    { kind: 'powerLoss', everyMs: 150_000, on: 'leader', forMs: [2_000, 60_000] },
+    { kind: 'delay', everyMs: 120_000, on: 'workers', forMs: [2_000, 30_000], byMs: [20, 2_500] },
+  ],
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -168,6 +185,7 @@ export const namedPlans: readonly Plan[] = [
   dataPlan,
   snapshotsPlan,
   standbyPlan,
+  failoverPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

@@ -99,6 +99,8 @@ export const planSchema = Type.Object(
         hasSnapshots: Type.Optional(Type.Boolean()),
         /** Whether its services with snapshots usually have a standby too. */
         hasStandby: Type.Optional(Type.Boolean()),
+        /** Whether those services have leases, so that they fail over by themselves. */
+        failsOver: Type.Optional(Type.Boolean()),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */

@@ -127,6 +127,8 @@ const memberSchema = Type.Object(
     volume: Type.Optional(Type.String()),
     hasSnapshots: Type.Optional(Type.Boolean()),
     hasStandby: Type.Optional(Type.Boolean()),
+    failsOver: Type.Optional(Type.Boolean()),
+    isOnWorkers: Type.Optional(Type.Boolean()),
   },
   { additionalProperties: false },
 );
@@ -158,6 +160,7 @@ export const dataActionSchema = Type.Object(
       'recover',
       'snapshot',
       'rewind',
+      'promote',
       'fill',
     ]),
     host: Type.String(),

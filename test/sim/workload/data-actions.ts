@@ -9,6 +9,7 @@ import {
   operationCreation,
   phaseCompletion,
   planImport,
+  planManualFailover,
   planMove,
   planRestore,
   repositoryUpdate,
@@ -77,6 +78,12 @@ function decide(
     );
   if (kind === 'move')
     return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
+  if (kind === 'promote')
+    return (
+      service &&
+      node &&
+      operationCreation(view, id, planManualFailover(view, { service, slot, target: node }, now), now)
+    );
   if (kind === 'backup') return service && backupRequest(view, service, { ID: id, CopiesFiles: true }, now);
   if (kind === 'restore' || kind === 'load') {
     const Kind = kind === 'restore' ? 'files' : 'dump';

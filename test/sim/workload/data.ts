@@ -12,6 +12,8 @@ export const SHARER = 'audit';
 
 const DATA_ACTIONS = ['move', 'move', 'backup', 'backup', 'restore', 'load', 'import', 'prune', 'delete'] as const;
 const POOL_ACTIONS = ['snapshot', 'snapshot', 'rewind', 'rewind', 'rewind', 'fill', 'fill', 'move'] as const;
+/** Most attempts are rejected, because the primary runs or the node is not its standby. */
+const PROMOTION_INTERVAL_MS = 15_000;
 const RESET_INTERVAL_MS = 20_000;
 /** A deleted volume is noticed by the next check of its node. */
 const RESET_AFTER_FAULTS_MS = 200_000;
@@ -98,20 +100,20 @@ export function poolOperationUnderFault(
   ];
 }
 
+export function deploymentWith(options: Partial<StackMember>): StackAction {
+  return { ...deployment, services: deployment.services.map((member) => ({ ...member, ...options })) };
+}
+
 /** A database with a standby is moved to each worker and goes back in time. Later, its label is removed. */
 export function lifeOfStandby(fault?: ScenarioEvent['fault']): ScenarioEvent[] {
-  const withLabels = (labels: Partial<StackMember>) => ({
-    ...deployment,
-    services: deployment.services.map((member) => ({ ...member, ...labels })),
-  });
   return [
-    { atMs: 500, stack: withLabels({ hasStandby: true }) },
+    { atMs: 500, stack: deploymentWith({ hasStandby: true }) },
     { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
     { atMs: 40_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
     { atMs: 80_000, data: { kind: 'move', host: 'worker2', slot: 1 } },
     ...(fault === undefined ? [] : [{ atMs: 105_000, fault }]),
     { atMs: 130_000, data: { kind: 'rewind', host: '', slot: 1 } },
-    { atMs: 170_000, stack: withLabels({ hasSnapshots: true }) },
+    { atMs: 170_000, stack: deploymentWith({ hasSnapshots: true }) },
   ];
 }
 
@@ -177,16 +179,27 @@ export function generateDataActions(
       });
     }
   }
+  if (workload.hasStandby) events.push(...drawPromotions(faultPhaseMs, hosts, random));
   for (let atMs = RESET_INTERVAL_MS; atMs < faultPhaseMs + RESET_AFTER_FAULTS_MS; atMs += RESET_INTERVAL_MS)
     events.push({ atMs, data: { kind: 'reset', host: '', slot: 0 } });
   return events;
 }
 
-function drawMembers({ hasSnapshots, hasStandby }: SizedPlan['workload'], random: Random): StackMember[] {
+function drawPromotions(durationMs: number, hosts: readonly string[], random: Random): ScenarioEvent[] {
+  return Array.from({ length: Math.floor(durationMs / PROMOTION_INTERVAL_MS) }, (_, at) => ({
+    atMs: (at + 1) * PROMOTION_INTERVAL_MS,
+    data: { kind: 'promote', host: pick(random, hosts) ?? '', slot: 1 },
+  }));
+}
+
+function drawMembers(
+  { hasSnapshots, hasStandby, failsOver = false }: SizedPlan['workload'],
+  random: Random,
+): StackMember[] {
   const members = hasSnapshots ? drawRelease(random) : drawServices(random);
   if (!hasStandby) return members;
   return members.map((member) =>
-    member.hasSnapshots && withProbability(random, 0.9) ? { ...member, hasStandby: true } : member,
+    member.hasSnapshots && withProbability(random, 0.9) ? { ...member, hasStandby: true, failsOver } : member,
   );
 }
 

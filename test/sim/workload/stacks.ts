@@ -183,7 +183,7 @@ function propose(view: View, action: StackAction, context: RevisionContext): Pro
 function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
   const Labels = { [STACK_LABEL]: stack };
   const SecretName = `${stack}_key`;
-  const Services = members.map(({ key, params, after, volume, hasSnapshots, hasStandby }) => {
+  const Services = members.map(({ key, params, after, volume, hasSnapshots, hasStandby, failsOver, isOnWorkers }) => {
     const spec = buildSpec(`${stack}_${key}`, params, 0);
     const container = spec.TaskTemplate?.ContainerSpec;
     const Secrets = (container?.Secrets ?? []).map((reference) => ({ ...reference, SecretName }));
@@ -203,9 +203,10 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
           ...restoreLabel,
           ...(hasSnapshots && { 'ruche.volume.snapshots': '1h' }),
           ...(hasStandby && { 'ruche.volume.standby': '5s' }),
+          ...(hasStandby && !failsOver && { 'ruche.unreachable.action': 'keep' }),
           ...routeLabels(stack, key, members),
         },
-        TaskTemplate,
+        TaskTemplate: { ...TaskTemplate, ...(isOnWorkers && { Placement: { Constraints: ['node.role==worker'] } }) },
       },
       DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],
     };

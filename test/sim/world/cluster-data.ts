@@ -12,7 +12,9 @@ import type { Manager } from '../../../src/manager/index.ts';
 import {
   type BackupSnapshot,
   CLUSTER_BACKUP,
+  changesNode,
   type ExpectedVolume,
+  type Node,
   type NodeId,
   nameOf,
   STACK_LABEL,
@@ -21,7 +23,7 @@ import {
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { isInPool, requireRecordedData, StandbyRunner } from '../../../src/volumes/index.ts';
+import { isInPool, requireRecordedData, StandbyRunner, standbySteps } from '../../../src/volumes/index.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -49,18 +51,25 @@ export class ClusterData {
   readonly acknowledged = new Map<string, readonly number[]>();
   /** The last acknowledged entry of each generation of a record, by `generationKey`. Nothing removes one. */
   readonly lastEntries = new Map<string, number>();
+  /** The entries that the last restore or import of each volume has removed. */
+  readonly discarded = new Map<string, readonly number[]>();
+  /** What each operation has last staged from a standby's copy, by operation and volume. */
+  readonly clones = new Map<string, readonly number[]>();
   readonly snapshots: SimulatedSnapshot[] = [];
   /** Returns the host of a node if its daemon runs and can be reached. */
   readonly reach: (nodeId: NodeId) => Host | undefined;
+  readonly #isHostRunning: (nodeId: NodeId) => boolean;
 
-  constructor(reach: ClusterData['reach']) {
+  /** @param isHostRunning Reports whether a node's host has power and can be reached. */
+  constructor(reach: ClusterData['reach'], isHostRunning: (nodeId: NodeId) => boolean) {
     this.reach = reach;
+    this.#isHostRunning = isHostRunning;
   }
 
   leaderIo(
     { clock, random }: JobEnvironment,
     manager: () => Pick<Manager, 'view' | 'storeNow'>,
-    { sourceCheck, standbyTransport }: Seams,
+    { sourceCheck, standbyTransport, hostProbe }: Seams,
   ): VolumeIo {
     const view = () => manager().view();
     const connect = async (nodeId: NodeId, signal: AbortSignal) => {
@@ -136,7 +145,16 @@ export class ClusterData {
     };
     const sourceOf = ({ Spec: { Source, Target } }: StepInput) => (Source.Kind === 'node' ? Source : Target).NodeID;
 
+    const passes = simulatedStandbyTransport(
+      { clock, random },
+      (nodeId, signal, work) => call(nodeId, signal, (host) => work(host.data, (name) => isInUse(host, name))),
+      (receipt, entries) => this.clones.set(receipt, entries),
+    );
+    const standbyOptions = { clock, manager, transport: standbyTransport(passes) };
+    const standby = new StandbyRunner(standbyOptions);
+    const isHostRunning = async ({ ID }: Node) => hostProbe(this.#isHostRunning(ID));
     const operations: VolumeOperationIo = {
+      ...standbySteps({ ...standbyOptions, runner: standby, isHostRunning }),
       copy: (move, signal) => call(sourceOf(move), signal, () => ({ TotalBytes: 1 })),
       finish: (move, signal) =>
         stage(move, signal, async (name) => {
@@ -167,7 +185,10 @@ export class ClusterData {
         call(Target.NodeID, signal, (host) =>
           swapStaged(host, Receipts, signal, (name, entries, previous) => {
             const { data } = host;
-            const isCopy = Source.Kind === 'node' || Source.Kind === 'conversion';
+            const isCopy = changesNode(Source) || Source.Kind === 'conversion';
+            if (!isCopy && Source.Kind !== 'dump')
+              this.discarded.set(name, previous?.filter((entry) => !entries.includes(entry)) ?? []);
+            else if (Source.Kind === 'dump') this.discarded.delete(name);
             if (Source.Kind === 'dump')
               data.kept.set(`${ID}/${name}`, previous && { entries: previous, isPooled: data.isPooled(name) });
             else if (!isCopy && !isAutomatic(view(), Stack, ID)) this.acknowledged.set(name, entries);
@@ -209,10 +230,6 @@ export class ClusterData {
         return { startedAt, snapshots: [], errors };
       },
     };
-    const passes = simulatedStandbyTransport({ clock, random }, (nodeId, signal, work) =>
-      call(nodeId, signal, ({ data }) => work(data)),
-    );
-    const standby = new StandbyRunner({ clock, manager, transport: standbyTransport(passes) });
     return {
       ready: Promise.resolve(),
       checks: transport,
@@ -232,7 +249,7 @@ function isAutomatic(view: View, stack: string | undefined, operationId: string)
   return deployment?.Rollback !== undefined && deployment.Data?.OperationID === operationId;
 }
 
-function isInUse({ engine }: Host, name: string): boolean {
+export function isInUse({ engine }: Host, name: string): boolean {
   return engine.containers().some((container) => container.isRunning && volumeNamesOf(container).includes(name));
 }
 

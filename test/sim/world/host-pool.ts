@@ -76,6 +76,12 @@ export class HostPool {
     this.snapshots.set(id, { ...snapshot, holds: isHeld ? [...others, holder] : others });
   }
 
+  keep(id: string, durationMs: number): void {
+    const { isReceived: _received, ...snapshot } = this.require(id);
+    const expiresAt = this.#wall() + durationMs / RETENTION_SCALE;
+    this.snapshots.set(id, { ...snapshot, reason: 'before-restore', expiresAt });
+  }
+
   reconcileHolds(holders: readonly SnapshotHolder[]): void {
     for (const changed of this.#holds.reconcile(this.snapshots.values(), holders, this.#wall()))
       this.snapshots.set(changed.id, changed);

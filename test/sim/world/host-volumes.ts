@@ -44,6 +44,7 @@ export class HostVolumes {
       },
       listSnapshots: () => [...this.pool.snapshots.values()],
       setHold: async (...request) => this.pool.setHold(...request),
+      keep: async (...request) => this.pool.keep(...request),
       areRelated: async () => true,
     },
     this.marks,

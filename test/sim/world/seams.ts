@@ -32,6 +32,8 @@ export interface Seams {
   readonly sourceCheck: (check: VolumeCheck) => VolumeCheck;
   /** Wraps the calls with which the leader updates a standby. */
   readonly standbyTransport: (transport: StandbyTransport) => StandbyTransport;
+  /** Intercepts whether the host of a lost primary responds. */
+  readonly hostProbe: (isRunning: boolean) => boolean;
   /** Intercepts a message before it is encoded. Returning `undefined` drops it silently. */
   readonly toAgent: (message: ManagerMessage) => ManagerMessage | undefined;
   readonly toManager: (message: AgentMessage) => AgentMessage | undefined;
@@ -62,6 +64,7 @@ export const defaultSeams: Seams = {
   volumeMark: identity,
   sourceCheck: identity,
   standbyTransport: identity,
+  hostProbe: identity,
   toAgent: identity,
   toManager: identity,
   queryManager: identity,

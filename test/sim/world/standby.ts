@@ -11,13 +11,14 @@ const REJECTION_PROBABILITY = 0.1;
 export type CallVolumes = <T>(
   nodeId: NodeId,
   signal: AbortSignal,
-  work: (data: HostVolumes) => T | Promise<T>,
+  work: (data: HostVolumes, isInUse: (name: string) => boolean) => T | Promise<T>,
 ) => Promise<T>;
 
 /** Stands in for btrfs and the tunnels. The leader's `StandbyRunner` and each node's `StandbyLedger` are the real ones. */
 export function simulatedStandbyTransport(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   callVolumes: CallVolumes,
+  onCloned: (receipt: string, entries: readonly number[]) => void,
 ): StandbyTransport {
   const call: CallVolumes = (nodeId, signal, work) =>
     callVolumes(nodeId, signal, work).catch((error: unknown) => {
@@ -28,10 +29,18 @@ export function simulatedStandbyTransport(
   return {
     describeStandby: (nodeId, recordIds, signal) =>
       call(nodeId, signal, (data) => data.standby.describe(recordIds, signal)),
-    takeForStandby: (nodeId, { volumes, snapshots, offeredIds }, signal) =>
-      call(nodeId, signal, (data) =>
-        data.standby.take(volumes, offeredIds, async () => data.takeIfChanged(snapshots), signal),
-      ),
+    takeForStandby: (nodeId, { volumes, snapshots, offeredIds, stoppedVolumes = [] }, signal) =>
+      call(nodeId, signal, (data, isInUse) => {
+        if (stoppedVolumes.some(isInUse)) throw failure('a container still uses the volume');
+        return data.standby.take(volumes, offeredIds, async () => data.takeIfChanged(snapshots), signal);
+      }),
+    cloneSnapshot: (nodeId, id, { operationId, volume }, signal) =>
+      call(nodeId, signal, (data) => {
+        const { entries } = data.pool.require(id);
+        const receipt = data.stage(operationId, volume.Name, entries);
+        onCloned(receipt, entries);
+        return receipt;
+      }),
     async relaySnapshot({ from, to }, { volume, id, parentId }, _onBytes, signal) {
       await call(to, signal, (data) => data.standby.admit(volume, signal));
       const snapshot = await call(from, signal, (data) => data.pool.require(id));

@@ -58,8 +58,15 @@ export class World {
   readonly hosts = new Map<string, Host>();
   readonly client: Client;
   readonly ledger = new Ledger();
-  readonly data = new ClusterData((nodeId) =>
-    [...this.#daemons.keys()].find((host) => host.nodeId === nodeId && host.link.partitionedUntil <= this.timeline.now),
+  readonly data = new ClusterData(
+    (nodeId) =>
+      [...this.#daemons.keys()].find(
+        (host) => host.nodeId === nodeId && host.link.partitionedUntil <= this.timeline.now,
+      ),
+    (nodeId) =>
+      [...this.hosts.values()].some(
+        (host) => host.nodeId === nodeId && host.hasPower && host.link.partitionedUntil <= this.timeline.now,
+      ),
   );
   /** Coverage counters for faults, requests, responses, log events and rare branches. */
   readonly counts = new Map<string, number>();

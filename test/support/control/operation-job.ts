@@ -5,6 +5,9 @@ const noIo = () => Promise.reject(new Error('the test supplies the outcomes'));
 export const noOperationIo: VolumeOperationIo = {
   copy: noIo,
   finish: noIo,
+  catchUp: noIo,
+  sendLast: noIo,
+  promote: noIo,
   unpack: noIo,
   clone: noIo,
   preserve: noIo,

@@ -101,7 +101,8 @@ async function importVolume(
     await Promise.allSettled([failure]);
     throw error;
   }
-  return describeOperation(findImport(requireManager(swarm).view(), id));
+  const latest = requireManager(swarm).view();
+  return describeOperation(latest, findImport(latest, id));
 }
 
 /** Streams the request's body to the node, and keeps extending the deadline of the import. Returns the receipts for the swap. */

@@ -10,9 +10,11 @@ import {
   operationCancellation,
   recoveryCancellation,
   startObstacle,
+  timeOfDay,
   visibleView,
 } from '../../../control/index.ts';
 import {
+  changesNode,
   oldCopiesOf,
   subjectOfOperation,
   undoCommandOf,
@@ -37,13 +39,14 @@ export function operationHandlers({ swarm, random }: ApiPorts) {
     const view = await consistentView(swarm, exchange.signal);
     const operation = findVisible(view, exchange);
     const Message = startObstacle(visibleView(view, exchange.identity?.permissions), operation);
-    return json({ ...describeOperation(operation), ...(Message !== undefined && { Message }) });
+    return json({ ...describeOperation(view, operation), ...(Message !== undefined && { Message }) });
   };
   return {
     'GET /volume-operations': async (exchange) => {
-      const all = listOperations(await consistentView(swarm, exchange.signal));
-      const visible = all.filter((operation) => isVisible(operation, exchange));
-      return json(visible.sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt)).map(describeOperation));
+      const view = await consistentView(swarm, exchange.signal);
+      const visible = listOperations(view).filter((operation) => isVisible(operation, exchange));
+      visible.sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+      return json(visible.map((operation) => describeOperation(view, operation)));
     },
     'GET /volume-operations/{id}': read,
     'POST /volume-operations/{id}/cancel': async (exchange) => {
@@ -63,10 +66,10 @@ export function operationHandlers({ swarm, random }: ApiPorts) {
   } satisfies Handlers;
 }
 
-/** Viewers see only moves, because the error of a restore or an import can quote the data. */
+/** Viewers see only moves and failovers, because the error of a restore or an import can quote the data. */
 function isVisible({ Spec: { Source, Stack } }: VolumeOperation, { identity }: Exchange): boolean {
   if (identity === undefined) return true;
-  return Source.Kind === 'node' ? identity.permissions.views(Stack) : identity.permissions.operates(Stack);
+  return changesNode(Source) ? identity.permissions.views(Stack) : identity.permissions.operates(Stack);
 }
 
 function findVisible(view: View, exchange: Exchange): VolumeOperation {
@@ -86,10 +89,11 @@ export async function volumesOnTarget(ports: ApiPorts, Spec: VolumeOperation['Sp
   return volumesOfOperation({ Spec }).map((Name) => ({ Name, Exists: existing.some((one) => one.Name === Name) }));
 }
 
-export function describeOperation(operation: VolumeOperation): VolumeOperationInfo {
+export function describeOperation(view: View, operation: VolumeOperation): VolumeOperationInfo {
   const { ID, CreatedAt, Spec, Status } = operation;
   const { Phase, ProgressBytes = 0, TotalBytes = 0, StoppedAt, FinishedAt, ResumedAt = FinishedAt } = Status;
   const UndoCommand = Phase === 'complete' ? undoCommandOf(operation) : undefined;
+  const promotedCopyAt = Status.PromotedAt === undefined ? undefined : Status.CopiedAt;
   const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && ResumedAt !== undefined;
   return {
     ID,
@@ -97,7 +101,7 @@ export function describeOperation(operation: VolumeOperation): VolumeOperationIn
     Kind: Spec.Source.Kind,
     Source: nameOfSource(Spec.Source),
     Target: Spec.Target.Hostname,
-    ...(Spec.Source.Kind === 'node' && { Replica: Spec.Source.Replica }),
+    ...(changesNode(Spec.Source) && { Replica: Spec.Source.Replica }),
     ...(Spec.Stack !== undefined && { Stack: Spec.Stack }),
     Volumes: volumesOfOperation({ Spec }),
     Phase,
@@ -105,13 +109,14 @@ export function describeOperation(operation: VolumeOperation): VolumeOperationIn
     ProgressBytes,
     TotalBytes,
     OldCopies: oldCopiesOf(operation),
+    ...(promotedCopyAt !== undefined && { WritesMissingSince: timeOfDay(view, promotedCopyAt) }),
     ...(UndoCommand !== undefined && { UndoCommand }),
     ...(hasDowntime && { StoppedMs: Math.round(ResumedAt - StoppedAt) }),
   };
 }
 
 function nameOfSource(source: VolumeSource): string {
-  if (source.Kind === 'node') return source.Hostname;
+  if (changesNode(source)) return source.Hostname;
   if (source.Kind === 'upload' || source.Kind === 'conversion') return source.Kind;
   if (source.Kind === 'local-snapshot') return source.SnapshotIDs.map((id) => id.slice(0, 8)).join(', ');
   const snapshots = source.Kind === 'dump' ? [source.Snapshot] : source.Snapshots;

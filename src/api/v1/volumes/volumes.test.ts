@@ -42,6 +42,7 @@ const volumes: VolumesPort = {
     yield Buffer.from(JSON.stringify(Labels));
   },
   takeSnapshots: async () => localSnapshots.slice(0, 1),
+  describeStandby: () => expect.unreachable(),
   listLocalSnapshots: async (nodeId) => (['pool-host', 'former-host'].includes(nodeId) ? localSnapshots : []),
   async *readLocalSnapshot(_node, id) {
     yield Buffer.from(`content of ${id}`);

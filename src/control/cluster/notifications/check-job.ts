@@ -41,8 +41,8 @@ export interface ObservedProblem extends ClusterProblem {
 export interface Findings {
   /** What makes the cluster degraded, most important first. */
   readonly problems: readonly ObservedProblem[];
-  /** The failed deployments that the cluster still knows about, newest first. */
-  readonly failures: ReadonlyArray<ClusterProblem & { readonly At: Timestamp }>;
+  /** The failovers, and then the failed deployments that the cluster still knows about, newest first. */
+  readonly failures: ReadonlyArray<ClusterProblem & { readonly At: Timestamp; readonly Type?: 'failover' }>;
 }
 
 export type ReadFindings = (signal: AbortSignal) => Promise<Findings>;
@@ -163,15 +163,18 @@ function findChanges(
     if (!openKeys.has(problem.Key)) add(problem, problem.holdMs ?? HOLD_MS, { Type: 'problem-started' });
 
   // The next deployment can erase a failure while it still waits for its burst.
-  const waiting = [...earlier.values()].flatMap(({ event }) => (event.Type === 'deployment-failed' ? event : []));
+  const waiting = [...earlier.values()].flatMap(({ event }) => (isFailure(event) ? event : []));
   for (const failure of [...waiting, ...failures])
-    if (!ReportedFailures.includes(failure.Key)) add(failure, 0, { Type: 'deployment-failed' });
+    if (!ReportedFailures.includes(failure.Key)) add(failure, 0, { Type: failure.Type ?? 'deployment-failed' });
 
   const currentKeys = new Set(problems.map(({ Key }) => Key));
   for (const problem of Open)
     if (!currentKeys.has(problem.Key)) add(problem, HOLD_MS, { Type: 'problem-ended', StartedAt: problem.StartedAt });
   return changes;
 }
+
+/** Unlike a problem, a failure is reported once, and has no end. */
+const isFailure = ({ Type }: NotificationEvent) => Type === 'deployment-failed' || Type === 'failover';
 
 function shortened<Problem extends ClusterProblem>(problem: Problem): Problem {
   const { Key, Message, Stack } = problem;
@@ -202,7 +205,7 @@ function withEvents(
   const started = ofType('problem-started').map(({ Type: _, Time, ...problem }) => ({ ...problem, StartedAt: Time }));
   const Open = [...Internal.Open.filter(({ Key }) => !endedKeys.has(Key)), ...started];
   // A failure has no hold time, so each listed one is either among the events or was reported earlier.
-  const ReportedFailures = [...new Set([...failures, ...ofType('deployment-failed')].map(({ Key }) => Key))];
+  const ReportedFailures = [...new Set([...failures, ...events.filter(isFailure)].map(({ Key }) => Key))];
 
   const [sending, collecting] = Internal.Outbox;
   const all = [...(collecting?.Events ?? []), ...events];

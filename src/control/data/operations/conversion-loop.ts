@@ -9,11 +9,10 @@ import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { conversionState } from '../../volumes/records/index.ts';
 import { planConversion } from './conversion.ts';
-import { operationCreation } from './requests.ts';
+import { isTemporaryRejection, operationCreation } from './requests.ts';
 
 /** A conversion can wait for nodes, updates, budgets and other operations, and it is rare. So it is examined at this interval. */
 const STEP_INTERVAL_MS = 1_000;
-const TEMPORARY_ERRORS = ['volume-operation-conflict', 'volume-operation-too-many', 'volume-operation-impossible'];
 
 /** Creates the loop that starts a conversion for each service whose volumes are not where its label wants them. */
 export function conversionLoop(): Loop {
@@ -61,7 +60,7 @@ function decide(view: View, id: string, { now, random }: LoopContext): Decision 
     ];
     return { ...waiting, transactions: [allOf([creation, { preconditions, changes: [] }])] };
   } catch (error) {
-    if (error instanceof RucheError && TEMPORARY_ERRORS.includes(error.code)) return waiting;
+    if (error instanceof RucheError && isTemporaryRejection(error)) return waiting;
     throw error;
   }
 }

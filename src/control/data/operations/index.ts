@@ -1,13 +1,15 @@
 /**
- * Plans and drives moves, restores and imports. Start with `transitions.ts`. The I/O is in `src/volumes`, and the design is in
+ * Plans and drives moves, failovers, restores and imports. Start with `transitions.ts`. The I/O is in `src/volumes`, and the design is in
  * docs/design/volume-operations.md.
  */
 export { arrivalObstacle } from './capacity.ts';
 export { conversionLoop } from './conversion-loop.ts';
 export { impossible } from './errors.ts';
+export { chooseCopy } from './failover.ts';
+export { findFailoverObstacle, findStartObstacle, isPrimaryLost, planManualFailover } from './failover-plan.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';
-export { type MovePlan, planMove, replicasWithDataOn, templatesOfMove } from './move-plan.ts';
+export { type MovePlan, planMove, planPassOfMove, replicasWithDataOn, templatesOfMove } from './move-plan.ts';
 export {
   loadStart,
   operationCancellation,
@@ -21,4 +23,5 @@ export { planDataRollback } from './rollback-plan.ts';
 export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
+export { takeoverLoop } from './takeover-loop.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -12,6 +12,7 @@ import { abandonment, operationAbort, phaseCompletion, phaseFailure, statusUpdat
 
 const HOUR_MS = 3_600_000;
 const HISTORY_MS = 24 * HOUR_MS;
+const AWAITED_TABLES: readonly string[] = ['task', 'node', 'service', 'volumeRecord'];
 
 type Action =
   | { readonly name: 'proceed'; readonly phase: OperationPhase; readonly io: keyof VolumeOperationIo | undefined }
@@ -53,7 +54,7 @@ export function volumeOperationJob(
 
 function changedKeys({ changes }: Commit, view: View): string[] {
   const changed = changes.filter(changedOperation).map(({ id }) => id);
-  if (!changes.some(({ table }) => table === 'task' || table === 'node' || table === 'service')) return changed;
+  if (!changes.some(({ table }) => AWAITED_TABLES.includes(table))) return changed;
   const waiting = listOperations(view).filter((one) => !hasOperationEnded(one) || one.Status.NeedsCleanup);
   return [...changed, ...waiting.map(({ ID }) => ID)];
 }

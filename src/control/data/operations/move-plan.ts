@@ -3,19 +3,23 @@ import {
   dataMounts,
   dataNameOf,
   describeVolumes,
+  hasStandby,
   isHostPath,
   isJob,
   type Mount,
   type Node,
+  type NodeId,
   nameOf,
   projectDirectories,
   type Service,
   STACK_LABEL,
+  sourceAs,
   specVersionOfSlot,
   type TaskTemplate,
   VOLUME_NAME,
   type VolumeOperation,
   volumeAffinityOf,
+  volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isActive, servicesRunningWith } from '../../placement/affinity/index.ts';
@@ -24,6 +28,7 @@ import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../
 import { type Warning, warning } from '../../runtime/write-context.ts';
 import {
   dataMountsOn,
+  findVolumeRecord,
   nameOfReplica,
   placeOf,
   type Replica,
@@ -31,6 +36,7 @@ import {
   replicasOf,
   replicasWithVolumes,
 } from '../../volumes/records/index.ts';
+import { findStandbyGroup, type PassPlan, planPass } from '../standby/index.ts';
 import { impossible } from './errors.ts';
 import { budgetRejection } from './move-budget.ts';
 import type { OperationPlan } from './steps.ts';
@@ -65,7 +71,7 @@ const hasOptions = ({ VolumeOptions }: Mount) => Object.keys(VolumeOptions?.Driv
 const isGlobalReplica = ({ slot }: Replica) => slot === undefined;
 
 /** Like `dataMountsOn`, but it includes the volumes that the replica only reads. */
-function localMountsOn({ service, slot }: Replica, node: Node): readonly Mount[] {
+export function localMountsOn({ service, slot }: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
   const { TaskTemplate } = service.Spec;
   // Each node fetches the read-only directories of a project for itself.
   const fetched = projectDirectories(TaskTemplate).flatMap(({ Kind, Volume }) => (Kind === 'content' ? Volume : []));
@@ -178,6 +184,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
       ...referenceOfSlot(named),
       Replica: nameOfReplica(named),
       ServiceIDs: services.map(({ ID }) => ID).sort(),
+      ...(hasWorkingStandby(view, source, target, [...mounts.keys()]) && { UsesStandby: true }),
     },
     Target: placeOf(target),
     ...(Stack !== undefined && { Stack }),
@@ -191,9 +198,41 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     group.replicas.map((replica) => replicaRejection(view, replica, source, target)).find(Boolean) ??
     placementRejection(view, group, target) ??
     budgetRejection(view, held) ??
-    (previous === undefined ? sourceRejection(source) : undefined);
+    (previous === undefined ? sourceRejection(source, group) : undefined);
   const distinct = new Map(warnings.map((each) => [each.message, each]));
   return { spec, node: target, replicas: group.replicas, services, warnings: [...distinct.values()], rejection };
+}
+
+/** Returns the pass that takes all these volumes from `source` to `target`, if `target` is their standby. */
+function planPassBetween(view: View, source: NodeId, target: NodeId, names: readonly string[]): PassPlan | undefined {
+  const record = findVolumeRecord(view, source, names[0] ?? '');
+  const group = record && findStandbyGroup(view, record);
+  const plan = group && planPass(view, group);
+  const hasAll = names.every((name) => plan?.volumes.some((volume) => volume.name === name));
+  return plan?.to === target && hasAll ? plan : undefined;
+}
+
+/** If passes fail, an ordinary copy may still succeed. */
+function hasWorkingStandby(view: View, source: Node, target: Node, names: readonly string[]): boolean {
+  const isFailing = names.some((name) => findVolumeRecord(view, source.ID, name)?.Standby?.PassError !== undefined);
+  return !isFailing && planPassBetween(view, source.ID, target.ID, names) !== undefined;
+}
+
+/** Returns the pass that carries the data of a move with `UsesStandby`, unless that has become impossible. */
+export function planPassOfMove(view: View, Spec: VolumeOperation['Spec']): PassPlan | undefined {
+  const plan = planPassBetween(
+    view,
+    sourceAs('node', { Spec }).NodeID,
+    Spec.Target.NodeID,
+    volumesOfOperation({ Spec }),
+  );
+  if (plan === undefined) return undefined;
+  // The references of the move have the labels with which the node checks an operator's right to a volume.
+  const volumes = plan.snapshots.volumes.map((entry) => {
+    const moved = Spec.Volumes.find(({ Volume }) => Volume.Name === entry.volume.Name);
+    return { ...entry, volume: moved?.Volume ?? entry.volume };
+  });
+  return { ...plan, snapshots: { ...plan.snapshots, volumes } };
 }
 
 /** Names the services without data that must run on one node with the group. The move does not hold them or wait for them. */
@@ -261,9 +300,11 @@ function findGroup(view: View, first: Replica, neighbors: readonly Replica[], no
   return { replicas: [...replicas.values()], written };
 }
 
-function sourceRejection(source: Node): string | undefined {
+function sourceRejection(source: Node, { replicas }: Group): string | undefined {
   if (source.Status.State === 'ready') return undefined;
-  return `${nameOf('node', source)} has the data, but it is not ready; if it is lost, see: ruche volume snapshot ls`;
+  const hasCopy = replicas.some(({ service }) => hasStandby(service.Spec));
+  const advice = hasCopy ? 'name its standby, and add --accept-data-loss' : 'see: ruche volume snapshot ls';
+  return `${nameOf('node', source)} has the data, but it is not ready; if it is lost, ${advice}`;
 }
 
 function volumeRejection(mounts: ReadonlyMap<string, Mount>): string | undefined {

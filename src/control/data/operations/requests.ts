@@ -1,5 +1,5 @@
 /** The transactions that users and running transfers ask for. */
-import type { Instant } from '../../../base/index.ts';
+import type { Instant, RucheError } from '../../../base/index.ts';
 import {
   hasOperationEnded,
   isReadingSnapshots,
@@ -50,6 +50,11 @@ export function operationCreation(
     ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),
     { preconditions: [{ kind: 'locksFree', table: put.table, locks: [...locks, QuotaLock] }], changes: [put] },
   ]);
+}
+
+/** Reports whether a loop that plans an operation should try again later. */
+export function isTemporaryRejection({ code }: RucheError): boolean {
+  return ['volume-operation-conflict', 'volume-operation-too-many', 'volume-operation-impossible'].includes(code);
 }
 
 function freeQuotaLock(view: View, stack = ''): string {

@@ -1,14 +1,28 @@
 /** The last phase of every operation, in which the replicas must become stable with the new data. */
 
 import type { Instant } from '../../../base/index.ts';
-import { isJob, nameOf, readySince, type ServiceId, type Task, type VolumeOperation } from '../../../model/index.ts';
+import {
+  changesNode,
+  isJob,
+  nameOf,
+  readySince,
+  type ServiceId,
+  type Task,
+  type VolumeOperation,
+  volumesOfOperation,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isSettled, replicasOf } from '../../replicas/state/index.ts';
 import { isAssigned, isLive, parseSlotKey, type SlotKey, slotKeyOf, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { findHold, type Resumption, resumptionOf } from '../../volumes/holds/index.ts';
+import { findVolumeRecord } from '../../volumes/records/index.ts';
+import { findStandbyGroup } from '../standby/index.ts';
+import { isPrimaryLost } from './failover-plan.ts';
 import { movedSlotKeys } from './restore.ts';
 import type { Verdict } from './steps.ts';
+
+const STANDBY_POLL_MS = 5_000;
 
 /** Reports whether a task was created after the operation had started to stop its tasks. */
 export const isSinceStop = (task: Task, { Version }: VolumeOperation): boolean => task.Version.Index > Version.Index;
@@ -19,7 +33,7 @@ export function workingClients(
   { Spec: { Source, Stack, HeldSlots } }: VolumeOperation,
   now: Instant,
 ): ServiceId[] {
-  if (Source.Kind === 'node' || Stack === undefined || HeldSlots.length === 0) return [];
+  if (changesNode(Source) || Stack === undefined || HeldSlots.length === 0) return [];
   const observation = { since: now, now, version: 'any' } as const;
   return [...view.find('service', 'stack', Stack)]
     .filter((service) => !isJob(service.Spec) && replicasOf(view, service, observation).replicas.every(isSettled))
@@ -50,6 +64,32 @@ function resumedAt(view: View, { Spec, Status }: VolumeOperation): Instant {
 }
 
 function startOf(view: View, operation: VolumeOperation, now: Instant): Resumption {
+  const start = startOfTasks(view, operation, now);
+  const standby = start.state === 'settled' ? findAwaitedStandby(view, operation) : undefined;
+  if (standby === undefined) return start;
+  return { state: 'waiting', recheckAt: now + STANDBY_POLL_MS, reason: `sending the data to the standby ${standby}` };
+}
+
+/**
+ * Returns the name of a standby that is about to get the restored data. Until then, it has the replaced data, which is never promoted
+ * automatically. A standby that cannot get a pass is not worth the wait, for the same reason.
+ */
+function findAwaitedStandby(view: View, operation: VolumeOperation): string | undefined {
+  const { Source, Target } = operation.Spec;
+  if (changesNode(Source) || Source.Kind === 'conversion') return undefined;
+  const isReady = (id: string) => view.get('node', id)?.Status.State === 'ready';
+  for (const name of volumesOfOperation(operation)) {
+    const record = findVolumeRecord(view, Target.NodeID, name);
+    const { NodeID = '', HasCopy, Obstacle, PassError } = record?.Standby ?? {};
+    const standby = view.get('node', NodeID);
+    if (record === undefined || standby === undefined || HasCopy || (Obstacle ?? PassError) !== undefined) continue;
+    const group = findStandbyGroup(view, record);
+    if (group !== undefined && !isPrimaryLost(view, group) && isReady(NodeID)) return nameOf('node', standby);
+  }
+  return undefined;
+}
+
+function startOfTasks(view: View, operation: VolumeOperation, now: Instant): Resumption {
   const { Spec, Status } = operation;
   const held = Spec.HeldSlots as readonly SlotKey[]; // The plan has made the keys.
   // A move also takes along the replicas that only read.

@@ -19,8 +19,8 @@ export interface OperationPlan {
 export type StepInput = Pick<VolumeOperation, 'ID' | 'Spec'> &
   Required<Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'ContainerID'>>;
 
-/** What a step adds to the status. A node refuses a swap only if it has changed nothing. */
-export type StepResult = Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'UndoSnapshots'> & {
+/** What a step adds to the status. A step has a refusal only if it has changed nothing. */
+export type StepResult = Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'UndoSnapshots' | 'CopiedAt'> & {
   readonly refusal?: string;
 };
 
@@ -32,6 +32,12 @@ export interface VolumeOperationIo {
   copy: Step;
   /** Makes the staged volumes equal to the unused source, verifies that, and syncs them. Returns `Receipts`. */
   finish: Step;
+  /** Like `copy`, for a move to the standby. It sends a pass. */
+  catchUp: Step;
+  /** Like `finish`, for a move to the standby. It sends a pass of the unused source, and stages that copy. Returns `Receipts`. */
+  sendLast: Step;
+  /** Stages the copy that the target has as a standby, if it may be promoted. Returns `Receipts` and `CopiedAt`, or `refusal`. */
+  promote: Step;
   /** Unpacks and verifies the snapshots on the target. Returns `Receipts`. */
   unpack: Step;
   /** Stages the data of local snapshots on the target. Returns `Receipts`. */

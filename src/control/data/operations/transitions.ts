@@ -5,6 +5,7 @@ import type { View } from '../../../store/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import * as conversion from './conversion.ts';
 import * as dump from './dump.ts';
+import * as failover from './failover.ts';
 import { whenStopped } from './holds.ts';
 import * as move from './move.ts';
 import * as restore from './restore.ts';
@@ -38,6 +39,7 @@ const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'st
 const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
 /** A move never changes its source, so it can return there until the tasks are released. */
 const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
+const onStandby = { findLoss: failover.findLoss, onFailure: 'abort' } as const;
 const inPlace = { findLoss: conversion.findLoss, onFailure: 'abort' } as const;
 const awaitingLoader = { dueAt: dump.loaderDueAt, onFailure: 'revert' } as const;
 
@@ -50,6 +52,13 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     finishing: { ...onSource, io: 'finish', attempts: 2, next: 'swapping' },
     swapping: { ...onSource, io: 'swap', attempts: 2, conclude: move.handOver, next: 'starting' },
     starting: { ...starting, dueAt: move.startDueAt, conclude: move.concludeStart },
+  },
+  standby: {
+    // Each outage gets one failover, so its steps are repeated until the primary returns or a user cancels it.
+    staging: { ...onStandby, io: 'promote', next: 'stopping' },
+    stopping: { ...onStandby, dueAt: whenStopped, next: 'swapping' },
+    swapping: { ...onStandby, io: 'swap', conclude: failover.handOver, next: 'starting' },
+    starting,
   },
   conversion: {
     staging: {
@@ -106,9 +115,16 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
   },
 };
 
+/** A move to the standby has the same rules as any other, but passes carry its data. */
+const STANDBY_STEPS: Partial<Record<OperationPhase, keyof VolumeOperationIo>> = {
+  staging: 'catchUp',
+  finishing: 'sendLast',
+};
+
 /** Returns the rules for the current phase of an operation that has not ended. */
 export function transitionOf({ ID, Spec, Status: { Phase } }: VolumeOperation): Transition {
   const transition = TRANSITIONS[Spec.Source.Kind][Phase];
   assert(transition !== undefined, 'the source of an operation has its phase', { id: ID, phase: Phase });
-  return transition;
+  const io = Spec.Source.Kind === 'node' && Spec.Source.UsesStandby ? STANDBY_STEPS[Phase] : undefined;
+  return io === undefined ? transition : { ...transition, io };
 }

@@ -2,6 +2,7 @@
 
 import { type Instant, unreachable } from '../../../base/index.ts';
 import {
+  changesNode,
   hasOperationEnded,
   isChangingData,
   isDumpPhase,
@@ -88,7 +89,7 @@ export function operationAbort(view: View, operation: VolumeOperation, cause: un
   const { Source, Target } = operation.Spec;
   const mayHaveSwapped = ['swapping', 'starting'].includes(operation.Status.Phase);
   const leftover = mayHaveSwapped ? `, and ${Target.Hostname} may have an unused copy` : '';
-  const result = Source.Kind === 'node' ? `the data stays on ${Source.Hostname}${leftover}` : 'no data was changed';
+  const result = changesNode(Source) ? `the data stays on ${Source.Hostname}${leftover}` : 'no data was changed';
   const message = `${storedError(cause)}; ${result}`;
   return statusUpdate(view, operation, { Phase: 'failed', Error: message, OldCopies: [], NeedsCleanup: true }, now);
 }

@@ -32,6 +32,8 @@ export interface PassPlan {
   /** They are in the order of `snapshots.volumes`. */
   readonly volumes: readonly StandbyVolume[];
   readonly snapshots: SnapshotGroup;
+  /** The pass fails if a container that can write to one of these volumes is running. */
+  readonly stoppedVolumes?: readonly string[];
 }
 
 /** Returns the group of a volume, or `undefined` if none of its services has the label `ruche.volume.standby`. */
@@ -55,6 +57,17 @@ export function findStandbyGroup(view: View, record: VolumeRecord): StandbyGroup
     .sort((a, b) => compareText(a.Name, b.Name));
   if (intervals.length === 0 || !records.some(({ ID }) => ID === record.ID)) return undefined;
   return { nodeId, records, services, intervalMs: Math.min(...intervals) };
+}
+
+/** Returns the groups whose primary is a node, if they have an assignment. */
+export function standbyGroupsOn(view: View, nodeId: NodeId): StandbyGroup[] {
+  const groups: StandbyGroup[] = [];
+  for (const record of view.find('volumeRecord', 'node', nodeId)) {
+    if (record.Standby === undefined || groups.some(({ records }) => records.includes(record))) continue;
+    const group = findStandbyGroup(view, record);
+    if (group !== undefined) groups.push(group);
+  }
+  return groups;
 }
 
 /** A global service already runs on the standby, and a one-off task is never replaced. */

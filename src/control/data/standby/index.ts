@@ -2,7 +2,15 @@
  * Decides which volumes have a copy on another node, where, and when it is updated. The I/O is in `src/volumes/standby`, and the design
  * is in docs/design/standby.md.
  */
-export { findStandbyGroup, type PassPlan, planPass, type StandbyGroup, templatesOfStandby } from './group.ts';
+export {
+  findStandbyGroup,
+  type PassPlan,
+  planPass,
+  type StandbyGroup,
+  standbyGroupsOn,
+  standbyNodeOf,
+  templatesOfStandby,
+} from './group.ts';
 export { type StandbyIo, standbyImageJob, standbyPassJob } from './jobs.ts';
-export { standbyLoop } from './loop.ts';
+export { fitsOnStandby, standbyLoop } from './loop.ts';
 export { type StandbyReport, standbyReport } from './report.ts';

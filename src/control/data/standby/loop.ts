@@ -75,7 +75,12 @@ function decide(view: View, id: string, context: LoopContext): Decision {
 }
 
 function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyAssignment {
-  const { Obstacle: _obstacle, UnfitSince = context.now, ...current } = currentAssignment(view, group);
+  const {
+    Obstacle: _obstacle,
+    Failover: _ended,
+    UnfitSince = context.now,
+    ...current
+  } = currentAssignment(view, group);
   const Obstacle = findObstacle(group);
   if (Obstacle !== undefined) return { ...current, Obstacle };
 
@@ -116,6 +121,11 @@ function tasksOf(view: View, { nodeId, services }: StandbyGroup): Service[] {
     const slots = isJob(service.Spec) ? 1 : new Set(local.map(({ Slot }) => Slot)).size;
     return Array<Service>(Math.max(1, slots)).fill(service);
   });
+}
+
+/** Reports whether all tasks of a group could start on another node now. */
+export function fitsOnStandby(view: View, group: StandbyGroup, node: Node): boolean {
+  return fits(view, group, tasksOf(view, group), node);
 }
 
 function fits(view: View, { nodeId, records }: StandbyGroup, tasks: readonly Service[], node: Node): boolean {

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
+import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { globalWeb, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import { acceptServiceSpec, LEVEL_0_5, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
 import { dataRelocation, findVolumeRecord, volumeCheckJob } from '../../volumes/records/index.ts';
-import { snapshotHoldJob } from '../operations/index.ts';
+import { operationCreation, phaseCompletion, planImport, snapshotHoldJob } from '../operations/index.ts';
 import { findStandbyGroup, standbyPassJob, standbyReport, templatesOfStandby } from './index.ts';
 
 const STANDBY = { 'ruche.volume.standby': '10s' };
@@ -153,7 +154,7 @@ test('nothing takes the copy away while the primary is down', () => {
   world.run(400);
   world.removeService(db);
   world.run(30);
-  expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true });
+  expect(record().Standby).toMatchObject({ NodeID: standby, HasCopy: true });
 });
 
 test.each(['label', 'service'])('the standby ends with its %s', (what) => {
@@ -185,4 +186,107 @@ test('a report trusts the age of a copy only in the current generation', () => {
   expect([stateAt(50_000), stateAt(100_000, { generation: 2 })]).toEqual(['mismatched', 'mismatched']);
   expect(stateAt(100_000, { recordId: 'other' })).toBe('incomplete');
   expect(standbyReport(group, undefined, 0).state).toBe('unreachable');
+});
+
+const LEASED = { ...STANDBY, 'ruche.unreachable.action': 'stop' };
+
+/** Starts a database whose standby has a copy. */
+function startProtected(spec = specOf('db', LEASED, [volume('data')])) {
+  const started = start(spec);
+  const { world, context } = started;
+  const standby = started.addNode();
+  started.finishPass();
+  const operations = () => [...world.view.list('volumeOperation')];
+  /** Lets all I/O of the operations succeed. */
+  const work = (seconds: number) => {
+    const result = { Receipts: ['1-1'], CopiedAt: world.clock.now() };
+    for (let second = 0; second < seconds; second++) {
+      world.run(1);
+      for (const { ID } of operations()) {
+        const isDue = (operationJob.dueAt(world.view, ID, undefined) ?? Number.POSITIVE_INFINITY) <= world.clock.now();
+        const write = isDue && operationJob.record(world.view, ID, { kind: 'succeeded', result }, context());
+        if (write) world.apply([write]);
+      }
+    }
+  };
+  return { ...started, standby, operations, work };
+}
+
+test('fails over when the lease has ended, and the nodes exchange their roles', () => {
+  const { world, primary, standby, db, record, operations, work } = startProtected();
+  world.setState(primary, 'down');
+  work(34);
+  expect(operations()).toEqual([]);
+  work(20);
+  expect(record()).toMatchObject({ NodeID: standby, Generation: 2, OldCopies: [primary] });
+  expect(record().Standby?.NodeID).toBe(primary);
+  const running = [...world.view.tasksOfService(db)].filter(({ DesiredState }) => DesiredState === 'running');
+  expect(running).toMatchObject([{ NodeID: standby }]);
+});
+
+test('never fails over from a node that has lost only its daemon', () => {
+  const { world, primary, record, operations } = startProtected();
+  world.setState(primary, 'down', { By: primary, LostCount: 1, HasLostDaemon: true });
+  world.run(40);
+  world.clock.advance(25 * 3_600_000);
+  world.run(5);
+  expect(operations()).toEqual([]);
+  expect(record().Standby?.Failover).toMatchObject({ Refusal: expect.stringContaining('only its daemon') });
+});
+
+test.each([
+  ['has no lease', specOf('db', STANDBY, [volume('data')]), 'ruche.unreachable.action=stop'],
+  [
+    'reads a volume without a copy',
+    specOf('db', LEASED, [volume('data'), { ...volume('fonts'), ReadOnly: true }]),
+    'no copy of volume fonts',
+  ],
+])('refuses the failover of a service that %s', (_case, spec, reason) => {
+  const { world, primary, record, operations, work } = startProtected(spec);
+  world.setState(primary, 'down');
+  work(40);
+  expect(operations()).toEqual([]);
+  expect(record().Standby?.Failover).toMatchObject({ Refusal: expect.stringContaining(reason) });
+});
+
+test('a failover waits for its standby', () => {
+  const { world, primary, standby, record, work } = startProtected();
+  for (const node of [primary, standby]) world.setState(node, 'down');
+  work(60);
+  expect(record().NodeID).toBe(primary);
+  world.setState(standby, 'ready');
+  work(10);
+  expect(record().NodeID).toBe(standby);
+});
+
+test.each(['staging', 'stopping', 'swapping'])('the data stays on a primary that returns during %s', (phase) => {
+  const { world, primary, record, operations, work } = startProtected();
+  world.setState(primary, 'down');
+  world.run(36);
+  while (operations()[0]?.Status.Phase !== phase) work(1);
+  world.setState(primary, 'ready');
+  work(20);
+  expect(operations()).toMatchObject([{ Status: { Phase: 'failed', Error: expect.stringContaining('has returned') } }]);
+  expect(record()).toMatchObject({ NodeID: primary, Generation: 1, Standby: { HasCopy: true } });
+});
+
+test('a drain moves the data to the standby', () => {
+  const { world, primary, standby, record, operations, work } = startProtected();
+  world.setAvailability(primary, 'drain');
+  work(20);
+  expect(operations()).toMatchObject([{ Spec: { Source: { Kind: 'node', UsesStandby: true } } }]);
+  expect(record().NodeID).toBe(standby);
+});
+
+test('a restore is complete only when the standby has its data', () => {
+  const { world, context, check, finishPass, operations, work } = startProtected();
+  const plan = planImport(world.view, { name: 'data', node: undefined, stack: undefined });
+  world.apply([operationCreation(world.view, 'op', plan, context().now)]);
+  world.apply([phaseCompletion(world.view, operations()[0] ?? expect.unreachable(), {}, context().now)]);
+  work(60);
+  check();
+  expect(operations()[0]?.Status.Phase).toBe('starting');
+  finishPass();
+  work(1);
+  expect(operations()[0]?.Status.Phase).toBe('complete');
 });

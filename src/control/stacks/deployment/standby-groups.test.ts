@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { stackOf } from '../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { stackRequestOf } from '../../../compose/index.ts';
+import { isExclusive } from '../../../model/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
 import { proposeRequest } from './proposed-revision.ts';
 import { acceptStackRequest } from './request.ts';
@@ -11,15 +12,17 @@ const LABEL = 'ruche.volume.standby';
 const service = (volumes: string[], labels = {}) => ({ image: 'app:1', volumes, deploy: { labels } });
 const app = service(['files:/files'], { [LABEL]: '10s' });
 
-function plan(services: object) {
+function plan(services: object, managers = 0) {
   const world = new OperationWorld();
+  for (let count = 0; count < managers; count++) world.addNode({ role: 'manager' });
   const file = JSON.stringify({ services, volumes: { data: {}, files: {}, cache: {}, other: {} } });
   const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
   const context = { ...world.context, permissions: undefined, visible: () => world.view };
   const accepted = runToCompletion(acceptStackRequest('shop', request));
   const { content, placement } = withStandbyGroups(proposeRequest(world.view, accepted, context));
   const labeled = content.Services.filter(({ Spec }) => Spec.Labels?.[LABEL] === '10s');
-  return { labeled: labeled.map(({ Spec }) => Spec.Name).sort(), notes: placement?.notes };
+  const leased = content.Services.map(({ Spec }) => Spec).filter(({ Labels }) => isExclusive(Labels));
+  return { leased, labeled: labeled.map(({ Spec }) => Spec.Name).sort(), notes: placement?.notes };
 }
 
 test('the label extends to the services with data that must run on the same node', () => {
@@ -38,4 +41,15 @@ test('a deployment is refused if such a service has data that no standby can hav
   expect(() => plan({ app, worker: service(['files:/files', '/srv/cache:/cache']) })).toThrow(
     'must run beside shop_worker, which has data in a host path at /cache',
   );
+});
+
+test('with three managers, all members get leases, unless one prefers a manual failover', () => {
+  const services = { app, reader: service(['files:/files:ro']), unrelated: service(['other:/other']) };
+  const { leased, notes } = plan(services, 3);
+  expect(leased.map(({ Name }) => Name)).toEqual(['shop_app', 'shop_reader']);
+  expect(leased.map(({ UpdateConfig }) => UpdateConfig?.Order)).not.toContain('start-first');
+  expect(notes).toEqual([expect.stringContaining('without a quorum of managers')]);
+  expect(plan(services, 2).leased).toEqual([]);
+  const reader = service(['files:/files:ro'], { 'ruche.unreachable.action': 'keep' });
+  expect(plan({ ...services, reader }, 3).leased).toEqual([]);
 });

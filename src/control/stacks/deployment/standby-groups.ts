@@ -1,11 +1,16 @@
 /** Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md. */
+import { formatMs, messageOf } from '../../../base/index.ts';
 import {
+  checkExclusiveSpec,
   hasStandby,
+  isExclusive,
+  isJob,
   labelValue,
   localVolumeMounts,
   potentialDataMounts,
   type ServiceSpec,
   standbyObstacle,
+  TASK_LEASE_MS,
 } from '../../../model/index.ts';
 import { nameOfSpec } from './find.ts';
 import { NodeGroups } from './node-groups.ts';
@@ -14,12 +19,17 @@ import type { ProposedRevision } from './proposed-revision.ts';
 import { invalidStack } from './request.ts';
 
 const LABEL = 'ruche.volume.standby';
+const ACTION_LABEL = 'ruche.unreachable.action';
+const MANUAL_ADVICE = `to fail over only by hand, set the service label ${ACTION_LABEL}=keep`;
+/** With fewer managers, the failure of one would end every lease. */
+const MIN_MANAGERS_FOR_LEASES = 3;
 
 /**
  * Gives the label to each service with data that shares its node with one that has the label, which puts its volumes into the pool.
+ * With three managers, it also gives all members of such a group leases, unless one of them has `ruche.unreachable.action=keep`.
  * Call it after `withColocation`.
  *
- * @throws {RucheError} `stack-invalid` if a standby could not have the data of such a service.
+ * @throws {RucheError} `stack-invalid` if a standby could not have the data of such a service, or the service cannot have a lease.
  */
 export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, content, kept, placement } = proposed;
@@ -31,7 +41,10 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   const groups = new NodeGroups(view, stack, specs);
   const targets = new Map(specs.map((spec) => [spec, groups.targetsOf(spec, 'with')]));
   const intervals = new Map<ServiceSpec, string>();
+  const leased = new Set<ServiceSpec>();
   const notes: string[] = [];
+  const isKept = (spec: ServiceSpec) => kept?.has(nameOfSpec(spec)) === true;
+  const managers = [...view.list('node')].filter(({ Spec }) => Spec.Role === 'manager').length;
   for (const origin of labeled) {
     const companions = companionsOf(origin, targets);
     for (const spec of companions) {
@@ -40,23 +53,53 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
         throw invalidStack(`${origin.Name} has the label ${LABEL} and must run beside ${spec.Name}, which ${obstacle}`);
     }
     const added = companions.filter(
-      (spec) => hasVolumeData(spec) && !hasStandby(spec) && !intervals.has(spec) && !kept?.has(nameOfSpec(spec)),
+      (spec) => hasVolumeData(spec) && !hasStandby(spec) && !intervals.has(spec) && !isKept(spec),
     );
     for (const spec of added) intervals.set(spec, origin.Labels?.[LABEL] ?? '');
     if (added.length > 0) notes.push(`${listNames(added)}: also given ${LABEL}, to stay beside ${origin.Name}`);
+
+    const members = [origin, ...companions].filter((spec) => !isJob(spec));
+    if (managers < MIN_MANAGERS_FOR_LEASES || members.some(({ Labels }) => Labels?.[ACTION_LABEL] === 'keep')) continue;
+    const unleased = members.filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec));
+    for (const spec of unleased) leased.add(spec);
+    const isNew = unleased.some((spec) => !isExclusive(groups.liveSpec(spec)?.Labels));
+    if (isNew) notes.push(describeLeases(unleased));
   }
   const Services = content.Services.map((service) => {
-    const { Spec } = service;
-    const interval = intervals.get(Spec);
-    return interval === undefined
-      ? service
-      : { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, [LABEL]: interval } } };
+    const interval = intervals.get(service.Spec);
+    const Spec = leased.has(service.Spec) ? withLease(service.Spec) : service.Spec;
+    return { ...service, Spec: interval === undefined ? Spec : withLabel(Spec, LABEL, interval) };
   });
   return {
     ...proposed,
     content: { ...content, Services },
     placement: { notes: [...(placement?.notes ?? []), ...notes], warnings: placement?.warnings ?? [] },
   };
+}
+
+function withLabel(spec: ServiceSpec, label: string, value: string): ServiceSpec {
+  return { ...spec, Labels: { ...spec.Labels, [label]: value } };
+}
+
+/** A slot with a lease never has two tasks, so its updates and rollbacks must stop the old one first. */
+function withLease(spec: ServiceSpec): ServiceSpec {
+  const { UpdateConfig, RollbackConfig } = spec;
+  const leased: ServiceSpec = {
+    ...withLabel(spec, ACTION_LABEL, 'stop'),
+    ...(UpdateConfig?.Order === 'start-first' && { UpdateConfig: { ...UpdateConfig, Order: 'stop-first' } }),
+    ...(RollbackConfig?.Order === 'start-first' && { RollbackConfig: { ...RollbackConfig, Order: 'stop-first' } }),
+  };
+  try {
+    checkExclusiveSpec(leased);
+  } catch (error) {
+    throw invalidStack(`${spec.Name} needs a lease to fail over: ${messageOf(error)}; ${MANUAL_ADVICE}`);
+  }
+  return leased;
+}
+
+function describeLeases(specs: readonly ServiceSpec[]): string {
+  const effects = `tasks stop after ${formatMs(TASK_LEASE_MS)} without a quorum of managers, and updates stop the old task first`;
+  return `${listNames(specs)}: given ${ACTION_LABEL}=stop for the failover, so ${effects}; ${MANUAL_ADVICE}`;
 }
 
 function hasVolumeData(spec: ServiceSpec): boolean {

@@ -3,6 +3,7 @@
  * their own, so these functions read those tables too.
  */
 import {
+  changesNode,
   fromLegacyMove,
   fromLegacyRestore,
   hasFeatureLevel,
@@ -85,7 +86,7 @@ export function findLockHolder(view: View, locks: readonly string[]): VolumeOper
 export function requireUnlocked(view: View, locks: readonly string[]): void {
   const holder = findLockHolder(view, locks);
   if (holder === undefined) return;
-  const kind = holder.Spec.Source.Kind === 'node' ? 'move' : 'restore';
+  const kind = changesNode(holder.Spec.Source) ? 'move' : 'restore';
   throw controlError('volume-operation-conflict', { kind, id: holder.ID });
 }
 

@@ -1,5 +1,6 @@
 import { changedOperation, stackOf } from '../../../../control/index.ts';
 import {
+  changesNode,
   hasOperationEnded,
   nameOf,
   OPERATION_NOUNS,
@@ -30,10 +31,9 @@ function operationEvent(before: VolumeOperation | undefined, after: VolumeOperat
   const { ID, Status } = after;
   const { Source, Target, Stack } = after.Spec;
   const type = Source.Kind === 'upload' ? 'restore' : OPERATION_NOUNS[Source.Kind];
-  const details: Record<string, string> =
-    Source.Kind === 'node'
-      ? { name: Source.Replica, source: Source.Hostname, target: Target.Hostname }
-      : { name: volumesOfOperation(after).join(','), node: Target.Hostname };
+  const details: Record<string, string> = changesNode(Source)
+    ? { name: Source.Replica, source: Source.Hostname, target: Target.Hostname }
+    : { name: volumesOfOperation(after).join(','), node: Target.Hostname };
   if (before === undefined) return event(type, 'start', ID, Stack, details);
   if (hasOperationEnded(before) || !hasOperationEnded(after)) return undefined;
   if (Status.Phase === 'complete') return event(type, 'complete', ID, Stack, details);

@@ -19,6 +19,7 @@ export const extendedEventTypes: readonly string[] = [
   'backup',
   'restore',
   'move',
+  'failover',
   'conversion',
 ];
 

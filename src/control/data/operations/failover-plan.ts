@@ -1,0 +1,157 @@
+/** Plans the promotion of a standby's copy. See docs/design/standby.md. */
+import { formatList, type Instant } from '../../../base/index.ts';
+import {
+  isExclusive,
+  isIgnoredMount,
+  isJob,
+  isTerminal,
+  type Node,
+  nameOf,
+  type Service,
+  STACK_LABEL,
+  type VolumeOperation,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findUnstoppedWriter, slotKey } from '../../replicas/tasks/index.ts';
+import { warning } from '../../runtime/write-context.ts';
+import { findVolumeLocations, hostnameOfData, placeOf } from '../../volumes/records/index.ts';
+import { findStandbyGroup, fitsOnStandby, type StandbyGroup, standbyNodeOf } from '../standby/index.ts';
+import { impossible } from './errors.ts';
+import { labelsOf, localMountsOn } from './move-plan.ts';
+import type { OperationPlan } from './steps.ts';
+
+/** Returns the replicas that write to a group's volumes, and the first replica of each other member. */
+function replicasOfGroup({ services, records }: StandbyGroup) {
+  const claims = records.flatMap(({ Claims }) => Claims);
+  return services.flatMap((service) => {
+    const slots = new Set(claims.flatMap(({ ServiceID, Slot }) => (ServiceID === service.ID ? (Slot ?? []) : [])));
+    const isWriter = slots.size > 0;
+    return (isWriter ? [...slots] : [1]).map((slot) => ({ service, slot, isWriter }));
+  });
+}
+
+/** Returns why a group would lack some data on its standby. */
+function findMissingData(group: StandbyGroup, standby: Node): string | undefined {
+  const shared = group.records.find(({ Claims }) => Claims.some(({ Slot }) => Slot === undefined));
+  if (shared !== undefined) return `a global service also writes to volume ${shared.Name}, and it cannot move`;
+  for (const replica of replicasOfGroup(group)) {
+    const { service } = replica;
+    const mounts = localMountsOn(replica, standby).filter((mount) => !isIgnoredMount(service.Spec, mount));
+    const missing = mounts.find(({ Source }) => !group.records.some(({ Name }) => Name === Source));
+    if (missing !== undefined)
+      return `${nameOf('service', service)} would lack the data at ${missing.Target}, because the standby has no copy of volume ${missing.Source}; if it needs none, list that path in the label ruche.volume.ignore`;
+  }
+  return undefined;
+}
+
+/** Returns why a group that has a standby would not fail over by itself, whatever that standby's copy is. */
+export function findFailoverObstacle(view: View, group: StandbyGroup): string | undefined {
+  const standby = view.get('node', standbyNodeOf(group) ?? '');
+  if (standby === undefined) return 'it has no standby';
+  // A job cannot have a lease. What it writes on a lost node is lost like any other write that no pass has copied.
+  const unleased = group.services.filter((service) => !isJob(service.Spec) && !hasLeases(view, service, group));
+  if (unleased.length === 0) return findMissingData(group, standby);
+  const names = formatList(unleased.map((service) => nameOf('service', service)));
+  return `nothing stops ${names} on a node that is cut off, which needs the label ruche.unreachable.action=stop`;
+}
+
+/** A task has a lease only if its service had the label when the task was created. */
+function hasLeases(view: View, { ID, Spec }: Service, { nodeId }: StandbyGroup): boolean {
+  const tasks = [...view.tasksOfService(ID)].filter((task) => task.NodeID === nodeId && !isTerminal(task.Status.State));
+  const templates = tasks.map(({ Internal }) => view.template(ID, Internal.SpecVersion));
+  return isExclusive(Spec.Labels) && templates.every((template) => isExclusive(template?.ServiceLabels));
+}
+
+/** Returns why a group could not start on its standby now. A promotion would then give up writes without ending the outage. */
+export function findStartObstacle(view: View, group: StandbyGroup, standby: Node): string | undefined {
+  const name = nameOf('node', standby);
+  if (standby.Status.State !== 'ready') return `the standby ${name} is not ready`;
+  if (!fitsOnStandby(view, group, standby))
+    return `the standby ${name} is not active, lacks the resources, or has other data under the name of a volume`;
+  const { NodeID, StartError } = group.records[0]?.Standby ?? {};
+  return NodeID === standby.ID && StartError !== undefined ? `on the standby ${name}, ${StartError}` : undefined;
+}
+
+/** Reports whether the primary cannot hand over its data, so that an ordinary move is impossible. */
+export function isPrimaryLost(view: View, { nodeId, records }: StandbyGroup): boolean {
+  const state = view.get('node', nodeId)?.Status.State ?? 'down';
+  return state === 'down' || records.some(({ Problem }) => Problem !== undefined);
+}
+
+/**
+ * Plans to start a group from the copy on `target`. It does not authorize.
+ *
+ * @param downSince Set for an automatic failover, to the store time at which the primary was marked down.
+ */
+export function planFailover(view: View, group: StandbyGroup, target: Node, downSince?: Instant): OperationPlan {
+  const { nodeId, records, services } = group;
+  const replicas = replicasOfGroup(group);
+  const writers = replicas.filter(({ isWriter }) => isWriter);
+  const mounts = replicas.flatMap((replica) => localMountsOn(replica, target));
+  const held = writers.filter(({ service }) => !isJob(service.Spec));
+  const [named] = [...held, ...writers];
+  const [first] = records;
+  if (named === undefined || first === undefined) throw impossible('no service writes to the volumes');
+  const Stack = named.service.Spec.Labels?.[STACK_LABEL];
+  const spec: VolumeOperation['Spec'] = {
+    Source: {
+      Kind: 'standby',
+      NodeID: nodeId,
+      Hostname: hostnameOfData(view, first),
+      Replica: `${nameOf('service', named.service)}.${named.slot}`,
+      ...(downSince !== undefined && { DownSince: downSince }),
+    },
+    Target: placeOf(target),
+    ...(Stack !== undefined && { Stack }),
+    Volumes: records.map(({ ID, Name }) => ({
+      Volume: { Name, Labels: labelsOf(Name, mounts), IsPooled: true },
+      RecordID: ID,
+    })),
+    HeldSlots: held.map(({ service, slot }) => slotKey(service.ID, { kind: 'slot', slot })).sort(),
+    MovedSlots: writers.map(({ service, slot }) => ({ ServiceID: service.ID, Slot: slot })),
+  };
+  return { spec, node: target, services, warnings: [], rejection: findStartObstacle(view, group, target) };
+}
+
+/**
+ * Plans the promotion that a user asks for, who accepts a copy of any age. It does not authorize.
+ *
+ * @throws {RucheError} `volume-operation-impossible` unless `target` is the standby of the service's data.
+ */
+export function planManualFailover(
+  view: View,
+  { service, slot, target }: { readonly service: Service; readonly slot: number | undefined; readonly target: Node },
+  now: Instant,
+): OperationPlan {
+  const name = nameOf('service', service);
+  const group = findGroupOfReplica(view, service, slot);
+  const holders = group?.records.flatMap(({ Standby }) => [Standby?.NodeID, Standby?.FormerNodeID]) ?? [];
+  if (group === undefined || !holders.includes(target.ID))
+    throw impossible(`${nameOf('node', target)} is not the standby of ${name}; see: ruche status`);
+  const plan = planFailover(view, group, target);
+  if (!isPrimaryLost(view, group))
+    return { ...plan, rejection: `the node with the data of ${name} is not down; move it without --accept-data-loss` };
+  const warnings = [findMissingData(group, target), describeUnstoppedTask(view, group, now)].flatMap((message) =>
+    message === undefined ? [] : warning('data-left-behind', name, message),
+  );
+  return { ...plan, warnings };
+}
+
+function findGroupOfReplica(view: View, service: Service, slot: number | undefined): StandbyGroup | undefined {
+  const name = nameOf('service', service);
+  const locations = findVolumeLocations(view, service.ID).filter(({ Slot }) => slot === undefined || Slot === slot);
+  const [nodeId, ...others] = new Set(locations.map(({ NodeID }) => NodeID));
+  if (others.length > 0)
+    throw impossible(`${name} has several replicas with their own data; name one, such as ${name}.1`);
+  const record = [...view.find('volumeRecord', 'service', service.ID)].find(({ NodeID }) => NodeID === nodeId);
+  return record && findStandbyGroup(view, record);
+}
+
+function describeUnstoppedTask(view: View, { nodeId }: StandbyGroup, now: Instant): string | undefined {
+  const primary = view.get('node', nodeId);
+  if (primary?.Status.State !== 'down') return undefined;
+  const writer = findUnstoppedWriter(view, primary, now);
+  if (writer === undefined || writer.stoppedBy !== undefined) return undefined;
+  const host = nameOf('node', primary);
+  return `tasks may still run on ${host}, so their successors wait until its daemon is back, or until you switch it off and run "docker node rm --force ${host}"`;
+}

@@ -1,0 +1,97 @@
+/**
+ * The decisions of an operation whose source is a standby's copy. See docs/design/standby.md.
+ *
+ * One transaction gives the copy the next generation. Until then, the primary still has the only valid data, so its return ends the
+ * operation without any loss. Afterward, no node accepts a task or a pass with the primary's generation.
+ */
+import { formatMs, type Instant } from '../../../base/index.ts';
+import {
+  equalCanonical,
+  findCompleteCopy,
+  type StandbyCopy,
+  type StandbyInventory,
+  sourceAs,
+  type VolumeOperation,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
+import { unchanged } from '../../runtime/writes.ts';
+import { dataRelocation } from '../../volumes/records/index.ts';
+import { findStandbyGroup, type StandbyGroup, standbyReport } from '../standby/index.ts';
+import { findStartObstacle, isPrimaryLost } from './failover-plan.ts';
+import type { Verdict } from './steps.ts';
+
+type Specified = Pick<VolumeOperation, 'Spec'>;
+
+const GROUP_HAS_CHANGED = 'the volumes or their services have changed in the meantime';
+
+/** Returns the group of an operation, unless it has gained or lost a volume. */
+function groupOf(view: View, { Spec }: Specified): StandbyGroup | undefined {
+  const planned = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
+  const record = view.get('volumeRecord', planned[0] ?? '');
+  const group = record && findStandbyGroup(view, record);
+  const current = group?.records.map(({ ID }) => ID);
+  return equalCanonical(current, planned) ? group : undefined;
+}
+
+export function findLoss(view: View, operation: VolumeOperation): string | undefined {
+  const { NodeID, Hostname, DownSince } = sourceAs('standby', operation);
+  const group = groupOf(view, operation);
+  if (group === undefined) return GROUP_HAS_CHANGED;
+  if (view.get('node', operation.Spec.Target.NodeID) === undefined) return 'the standby was removed';
+  const primary = view.get('node', NodeID);
+  // A node that is down again has renewed its leases, and may have newer data.
+  const isOtherOutage = DownSince !== undefined && primary !== undefined && primary.Internal.DownSince !== DownSince;
+  return isOtherOutage || !isPrimaryLost(view, group) ? `${Hostname} has returned` : undefined;
+}
+
+/**
+ * Decides whether an operation may promote what its target has.
+ *
+ * @param now The current store time.
+ */
+export function chooseCopy(
+  view: View,
+  operation: Specified,
+  inventory: StandbyInventory,
+  now: Instant,
+): StandbyCopy | { readonly refusal: string } {
+  const { DownSince } = sourceAs('standby', operation);
+  const { Hostname } = operation.Spec.Target;
+  const group = groupOf(view, operation);
+  if (group === undefined) return { refusal: GROUP_HAS_CHANGED };
+  const { records } = group;
+  const recordIds = records.map(({ ID }) => ID);
+  const copy = findCompleteCopy(inventory, recordIds);
+  if (copy === undefined) return { refusal: `${Hostname} has no complete copy` };
+  // The promoted data would get a generation that already stands for other data.
+  if (records.some(({ Generation }, at) => (copy.generations[at] ?? 0) > Generation))
+    return { refusal: `the copy on ${Hostname} is newer than the state from which the cluster was restored` };
+  if (DownSince === undefined) return copy;
+
+  const report = standbyReport(group, inventory, now, DownSince);
+  if (report.state === 'current') return copy;
+  if (report.state === 'behind')
+    return { refusal: `the copy on ${Hostname} was ${formatMs(report.ageMs)} behind when the node was lost` };
+  const time = timeOfDay(view, copy.confirmedAt);
+  return { refusal: `the copy on ${Hostname} is from ${time}, and a restore or a move has replaced that data` };
+}
+
+/** Gives the copy the next generation in the transaction that releases the tasks. */
+export function handOver(view: View, operation: VolumeOperation, context: WriteContext): Verdict {
+  const { Spec } = operation;
+  const source = sourceAs('standby', operation);
+  const group = groupOf(view, operation);
+  const target = view.get('node', Spec.Target.NodeID);
+  if (group === undefined || target === undefined) return { state: 'failed', reason: GROUP_HAS_CHANGED };
+  if (findStartObstacle(view, group, target) !== undefined) return { state: 'waiting' };
+
+  const primary = view.get('node', source.NodeID);
+  const nodes = primary === undefined ? [target] : [target, primary];
+  const guard = { preconditions: nodes.map((node) => unchanged('node', node)), changes: [] };
+  const relocated = Spec.Volumes.map(({ Volume: volume }, at) => ({ volume, record: group.records[at] }));
+  const relocation = dataRelocation(view, { nodeId: target.ID, relocated, slots: Spec.MovedSlots }, context);
+  const kept = primary === undefined ? [] : group.records.filter(({ Problem }) => Problem !== 'missing');
+  const OldCopies = kept.map(({ Name }) => ({ Name, Hostname: source.Hostname }));
+  return { state: 'settled', status: { OldCopies, PromotedAt: context.now }, writes: [guard, relocation] };
+}

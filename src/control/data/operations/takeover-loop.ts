@@ -1,0 +1,127 @@
+/** Has a standby take over when its primary is lost or drained. See docs/design/standby.md. */
+import { type Instant, RucheError } from '../../../base/index.ts';
+import {
+  type FailoverDecision,
+  isJob,
+  locksOf,
+  type Node,
+  newId,
+  TAKEOVER_DELAY_MS,
+  type VolumeRecord,
+  volumeLock,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { keyedLoop } from '../../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps } from '../../runtime/steps.ts';
+import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
+import { findLockHolder, listOperations, RecordWrites } from '../../volumes/records/index.ts';
+import { type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
+import { findFailoverObstacle, planFailover } from './failover-plan.ts';
+import { planMove } from './move-plan.ts';
+import { isTemporaryRejection, operationCreation } from './requests.ts';
+
+/** A takeover can wait for nodes, budgets and other operations, and it is rare. So it is examined at this interval. */
+const STEP_INTERVAL_MS = 1_000;
+/** The groups of a node take turns, because two operations that are created together could choose the same lock. */
+const NEXT_GROUP_MS = 50;
+/** After a move has failed or was canceled, a drain waits this long before it starts another. */
+const MOVE_RETRY_MS = 60_000;
+
+/** Creates the loop that starts a failover for each group on a node that is down, and a move for each one on a drained node. */
+export function takeoverLoop(): Loop {
+  const keys = new Worklist<string>('takeover');
+  const loop = keyedLoop({
+    name: 'takeover',
+    keys,
+    start: (view) => eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID)),
+    mark({ table, id, after }) {
+      if (table === 'node' && after !== undefined && isGivenUp(after)) keys.mark(id);
+      if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(after.NodeID);
+    },
+    decide,
+  });
+  return { ...loop, dependsOn: ({ table }) => table === 'node' || table === 'volumeRecord' };
+}
+
+const isGivenUp = ({ Status, Spec }: Node) => Status.State === 'down' || Spec.Availability === 'drain';
+
+function decide(view: View, id: string, context: LoopContext): Decision {
+  const node = view.get('node', id);
+  if (node === undefined || !isGivenUp(node)) return settled;
+  const { DownSince } = node.Internal;
+  const isDecided = ({ Standby }: VolumeRecord) =>
+    DownSince !== undefined && Standby?.Failover?.DownSince === DownSince;
+  const groups = standbyGroupsOn(view, node.ID).filter(({ records }) => !records.some(isDecided));
+  if (groups.length === 0) return settled;
+  // Until then, the node may still run its tasks, and its return would lose nothing.
+  const leasesEndAt = DownSince === undefined ? 0 : DownSince + TAKEOVER_DELAY_MS;
+  if (context.now < leasesEndAt) return { transactions: [], recheckAt: leasesEndAt };
+
+  for (const group of groups) {
+    const write = unlessRejected(() =>
+      DownSince === undefined ? startMove(view, group, node, context) : decideFailover(view, group, node, context),
+    );
+    if (write === undefined) continue;
+    const guard = { preconditions: [unchanged('node', node)], changes: [] };
+    return { transactions: [allOf([guard, write])], recheckAt: context.now + NEXT_GROUP_MS };
+  }
+  return { transactions: [], recheckAt: context.now + STEP_INTERVAL_MS };
+}
+
+function unlessRejected(plan: () => Transaction | undefined): Transaction | undefined {
+  try {
+    return plan();
+  } catch (error) {
+    if (error instanceof RucheError && isTemporaryRejection(error)) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Starts a failover, or refuses it. The records keep the decision, so each outage gets only one. That is what makes a refusal final: a
+ * task that was not known to have stopped may have written for any length of time since.
+ */
+function decideFailover(view: View, group: StandbyGroup, primary: Node, context: LoopContext): Transaction {
+  const { DownSince = 0, MarkedDown } = primary.Internal;
+  const writes = new RecordWrites(view, context);
+  const store = (Failover: FailoverDecision) => {
+    for (const record of group.records) writes.update(record, { Standby: { ...record.Standby, Failover } });
+    return allOf(writes.transactions());
+  };
+  const Refusal = MarkedDown?.HasLostDaemon
+    ? 'only its daemon is known to have stopped, so its tasks may still run'
+    : findFailoverObstacle(view, group);
+  const standby = view.get('node', standbyNodeOf(group) ?? '');
+  if (Refusal !== undefined || standby === undefined)
+    return store({ DownSince, Refusal: Refusal ?? 'it has no standby' });
+
+  const OperationID = newId(context.random);
+  const creation = operationCreation(view, OperationID, planFailover(view, group, standby, DownSince), context.now);
+  return allOf([creation, store({ DownSince, OperationID })]);
+}
+
+function startMove(view: View, group: StandbyGroup, primary: Node, context: LoopContext): Transaction | undefined {
+  const { records, services } = group;
+  const target = view.get('node', standbyNodeOf(group) ?? '');
+  const locks = records.map(({ Name }) => volumeLock(primary.ID, Name));
+  if (target === undefined || primary.Status.State !== 'ready') return undefined;
+  if (findLockHolder(view, locks) !== undefined || hasRecentFailure(view, locks, context.now)) return undefined;
+  const writers = records
+    .flatMap(({ Claims }) => Claims)
+    .flatMap(({ ServiceID, Slot: slot }) => {
+      const service = services.find(({ ID }) => ID === ServiceID);
+      return service === undefined ? [] : { service, slot };
+    });
+  const named = writers.find(({ service }) => !isJob(service.Spec)) ?? writers[0];
+  return named && operationCreation(view, newId(context.random), planMove(view, { ...named, target }), context.now);
+}
+
+function hasRecentFailure(view: View, locks: readonly string[], now: Instant): boolean {
+  return listOperations(view).some((operation) => {
+    const { Phase, FinishedAt = 0 } = operation.Status;
+    const isRecentFailure = Phase === 'failed' && now < FinishedAt + MOVE_RETRY_MS;
+    return isRecentFailure && locksOf(operation).some((lock) => locks.includes(lock));
+  });
+}

@@ -1,0 +1,121 @@
+/** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
+import { formatList, formatMs, type Instant } from '../base/index.ts';
+import {
+  findFailoverObstacle,
+  findOperation,
+  findStartObstacle,
+  isPrimaryLost,
+  listOperations,
+  type StandbyGroup,
+  stackOf,
+  standbyGroupsOn,
+  standbyNodeOf,
+  timeOfDay,
+} from '../control/index.ts';
+import {
+  type ClusterProblem,
+  describeVolumes,
+  hasOperationEnded,
+  isJob,
+  nameOf,
+  type Permissions,
+  TAKEOVER_DELAY_MS,
+  type Timestamp,
+  volumesOfOperation,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+
+type Finding = Omit<ClusterProblem, 'Key'> & { readonly Key?: string };
+
+/** Describes the failovers of the last day, and the groups that do not fail over. Only those that are down meanwhile have a key. */
+export function failoverFindings(view: View, now: Instant, permissions: Permissions | undefined): Finding[] {
+  const primaries = new Set([...view.list('volumeRecord')].flatMap(({ NodeID, Standby }) => (Standby ? NodeID : [])));
+  const groups = [...primaries].flatMap((nodeId) => standbyGroupsOn(view, nodeId));
+  const visibleGroups = groups.filter(({ services }) =>
+    services.every((each) => permissions?.views(stackOf(each)) ?? true),
+  );
+  const past = pastFailovers(view).filter(({ Stack }) => permissions?.views(Stack) ?? true);
+  return [
+    ...visibleGroups.flatMap((group) => describeGroup(view, group, now) ?? []),
+    ...past.map(({ Message, Stack }) => ({ Message, ...(Stack && { Stack }) })),
+  ];
+}
+
+/** Lists the failovers that have given a copy the next generation, for as long as their operations are kept. */
+export function pastFailovers(view: View): Array<ClusterProblem & { readonly At: Timestamp }> {
+  return listOperations(view).flatMap((operation) => {
+    const { Source, Target, Stack } = operation.Spec;
+    const { PromotedAt, CopiedAt, OldCopies = [] } = operation.Status;
+    if (Source.Kind !== 'standby' || PromotedAt === undefined || CopiedAt === undefined) return [];
+    const volumes = describeVolumes(volumesOfOperation(operation));
+    const summary = `${Source.Replica} has failed over from ${Source.Hostname} to ${Target.Hostname}, and the writes to ${volumes} after ${timeOfDay(view, CopiedAt)} are missing`;
+    const [kept] = OldCopies;
+    const advice =
+      kept &&
+      `; when ${kept.Hostname} is back, you can read them with: ruche volume export ${kept.Name} FILE.tar --node ${kept.Hostname}`;
+    const Message = summary + (advice ?? '');
+    return { Key: `failover/${operation.ID}`, Message, ...(Stack && { Stack }), At: timeOfDay(view, PromotedAt) };
+  });
+}
+
+function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding | undefined {
+  const { records, services } = group;
+  const [record] = records;
+  const claims = records.flatMap(({ Claims }) => Claims);
+  const writers = services.filter(({ ID }) => claims.some(({ ServiceID }) => ServiceID === ID));
+  const service = writers.find(({ Spec }) => !isJob(Spec)) ?? writers[0];
+  if (record === undefined || service === undefined) return undefined;
+  const Stack = stackOf(service);
+  const names = formatList(writers.map((each) => nameOf('service', each)));
+  const primary = view.get('node', group.nodeId);
+  const host = primary === undefined ? record.Hostname : nameOf('node', primary);
+  if (!isPrimaryLost(view, group)) {
+    const obstacle = record.Standby?.Obstacle ?? findFailoverObstacle(view, group);
+    if (obstacle === undefined) return undefined;
+    return { Message: `${names} would not fail over from ${host}: ${obstacle}`, ...(Stack && { Stack }) };
+  }
+
+  const state = describeOutage(view, group, now);
+  if (state === undefined) return undefined;
+  const subject = { Key: `failover/${record.ID}`, ...(Stack && { Stack }) };
+  if (state.kind === 'waiting')
+    return { ...subject, Message: `the failover of ${names} from ${host} is waiting: ${state.reason}` };
+  const { NodeID, FormerNodeID } = record.Standby ?? {};
+  const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
+  const slot = claims.find(({ ServiceID }) => ServiceID === service.ID)?.Slot ?? 1;
+  const remedy =
+    holder === undefined
+      ? 'restore a backup'
+      : `run: ruche volume move ${nameOf('service', service)}.${slot} ${nameOf('node', holder)} --accept-data-loss`;
+  const Message = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else ${remedy}`;
+  return { ...subject, Message };
+}
+
+/** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */
+function describeOutage(
+  view: View,
+  group: StandbyGroup,
+  now: Instant,
+): { readonly kind: 'waiting' | 'refused'; readonly reason: string } | undefined {
+  const primary = view.get('node', group.nodeId);
+  const standby = view.get('node', standbyNodeOf(group) ?? '');
+  if (primary === undefined) return { kind: 'refused', reason: 'that node was removed' };
+  const { DownSince } = primary.Internal;
+  if (DownSince === undefined) return { kind: 'refused', reason: 'that node runs, but it lacks the data' };
+
+  const decision = group.records[0]?.Standby?.Failover;
+  const startObstacle = standby && findStartObstacle(view, group, standby);
+  if (decision?.DownSince !== DownSince) {
+    const remainingMs = DownSince + TAKEOVER_DELAY_MS - now;
+    if (remainingMs > 0) return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
+    return {
+      kind: 'waiting',
+      reason: startObstacle ?? 'another volume operation is in progress; see: ruche volume history',
+    };
+  }
+  if ('Refusal' in decision) return { kind: 'refused', reason: decision.Refusal };
+  const operation = findOperation(view, decision.OperationID);
+  if (operation === undefined || hasOperationEnded(operation))
+    return { kind: 'refused', reason: operation?.Status.Error ?? 'its attempt has failed' };
+  return startObstacle === undefined ? undefined : { kind: 'waiting', reason: startObstacle };
+}

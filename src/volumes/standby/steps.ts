@@ -1,0 +1,89 @@
+import { assert, withTimeout } from '../../base/index.ts';
+import {
+  chooseCopy,
+  planPassOfMove,
+  type StepInput,
+  templatesOfMove,
+  type VolumeOperationIo,
+} from '../../control/index.ts';
+import { type Node, sourceAs, volumesOfOperation } from '../../model/index.ts';
+import { failed } from '../errors.ts';
+import type { StandbyRunner, StandbyRunnerOptions } from './runner.ts';
+
+const DESCRIBE_TIMEOUT_MS = 30_000;
+/** A clone waits until the pool has written its dirty data. */
+const CLONE_TIMEOUT_MS = 5 * 60_000;
+/** This is longer than the node's own limit for a pull, which has the better error. */
+const PREPARE_TIMEOUT_MS = 70 * 60_000;
+
+export interface StandbyStepOptions extends StandbyRunnerOptions {
+  readonly runner: StandbyRunner;
+  /** Reports whether the kernel of a node's host responds, even if its daemon does not. */
+  readonly isHostRunning: (node: Node) => Promise<boolean>;
+}
+
+/** Returns the steps of volume operations that use a standby's copy. The simulator runs them too. See docs/design/standby.md. */
+export function standbySteps({
+  clock,
+  manager,
+  transport,
+  runner,
+  isHostRunning,
+}: StandbyStepOptions): Pick<VolumeOperationIo, 'promote' | 'catchUp' | 'sendLast'> {
+  /** A pass can replace the copy meanwhile. Then a clone fails, and the next attempt stages all volumes again. */
+  function stageClones({ ID: operationId, Spec }: StepInput, snapshotIds: readonly string[], signal: AbortSignal) {
+    const { NodeID, Hostname } = Spec.Target;
+    const deadline = { timeoutMs: CLONE_TIMEOUT_MS, what: `preparing the copy on ${Hostname}`, signal };
+    return Array.fromAsync(Spec.Volumes, ({ Volume: volume }, at) => {
+      const id = snapshotIds[at];
+      assert(id !== undefined, 'each volume has a snapshot');
+      return withTimeout(clock, deadline, (inner) =>
+        transport.cloneSnapshot(NodeID, id, { operationId, volume }, inner),
+      );
+    });
+  }
+
+  function requirePass(move: StepInput) {
+    const plan = planPassOfMove(manager().view(), move.Spec);
+    if (plan === undefined) throw failed(`${move.Spec.Target.Hostname} is no longer a usable standby`);
+    return plan;
+  }
+
+  return {
+    async promote(failover, signal) {
+      const { Target, Volumes } = failover.Spec;
+      const { NodeID, Hostname, DownSince } = sourceAs('standby', failover);
+      const primary = manager().view().get('node', NodeID);
+      // A daemon that hangs closes no connection, so the managers take it for a dead host. It enforces no lease either.
+      if (DownSince !== undefined && primary !== undefined && (await isHostRunning(primary)))
+        return { refusal: `the host of ${Hostname} still responds, so its tasks may still run` };
+
+      const recordIds = Volumes.map(({ RecordID = '' }) => RecordID);
+      const deadline = { timeoutMs: DESCRIBE_TIMEOUT_MS, what: `asking ${Target.Hostname} for its copy`, signal };
+      const inventory = await withTimeout(clock, deadline, (inner) =>
+        transport.describeStandby(Target.NodeID, recordIds, inner),
+      );
+      const copy = chooseCopy(manager().view(), failover, inventory, manager().storeNow());
+      if ('refusal' in copy) return copy;
+      return { Receipts: await stageClones(failover, copy.snapshotIds, signal), CopiedAt: copy.confirmedAt };
+    },
+    async catchUp(move, signal) {
+      const { NodeID, Hostname } = move.Spec.Target;
+      const deadline = { timeoutMs: PREPARE_TIMEOUT_MS, what: `pulling the images on ${Hostname}`, signal };
+      await withTimeout(clock, deadline, (inner) =>
+        runner.prepare(NodeID, templatesOfMove(manager().view(), move), inner),
+      );
+      await runner.pass(requirePass(move), signal);
+      return undefined;
+    },
+    async sendLast(move, signal) {
+      const plan = requirePass(move);
+      const names = volumesOfOperation(move);
+      const copy = await runner.pass({ ...plan, stoppedVolumes: names }, signal);
+      const snapshotIds = names.flatMap(
+        (name) => copy.snapshotIds[plan.volumes.findIndex((each) => each.name === name)] ?? [],
+      );
+      return { Receipts: await stageClones(move, snapshotIds, signal) };
+    },
+  };
+}

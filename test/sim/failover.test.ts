@@ -1,0 +1,81 @@
+import { expect, test } from 'vitest';
+import { LEVEL_0_5 } from '../../src/model/index.ts';
+import { generateScenario } from './plan/index.ts';
+import type { Plan, ScenarioEvent } from './plan/plan.ts';
+import { runScenario } from './run.ts';
+import { searchSeeds } from './seed-search.ts';
+import {
+  afterSetUp,
+  faultAfter,
+  lossAfterRestore,
+  lossOfPrimary,
+  lossWithOldCopy,
+  READY_MS,
+} from './workload/failovers.ts';
+import { initialVersion } from './world/versions.ts';
+
+/** Runs a plan under all invariants, with the first seed whose set-up succeeds, and expects these numbers of promotions. */
+async function expectFailovers(plan: Plan, { automatic = 0, manual = 0 }): Promise<void> {
+  await searchSeeds('a move uses the standby', async (seed) => {
+    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
+    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+    expect(failure).toBeUndefined();
+    if (!counts.has('branch move through the standby')) return false;
+    const promotions = ['automatic', 'manual'].map((kind) => counts.get(`branch ${kind} failover`) ?? 0);
+    expect(promotions).toEqual([automatic, manual]);
+    return true;
+  });
+}
+
+const promoteAfter = (delayMs: number): ScenarioEvent => ({
+  atMs: READY_MS + delayMs,
+  data: { kind: 'promote', host: 'worker2', slot: 1 },
+});
+
+test.each([
+  'powerLoss',
+  'partition',
+] as const)('the standby takes over after a %s, also without the first leader', async (kind) => {
+  const leaderCrash = faultAfter(39_000, { kind: 'crash', node: 'leader', forMs: 2_000 });
+  await expectFailovers(afterSetUp([lossOfPrimary(kind), leaderCrash]), { automatic: 1 });
+});
+
+test('the former primary becomes the standby, and takes over in turn', async () => {
+  const second = faultAfter(130_000, { kind: 'powerLoss', node: 'worker2', forMs: 80_000 });
+  await expectFailovers(afterSetUp([lossOfPrimary('powerLoss'), second]), { automatic: 2 });
+});
+
+test('after a quick second failure, the service waits for the node with the newest data', async () => {
+  const second = faultAfter(75_000, { kind: 'powerLoss', node: 'worker2', forMs: 100_000 });
+  await expectFailovers(afterSetUp([lossOfPrimary('powerLoss'), second]), { automatic: 1 });
+});
+
+test('a primary that returns during the failover keeps its data', async () => {
+  await searchSeeds('the failover is abandoned', async (seed) => {
+    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
+    // The managers do not notice so short a partition, but it delays the steps on the standby.
+    const events = [
+      lossOfPrimary('powerLoss', 0, 38_000 + 500 * seed),
+      faultAfter(37_500, { kind: 'partition', node: 'worker2', forMs: 2_000 }),
+    ];
+    const { failure, counts } = await runScenario({ scenario: generateScenario(afterSetUp(events), seed) });
+    expect(failure).toBeUndefined();
+    return counts.has('branch operation from standby failed') && !counts.has('branch automatic failover');
+  });
+});
+
+test('nothing is promoted while only the daemon is dead', async () => {
+  await expectFailovers(afterSetUp([lossOfPrimary('crash')]), {});
+});
+
+test('a copy from before a restore is not promoted', async () => {
+  await expectFailovers(afterSetUp(lossAfterRestore), {});
+});
+
+test('only a user promotes a copy that is far behind', async () => {
+  await expectFailovers(afterSetUp([...lossWithOldCopy, promoteAfter(170_000)]), { manual: 1 });
+});
+
+test('only a user promotes the copy of a service without a lease', async () => {
+  await expectFailovers(afterSetUp([lossOfPrimary('partition'), promoteAfter(70_000)], false), { manual: 1 });
+});

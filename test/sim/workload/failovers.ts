@@ -1,0 +1,51 @@
+/** Scripted failures of a database that has a standby. */
+import { failoverPlan } from '../plan/named-plans.ts';
+import type { Plan, ScenarioEvent } from '../plan/plan.ts';
+import { deploymentWith } from './data.ts';
+
+type Fault = NonNullable<ScenarioEvent['fault']>;
+
+/** By this time, the database runs on `worker1`, and its standby on `worker2` is current. */
+export const READY_MS = 100_000;
+
+/** Returns a plan with only these events, after the database has moved to `worker2` and then to `worker1`. */
+export function afterSetUp(events: readonly ScenarioEvent[], failsOver = true): Plan {
+  const setUp: ScenarioEvent[] = [
+    { atMs: 500, stack: deploymentWith({ hasStandby: true, failsOver, isOnWorkers: true }) },
+    // The first action sets the repository.
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 30_000, data: { kind: 'move', host: 'worker2', slot: 1 } },
+    { atMs: 60_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
+  ];
+  const workload = { everyMs: 1_000_000, services: 0 };
+  return {
+    ...failoverPlan,
+    name: 'scripted-failover',
+    faultPhaseMs: 330_000,
+    workload,
+    faults: [],
+    events: [...setUp, ...events],
+  };
+}
+
+export const faultAfter = (delayMs: number, fault: Fault): ScenarioEvent => ({ atMs: READY_MS + delayMs, fault });
+export const lossOfPrimary = (kind: 'powerLoss' | 'partition' | 'crash', delayMs = 0, forMs = 90_000): ScenarioEvent =>
+  faultAfter(delayMs, { kind, node: 'worker1', forMs });
+
+/** Keeps the standby from accepting any pass for some time. */
+function fullStandby(durationMs: number): ScenarioEvent[] {
+  return Array.from({ length: durationMs / 10_000 }, (_, at) => ({
+    atMs: READY_MS + at * 10_000,
+    data: { kind: 'fill', host: 'worker2', slot: 0 },
+  }));
+}
+
+/** The primary fails after its standby has missed the passes of 100 seconds. */
+export const lossWithOldCopy: ScenarioEvent[] = [...fullStandby(100_000), lossOfPrimary('powerLoss', 100_000)];
+
+/** The primary fails after a restore that has not reached the standby, whose copy is otherwise recent enough. */
+export const lossAfterRestore: ScenarioEvent[] = [
+  ...fullStandby(30_000),
+  { atMs: READY_MS + 1_000, data: { kind: 'import', host: 'worker1', slot: 1 } },
+  lossOfPrimary('powerLoss', 25_000),
+];
