@@ -43,9 +43,17 @@ export class StandbyLedger {
     this.#marks = marks;
   }
 
-  /** Returns what this node has of some volumes. */
+  /**
+   * Returns what this node has of some volumes. It omits a copy if the node has newer data of that volume itself, as it does after its
+   * promotion. Managers whose state was restored from before that would otherwise promote the copy again.
+   */
   describe(recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
-    return this.#lock.run(async () => this.#inventory(await this.#read(), recordIds), signal);
+    return this.#lock.run(async () => {
+      const inventory = this.#inventory(await this.#read(), recordIds);
+      const entries: StandbyEntry[] = [];
+      for (const entry of inventory.entries) if (!(await this.#hasNewerOriginal(entry, signal))) entries.push(entry);
+      return { ...inventory, entries };
+    }, signal);
   }
 
   /**
@@ -146,6 +154,12 @@ export class StandbyLedger {
       entries: entries.filter(({ recordId }) => recordIds.includes(recordId)),
       snapshotIds: offered.map(({ id }) => id),
     };
+  }
+
+  async #hasNewerOriginal({ recordId, generation }: StandbyEntry, signal: AbortSignal): Promise<boolean> {
+    const [snapshot] = this.#snapshotsOf(recordId);
+    const mark = snapshot && (await this.#marks.markOf(snapshot.volume, signal));
+    return mark?.ID === recordId && !mark.IsSuperseded && mark.Generation > generation;
   }
 
   async #requireOriginals(volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<void> {

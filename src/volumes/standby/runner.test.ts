@@ -190,7 +190,14 @@ test('a promoted standby refuses the deposed generation, even in the middle of i
   write(a, 'late');
   hooks.onStream = async (stream) => stream.startsWith('files') && b.own(2);
   await expect(pass()).rejects.toThrow('generation 1 of volume db has been replaced');
-  expect(await b.copy()).toEqual(['first', 'first']);
+  expect(b.state?.entries.map(({ snapshotId }) => snapshotId)).toEqual(['db=first', 'files=first']);
+});
+
+test('a promoted standby no longer offers its copy for another promotion', async () => {
+  const { b, pass } = start();
+  await pass();
+  b.own(2);
+  expect(await b.copy()).toBeUndefined();
 });
 
 test('the last copy of a replaced generation becomes part of the history', async () => {
