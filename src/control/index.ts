@@ -101,6 +101,7 @@ export {
   operationProgress,
   phaseCompletion,
   planDataRollback,
+  planDeparture,
   planImport,
   planManualFailover,
   planMove,
@@ -119,6 +120,7 @@ export {
 } from './data/operations/index.ts';
 export {
   findStandbyGroup,
+  mainWriterOf,
   type PassPlan,
   planPass,
   type StandbyGroup,

@@ -1,11 +1,13 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
-import { formatList, formatMs, type Instant } from '../base/index.ts';
+import { formatList, formatMs, type Instant, RucheError } from '../base/index.ts';
 import {
   findFailoverObstacle,
   findOperation,
   findStartObstacle,
   isPrimaryLost,
   listOperations,
+  mainWriterOf,
+  planDeparture,
   type StandbyGroup,
   stackOf,
   standbyGroupsOn,
@@ -16,7 +18,6 @@ import {
   type ClusterProblem,
   describeVolumes,
   hasOperationEnded,
-  isJob,
   nameOf,
   type Permissions,
   TAKEOVER_DELAY_MS,
@@ -63,13 +64,18 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
   const [record] = records;
   const claims = records.flatMap(({ Claims }) => Claims);
   const writers = services.filter(({ ID }) => claims.some(({ ServiceID }) => ServiceID === ID));
-  const service = writers.find(({ Spec }) => !isJob(Spec)) ?? writers[0];
-  if (record === undefined || service === undefined) return undefined;
+  const writer = mainWriterOf(group);
+  if (record === undefined || writer === undefined) return undefined;
+  const { service, slot } = writer;
   const Stack = stackOf(service);
   const names = formatList(writers.map((each) => nameOf('service', each)));
   const primary = view.get('node', group.nodeId);
   const host = primary === undefined ? record.Hostname : nameOf('node', primary);
+  const subject = { Key: `failover/${record.ID}`, ...(Stack && { Stack }) };
   if (!isPrimaryLost(view, group)) {
+    const rejection = primary?.Spec.Availability === 'drain' ? findDepartureObstacle(view, group) : undefined;
+    if (rejection !== undefined)
+      return { ...subject, Message: `${names} cannot move from the drained node ${host} to the standby: ${rejection}` };
     const obstacle = record.Standby?.Obstacle ?? findFailoverObstacle(view, group);
     if (obstacle === undefined) return undefined;
     return { Message: `${names} would not fail over from ${host}: ${obstacle}`, ...(Stack && { Stack }) };
@@ -77,18 +83,25 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
 
   const state = describeOutage(view, group, now);
   if (state === undefined) return undefined;
-  const subject = { Key: `failover/${record.ID}`, ...(Stack && { Stack }) };
   if (state.kind === 'waiting')
     return { ...subject, Message: `the failover of ${names} from ${host} is waiting: ${state.reason}` };
   const { NodeID, FormerNodeID } = record.Standby ?? {};
   const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
-  const slot = claims.find(({ ServiceID }) => ServiceID === service.ID)?.Slot ?? 1;
   const remedy =
     holder === undefined
       ? 'restore a backup'
       : `run: ruche volume move ${nameOf('service', service)}.${slot} ${nameOf('node', holder)} --accept-data-loss`;
   const Message = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else ${remedy}`;
   return { ...subject, Message };
+}
+
+function findDepartureObstacle(view: View, group: StandbyGroup): string | undefined {
+  try {
+    return planDeparture(view, group)?.rejection;
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'volume-operation-impossible') return error.message;
+    throw error;
+  }
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */

@@ -1,6 +1,7 @@
 /** Plans the promotion of a standby's copy. See docs/design/standby.md. */
 import { formatList, type Instant } from '../../../base/index.ts';
 import {
+  affinityRules,
   isExclusive,
   isIgnoredMount,
   isJob,
@@ -15,7 +16,7 @@ import type { View } from '../../../store/index.ts';
 import { findUnstoppedWriter, slotKey } from '../../replicas/tasks/index.ts';
 import { warning } from '../../runtime/write-context.ts';
 import { findVolumeLocations, hostnameOfData, placeOf } from '../../volumes/records/index.ts';
-import { findStandbyGroup, fitsOnStandby, type StandbyGroup, standbyNodeOf } from '../standby/index.ts';
+import { findStandbyGroup, fitsOnStandby, mainWriterOf, type StandbyGroup, standbyNodeOf } from '../standby/index.ts';
 import { impossible } from './errors.ts';
 import { labelsOf, localMountsOn } from './move-plan.ts';
 import type { OperationPlan } from './steps.ts';
@@ -50,9 +51,21 @@ export function findFailoverObstacle(view: View, group: StandbyGroup): string | 
   if (standby === undefined) return 'it has no standby';
   // A job cannot have a lease. What it writes on a lost node is lost like any other write that no pass has copied.
   const unleased = group.services.filter((service) => !isJob(service.Spec) && !hasLeases(view, service, group));
-  if (unleased.length === 0) return findMissingData(group, standby);
+  if (unleased.length === 0) return findMissingData(group, standby) ?? findUnboundLeader(group);
   const names = formatList(unleased.map((service) => nameOf('service', service)));
   return `nothing stops ${names} on a node that is cut off, which needs the label ruche.unreachable.action=stop`;
+}
+
+/** A service that others follow, and that follows neither data nor any of them, could restart on a node other than the standby. */
+function findUnboundLeader(group: StandbyGroup): string | undefined {
+  const isFollowing = (service: Service) =>
+    affinityRules(service.Spec).some(
+      ({ kind, isRequired, topology }) => kind === 'with' && isRequired && topology === undefined,
+    );
+  const unbound = replicasOfGroup(group).find(({ service, isWriter }) => !isWriter && !isFollowing(service));
+  const writer = mainWriterOf(group);
+  if (unbound === undefined || writer === undefined) return undefined;
+  return `${nameOf('service', unbound.service)} would not follow the data; give it the label ruche.placement.with=${nameOf('service', writer.service)}`;
 }
 
 /** A task has a lease only if its service had the label when the task was created. */
@@ -89,7 +102,7 @@ export function planFailover(view: View, group: StandbyGroup, target: Node, down
   const writers = replicas.filter(({ isWriter }) => isWriter);
   const mounts = replicas.flatMap((replica) => localMountsOn(replica, target));
   const held = writers.filter(({ service }) => !isJob(service.Spec));
-  const [named] = [...held, ...writers];
+  const named = mainWriterOf(group);
   const [first] = records;
   if (named === undefined || first === undefined) throw impossible('no service writes to the volumes');
   const Stack = named.service.Spec.Labels?.[STACK_LABEL];

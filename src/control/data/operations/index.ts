@@ -9,7 +9,14 @@ export { chooseCopy } from './failover.ts';
 export { findFailoverObstacle, findStartObstacle, isPrimaryLost, planManualFailover } from './failover-plan.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';
-export { type MovePlan, planMove, planPassOfMove, replicasWithDataOn, templatesOfMove } from './move-plan.ts';
+export {
+  type MovePlan,
+  planDeparture,
+  planMove,
+  planPassOfMove,
+  replicasWithDataOn,
+  templatesOfMove,
+} from './move-plan.ts';
 export {
   loadStart,
   operationCancellation,

@@ -36,7 +36,14 @@ import {
   replicasOf,
   replicasWithVolumes,
 } from '../../volumes/records/index.ts';
-import { findStandbyGroup, type PassPlan, planPass } from '../standby/index.ts';
+import {
+  findStandbyGroup,
+  mainWriterOf,
+  type PassPlan,
+  planPass,
+  type StandbyGroup,
+  standbyNodeOf,
+} from '../standby/index.ts';
 import { impossible } from './errors.ts';
 import { budgetRejection } from './move-budget.ts';
 import type { OperationPlan } from './steps.ts';
@@ -287,7 +294,7 @@ function findGroup(view: View, first: Replica, neighbors: readonly Replica[], no
   const written = new Map<string, Mount>();
   // The iteration also visits the replicas that it adds.
   for (const { key, service } of replicas.values()) {
-    const companions = new Set(servicesRunningWith(view, service).map(({ ID }) => ID));
+    const companions = new Set(companionsOn(view, service, node).map(({ ID }) => ID));
     const isCompanion = (other: Replica) => companions.size > 1 && companions.has(other.service.ID);
     for (const other of writers.filter(isCompanion)) replicas.set(other.key, other);
     for (const name of volumesOf.get(key) ?? []) {
@@ -298,6 +305,24 @@ function findGroup(view: View, first: Replica, neighbors: readonly Replica[], no
     }
   }
   return { replicas: [...replicas.values()], written };
+}
+
+/** The members of a standby's group change their node together, even where only one of them names the other. */
+function companionsOn(view: View, service: Service, node: Node): readonly Service[] {
+  const record = [...view.find('volumeRecord', 'service', service.ID)].find(({ NodeID }) => NodeID === node.ID);
+  const group = record?.Standby && findStandbyGroup(view, record);
+  return group?.services ?? servicesRunningWith(view, service);
+}
+
+/**
+ * Plans the move with which a group leaves a drained node. It returns `undefined` if the group has no standby.
+ *
+ * @throws {RucheError} `volume-operation-impossible`
+ */
+export function planDeparture(view: View, group: StandbyGroup): MovePlan | undefined {
+  const target = view.get('node', standbyNodeOf(group) ?? '');
+  const writer = mainWriterOf(group);
+  return target && writer && planMove(view, { ...writer, target });
 }
 
 function sourceRejection(source: Node, { replicas }: Group): string | undefined {

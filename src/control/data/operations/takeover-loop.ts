@@ -2,7 +2,6 @@
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
-  isJob,
   locksOf,
   type Node,
   newId,
@@ -19,7 +18,7 @@ import { allOf, unchanged } from '../../runtime/writes.ts';
 import { findLockHolder, listOperations, RecordWrites } from '../../volumes/records/index.ts';
 import { type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
 import { findFailoverObstacle, planFailover } from './failover-plan.ts';
-import { planMove } from './move-plan.ts';
+import { planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 
 /** A takeover can wait for nodes, budgets and other operations, and it is rare. So it is examined at this interval. */
@@ -102,20 +101,16 @@ function decideFailover(view: View, group: StandbyGroup, primary: Node, context:
   return allOf([creation, store({ DownSince, OperationID })]);
 }
 
-function startMove(view: View, group: StandbyGroup, primary: Node, context: LoopContext): Transaction | undefined {
-  const { records, services } = group;
-  const target = view.get('node', standbyNodeOf(group) ?? '');
-  const locks = records.map(({ Name }) => volumeLock(primary.ID, Name));
-  if (target === undefined || primary.Status.State !== 'ready') return undefined;
-  if (findLockHolder(view, locks) !== undefined || hasRecentFailure(view, locks, context.now)) return undefined;
-  const writers = records
-    .flatMap(({ Claims }) => Claims)
-    .flatMap(({ ServiceID, Slot: slot }) => {
-      const service = services.find(({ ID }) => ID === ServiceID);
-      return service === undefined ? [] : { service, slot };
-    });
-  const named = writers.find(({ service }) => !isJob(service.Spec)) ?? writers[0];
-  return named && operationCreation(view, newId(context.random), planMove(view, { ...named, target }), context.now);
+function startMove(
+  view: View,
+  group: StandbyGroup,
+  primary: Node,
+  { now, random }: LoopContext,
+): Transaction | undefined {
+  const locks = group.records.map(({ Name }) => volumeLock(primary.ID, Name));
+  if (findLockHolder(view, locks) !== undefined || hasRecentFailure(view, locks, now)) return undefined;
+  const plan = planDeparture(view, group);
+  return plan && operationCreation(view, newId(random), plan, now);
 }
 
 function hasRecentFailure(view: View, locks: readonly string[], now: Instant): boolean {

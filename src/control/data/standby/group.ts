@@ -1,6 +1,7 @@
 import { compareText } from '../../../base/index.ts';
 import {
   isHostPath,
+  isJob,
   labelValue,
   type NodeId,
   type Service,
@@ -82,6 +83,16 @@ function companionsOf(view: View, service: Service): Service[] {
     ({ rule }) => rule.kind === 'with' && rule.isRequired && rule.topology === undefined,
   );
   return [...servicesRunningWith(view, service), ...links.flatMap(({ owner, target }) => [owner, target])];
+}
+
+/** Returns the replica by which commands and messages name a group. It is a job only if nothing else writes to the volumes. */
+export function mainWriterOf({ records, services }: StandbyGroup): { service: Service; slot: number } | undefined {
+  const claims = records.flatMap(({ Claims }) => Claims);
+  const writers = claims.flatMap(({ ServiceID, Slot: slot }) => {
+    const service = services.find(({ ID }) => ID === ServiceID);
+    return service === undefined || slot === undefined ? [] : { service, slot };
+  });
+  return writers.find(({ service }) => !isJob(service.Spec)) ?? writers[0];
 }
 
 /** Returns the standby of a group. It is `undefined` while the records disagree, as after a volume has joined the group. */

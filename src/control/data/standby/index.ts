@@ -4,6 +4,7 @@
  */
 export {
   findStandbyGroup,
+  mainWriterOf,
   type PassPlan,
   planPass,
   type StandbyGroup,

@@ -191,8 +191,8 @@ test('a report trusts the age of a copy only in the current generation', () => {
 const LEASED = { ...STANDBY, 'ruche.unreachable.action': 'stop' };
 
 /** Starts a database whose standby has a copy. */
-function startProtected(spec = specOf('db', LEASED, [volume('data')])) {
-  const started = start(spec);
+function startProtected(spec = specOf('db', LEASED, [volume('data')]), ...others: ServiceSpec[]) {
+  const started = start(spec, ...others);
   const { world, context } = started;
   const standby = started.addNode();
   started.finishPass();
@@ -276,6 +276,25 @@ test('a drain moves the data to the standby', () => {
   work(20);
   expect(operations()).toMatchObject([{ Spec: { Source: { Kind: 'node', UsesStandby: true } } }]);
   expect(record().NodeID).toBe(standby);
+});
+
+test('a drain also moves a member that only one side names', () => {
+  const follower = specOf('db', { ...LEASED, 'ruche.placement.with': 'app' }, [volume('data')]);
+  const { world, primary, standby, work } = startProtected(follower, specOf('app', LEASED, [volume('files')]));
+  world.setAvailability(primary, 'drain');
+  work(20);
+  expect([...world.view.list('volumeRecord')].map(({ NodeID }) => NodeID)).toEqual([standby, standby]);
+});
+
+test('refuses the failover of a service that follows one without data', () => {
+  const follower = specOf('db', { ...LEASED, 'ruche.placement.with': 'app' }, [volume('data')]);
+  const { world, primary, record, work } = startProtected(
+    follower,
+    specOf('app', { 'ruche.unreachable.action': 'stop' }, []),
+  );
+  world.setState(primary, 'down');
+  work(40);
+  expect(record().Standby?.Failover).toMatchObject({ Refusal: expect.stringContaining('app would not follow') });
 });
 
 test('a restore is complete only when the standby has its data', () => {
