@@ -9,7 +9,6 @@
 export { Attachments } from './attachments.ts';
 export { bootstrap, managerNode, nextEpoch } from './bootstrap.ts';
 export { type QueryManager, subscribedNetworks } from './dispatcher/index.ts';
-export { probeAddressOf } from './dispatcher/liveness/node-states.ts';
 export { managerError } from './errors.ts';
 export { Manager, type ManagerStats, startManager } from './manager.ts';
 export type { NewCertificate } from './membership/index.ts';

@@ -4,7 +4,6 @@ import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
-import { probeAddressOf } from '../manager/index.ts';
 import { type Node, VOLUME_NAME } from '../model/index.ts';
 import { isHostRunning } from '../rpc/index.ts';
 import {
@@ -203,7 +202,8 @@ export async function openNodeVolumes(
   };
 }
 
-async function isNodeHostRunning(node: Node): Promise<boolean> {
-  const address = probeAddressOf(node);
-  return address !== undefined && (await isHostRunning(address));
+/** A running host refuses a connection to any closed port. Firewalls are most likely to admit that of the managers. */
+async function isNodeHostRunning({ Status: { Addr: host } }: Node): Promise<boolean> {
+  if (!host) return false;
+  return await isHostRunning(host.includes(':') ? `[${host}]:2377` : `${host}:2377`);
 }

@@ -51,12 +51,3 @@ export function hasExclusiveTask(view: View, nodeId: NodeId): boolean {
 export function needsSteadySession(view: View, nodeId: NodeId): boolean {
   return view.get('node', nodeId)?.Spec.Role === 'manager' || hasExclusiveTask(view, nodeId);
 }
-
-/** A running host refuses a connection to any closed port. Firewalls are most likely to admit this one from a manager. */
-const PROBE_PORT = 2377;
-
-/** Returns the address and the port at which a manager tests whether a node's host is running. */
-export function probeAddressOf({ Status: { Addr: host } }: Node): string | undefined {
-  if (!host) return undefined;
-  return host.includes(':') ? `[${host}]:${PROBE_PORT}` : `${host}:${PROBE_PORT}`;
-}

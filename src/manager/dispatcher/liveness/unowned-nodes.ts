@@ -10,7 +10,6 @@ import {
   LEADERSHIP_CHANGED,
   lossOf,
   markedDown,
-  probeAddressOf,
   UNKNOWN_HEARTBEAT_FAILURE,
   withoutSession,
 } from './node-states.ts';
@@ -52,6 +51,9 @@ const PROBE_WAIT_MS = 50;
  * heartbeat period, the node is marked down at this time anyway.
  */
 const HOST_SILENCE_MS = 3_000;
+
+/** A running host refuses a connection to any closed port. Firewalls are most likely to admit this one from a manager. */
+const PROBE_PORT = 2377;
 
 const MANAGER_UNREACHABLE = "the node's manager is unreachable; node is currently trying to find new manager";
 
@@ -260,13 +262,12 @@ export class UnownedNodes {
     const known = this.#writerProbes.get(nodeId);
     if (known !== undefined) return known.isPending;
     const { view, isHostRunning } = this.#options;
-    const node = view.get('node', nodeId);
-    const address = node && probeAddressOf(node);
-    if (isHostRunning === undefined || address === undefined) return false;
+    const host = view.get('node', nodeId)?.Status.Addr;
+    if (isHostRunning === undefined || !host) return false;
     if (!hasExclusiveTask(view, nodeId)) return false;
     const probe = { isPending: true };
     this.#writerProbes.set(nodeId, probe);
-    void isHostRunning(address).then((isRunning) => {
+    void isHostRunning(host.includes(':') ? `[${host}]:${PROBE_PORT}` : `${host}:${PROBE_PORT}`).then((isRunning) => {
       probe.isPending = false;
       if (isRunning && this.#writerProbes.get(nodeId) === probe) this.#runningHosts.add(nodeId);
     });
