@@ -82,6 +82,7 @@ const packages = {
     ['qemu-system-x86', 'runs the virtual machines', ['/usr/bin/qemu-system-x86_64']],
     ['qemu-system-arm', 'runs the arm64 machine', ['/usr/bin/qemu-system-aarch64']],
     ['mmdebstrap', 'installs Debian for the virtual machines', ['/usr/bin/mmdebstrap']],
+    ['kmod', "indexes the arm64 machine's kernel modules", ['/usr/sbin/depmod', '/sbin/depmod']],
     ['e2fsprogs', 'creates their disk image', ['/usr/sbin/mke2fs', '/sbin/mke2fs']],
     ['openssh-client', 'connects to them', ['/usr/bin/ssh']],
   ],

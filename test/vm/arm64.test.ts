@@ -23,6 +23,7 @@ import {
 
 /** The other scenario uses the first two numbers, and each guest has its own console log. */
 const GUEST = 3;
+const MAX_ATTEMPTS = 3;
 const SOCKET_CALL = 281;
 const [AF_INET, AF_ALG, SOCK_STREAM, SOCK_SEQPACKET] = [2, 38, 1, 5];
 const EPERM = 1;
@@ -85,10 +86,17 @@ afterEach(async ({ task }) => {
 
 test('a client on amd64 installs the arm64 package and creates a cluster', async () => {
   const create = ['cluster', 'create', '--packages', packages, `root@${address(GUEST)}`];
-  const { status, stderr } = await run(process.execPath, [resolve('dist/ruche.mjs'), ...create], options);
-  expect(status, stderr).toBe(0);
-  expect(stderr).toContain(`fetching ruche_${version}_arm64.deb`);
-  await succeed('ssh', ['-L', `${socket}:/var/run/docker.sock`, address(GUEST), 'true'], options);
+  let progress = '';
+  // The client waits in real time, so a request can time out while the guest's code is still being translated. It then continues.
+  for (let attempt = 1; ; attempt++) {
+    const { status, stderr } = await run(process.execPath, [resolve('dist/ruche.mjs'), ...create], options);
+    process.stdout.write(stderr);
+    progress += stderr;
+    if (status === 0) break;
+    expect(attempt, stderr).toBeLessThan(MAX_ATTEMPTS);
+  }
+  expect(progress).toContain(`fetching ruche_${version}_arm64.deb`);
+  await succeed('ssh', ['-L', `${socket}:/run/ruche/ruche.sock`, address(GUEST), 'true'], options);
   expect(await docker('info --format', '{{.Architecture}} {{.RuncCommit.ID}}')).toBe('aarch64 1.3.6+ds1');
 });
 

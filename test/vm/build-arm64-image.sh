@@ -44,9 +44,7 @@ rm -f lib/systemd/system/multi-user.target.wants/* lib/systemd/system/timers.tar
 find lib/systemd/system/sysinit.target.wants -type l ! -name systemd-journald.service -delete
 
 kernel=$(ls lib/modules)
-ln -s /bin/busybox "$directory/depmod"
-"$directory/depmod" -b "$root" "$kernel"
-rm "$directory/depmod"
+depmod -b "$root" "$kernel"
 
 # The initial file system loads the drivers, and sets up the network in place of udev and systemd-networkd.
 mkdir -p "$directory/initrd/root" "$directory/initrd/dev"
