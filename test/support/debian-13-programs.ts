@@ -25,6 +25,9 @@ for name in ${PROGRAMS}; do
     patchelf --set-interpreter "/usr/local/sbin/lib/$loader" --force-rpath --set-rpath /usr/local/sbin/lib "partial/$name"
   fi
 done
+# keepalived does not start without this file. The two directories have names of the same length.
+cp root/etc/keepalived/keepalived.config-opts partial
+sed -i 's|/etc/keepalived/keepalived.config-opts|/usr/local/sbin/keepalived.config-opts|' partial/keepalived
 rm -rf --one-file-system root
 mv partial files`;
 
