@@ -25,18 +25,18 @@ groups:
         annotations:
           summary: 'The manager {{ $labels.node_id }} is down.'
       - alert: ReplicasMissing
-        expr: max by (service) (ruche_service_replicas_desired{mode!~".*-job"} - ruche_service_replicas_ready) > 0
+        expr: max by (service) (ruche_service_replicas_desired{mode!~".*-job", service!~".+--preview-.+"} - ruche_service_replicas_ready) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'Tasks are missing. Run "ruche explain {{ $labels.service }}".'
       - alert: TasksRestarting
-        expr: sum by (service) (increase(ruche_service_restarts_total[15m])) > 5
+        expr: sum by (service) (increase(ruche_service_restarts_total{service!~".+--preview-.+"}[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: 'The tasks of {{ $labels.service }} restart often.'
       - alert: UpdatePaused
-        expr: max by (service) (ruche_service_update_state{state=~".*paused"}) == 1
+        expr: max by (service) (ruche_service_update_state{state=~".*paused", service!~".+--preview-.+"}) == 1
         labels: { severity: warning }
         annotations:
           summary: 'An update or rollback of {{ $labels.service }} has failed.'
@@ -93,7 +93,7 @@ groups:
         annotations:
           summary: 'The cluster cannot get a certificate for {{ $labels.host }}. Run "ruche ingress status".'
       - alert: IngressErrors
-        expr: sum by (service) (rate(ruche_ingress_requests_total{code="5xx"}[5m])) / sum by (service) (rate(ruche_ingress_requests_total[5m])) > 0.05
+        expr: sum by (service) (rate(ruche_ingress_requests_total{code="5xx", service!~".+--preview-.+"}[5m])) / sum by (service) (rate(ruche_ingress_requests_total[5m])) > 0.05
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -123,13 +123,13 @@ groups:
         annotations:
           summary: 'Data of the volume {{ $labels.volume }} is missing. Run "ruche status".'
       - alert: RouteWithoutTasks
-        expr: max by (route) (ruche_ingress_route_tasks) == 0
+        expr: max by (route) (ruche_ingress_route_tasks{service!~".+--preview-.+"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'No task serves {{ $labels.route }}. Run "ruche ingress status".'
       - alert: NoPrimary
-        expr: max by (service) (ruche_service_has_primary) == 0
+        expr: max by (service) (ruche_service_has_primary{service!~".+--preview-.+"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:

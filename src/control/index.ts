@@ -283,6 +283,7 @@ export {
   type InheritedInput,
   inputRevision,
   inputStackOf,
+  isPreview,
   isRemoved,
   type LogTailReader,
   latestRecord,

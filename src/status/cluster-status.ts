@@ -1,6 +1,13 @@
-import { compareText, formatList, type Instant } from '../base/index.ts';
+import { compareText, formatList, type Instant, trueFirst } from '../base/index.ts';
 import type { ClusterStatus, ServiceSummary } from '../contract/index.ts';
-import { addressWarning, deliveryProblems, stackOf, toleratedConditions, visibleView } from '../control/index.ts';
+import {
+  addressWarning,
+  deliveryProblems,
+  isPreview,
+  stackOf,
+  toleratedConditions,
+  visibleView,
+} from '../control/index.ts';
 import { isSettled, isUp, type ReplicaState, replicaState, replicasOf } from '../control/replicas/state/index.ts';
 import {
   type ClusterProblem,
@@ -105,7 +112,7 @@ export function* assessCluster(
     },
     Services,
     Rollouts,
-    Warnings: [
+    Warnings: demotePreviews(view, [
       ...withCode(
         'data-path',
         brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
@@ -132,12 +139,12 @@ export function* assessCluster(
       ...withCode('upload-ignored', accessWarnings),
       ...withCode('isolation', runtimeWarnings(view, permissions)),
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
-    ],
+    ]),
   };
-  const problems = statusProblems(report);
+  const problems = statusProblems(view, report);
   // The diagnosis quotes a problem, so it must not use the warnings that the API withholds from this user.
   const readable = report.Warnings.filter(({ Stack }) => permissions?.views(Stack) ?? true);
-  const readableProblems = statusProblems({ ...report, Warnings: readable });
+  const readableProblems = statusProblems(view, { ...report, Warnings: readable });
   const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, readableProblems) : undefined;
   return {
     ClusterID: view.cluster()?.ID ?? '',
@@ -159,6 +166,14 @@ function withCode(code: string, warnings: Readonly<ClusterStatus['Warnings']>): 
     Subject: warning.Stack ?? 'cluster',
     ...warning,
   }));
+}
+
+/** Moves the warnings about previews to the end, and removes the key and the code that would mark them as problems. */
+function demotePreviews(view: View, warnings: Readonly<ClusterStatus['Warnings']>): ClusterStatus['Warnings'] {
+  const ofPreviews = warnings
+    .filter(({ Stack }) => isPreview(view, Stack))
+    .map(({ Key: _key, ...warning }) => ({ ...warning, Code: 'preview' }));
+  return [...warnings.filter(({ Stack }) => !isPreview(view, Stack)), ...ofPreviews];
 }
 
 function overloadProblems(manager: StatusSource): ClusterStatus['Warnings'] {
@@ -222,8 +237,11 @@ function* serviceStatuses(
     Services.Unconverged.push(...unconverged(view, service, summary, manager.storeNow()));
     if (summary.Rollout?.UpdatedTasks !== undefined) Rollouts.push(summary);
   }
-  Services.Unconverged.sort((a, b) => byName(a.Service, b.Service));
-  return { Services, Rollouts: Rollouts.sort(byName) };
+  const isOrdinary = ({ Stack }: ServiceSummary) => !isPreview(manager.view(), Stack);
+  const previewsLast = (a: ServiceSummary, b: ServiceSummary) =>
+    trueFirst(isOrdinary(a), isOrdinary(b)) || byName(a, b);
+  Services.Unconverged.sort((a, b) => previewsLast(a.Service, b.Service));
+  return { Services, Rollouts: Rollouts.sort(previewsLast) };
 }
 
 /**

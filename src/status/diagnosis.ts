@@ -1,5 +1,6 @@
 import { formatShellArgument, trueFirst } from '../base/index.ts';
 import type { ClusterStatus } from '../contract/index.ts';
+import { isPreview } from '../control/index.ts';
 import {
   type ClusterProblem,
   conditionsOf,
@@ -34,7 +35,7 @@ export function diagnose(
   const isRelated = (entry: Unconverged) =>
     outage === undefined || isOwn(entry) || (outage.Stack !== undefined && outage.Stack === entry.Service.Stack);
   const stopped = unconverged
-    .filter((entry) => isStopped(entry) && isRelated(entry))
+    .filter((entry) => isStopped(entry) && isRelated(entry) && !isPreview(view, entry.Service.Stack))
     .sort((a, b) => trueFirst(!isOwn(a), !isOwn(b)));
   const [lostNode] = stopped.flatMap(({ Service }) => lostNodesOf(view, Service.ID as ServiceId));
   if (lostNode !== undefined) return diagnoseLostNode(view, lostNode);

@@ -1,6 +1,6 @@
 import { maskPasswords } from '../base/index.ts';
 import { type ClusterStatus, describeSource } from '../contract/index.ts';
-import { type Findings, stackOf } from '../control/index.ts';
+import { type Findings, isPreview, stackOf } from '../control/index.ts';
 import {
   type ClusterProblem,
   nameOf,
@@ -19,7 +19,7 @@ type Failure = Findings['failures'][number];
 export function findingsOf(view: View, status: ClusterStatus): Findings {
   const failovers = pastFailovers(view).map((failover) => ({ ...failover, Type: 'failover' }) as const);
   return {
-    problems: statusProblems(status).map(withoutSecrets),
+    problems: statusProblems(view, status).map(withoutSecrets),
     failures: [...failovers, ...failedDeployments(view).map(withoutSecrets)],
   };
 }
@@ -32,11 +32,13 @@ function withoutSecrets<Problem extends ClusterProblem>(problem: Problem): Probl
   return { ...problem, Message: maskPasswords(withoutCommandOutput(problem.Message)) };
 }
 
-/** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. */
+/** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. Previews are left out. */
 function failedDeployments(view: View): Failure[] {
   const revisions = [...view.list('stack')].flatMap(failedRevisions);
   const updates = [...view.list('service')].flatMap((service) => failedUpdate(view, service) ?? []);
-  return [...revisions, ...updates].sort((a, b) => Date.parse(b.At) - Date.parse(a.At));
+  return [...revisions, ...updates]
+    .filter(({ Stack }) => !isPreview(view, Stack))
+    .sort((a, b) => Date.parse(b.At) - Date.parse(a.At));
 }
 
 const outcomes: Readonly<Record<string, string>> = {

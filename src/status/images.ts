@@ -1,6 +1,13 @@
 import { formatList } from '../base/index.ts';
 import type { CatalogImage, ClusterStatus } from '../contract/index.ts';
-import { availableManagers, currentImages, type ImageUse, managersWithCopy, neededImages } from '../control/index.ts';
+import {
+  availableManagers,
+  currentImages,
+  type ImageUse,
+  isPreview,
+  managersWithCopy,
+  neededImages,
+} from '../control/index.ts';
 import { type ClusterProblem, equalCanonical, type ImageUpload, nameOf, type Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -75,6 +82,8 @@ export function imageWarnings(
   let current: ReadonlyMap<string, string> | undefined;
   for (const image of catalogImages(view, permissions)) {
     const { Name, Stack, ID, Copies, Failures, Services } = image;
+    // The next deployment of a preview replaces a lost image, and its services report a missing one.
+    if (isPreview(view, Stack)) continue;
     // An image without an entry is being copied for the first time.
     if (Services.length === 0 || Copies.length > 1 || view.get('replicatedImage', ID) === undefined) continue;
     const [failure] = Failures;

@@ -1,8 +1,11 @@
 import { expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
 import { service } from '../../test/support/control/stack-world.ts';
-import { LEVEL_0_5, type Node, type NodeId, Permissions } from '../model/index.ts';
+import { acceptStackRequest, decideSubmission, proposeRequest, putIfUnchanged } from '../control/index.ts';
+import { runToCompletion } from '../control/runtime/steps.ts';
+import { LEVEL_0_5, type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
+import { findingsOf } from './findings.ts';
 
 const staysOnNode = { Labels: { 'ruche.unreachable.timeout': '1h' } };
 
@@ -113,4 +116,43 @@ test('a site is down while its authentication service has no task, but not while
   const { Health, Diagnosis } = site.assess();
   expect(Health).toBe('outage');
   expect(Diagnosis).toEqual({ Cause: expect.stringMatching(/a\.test.*ruche explain shop_auth/) });
+});
+
+test('a crashing preview is listed last, and affects neither the health, the diagnosis nor the notifications', () => {
+  const site = new Site();
+  const preview = 'shop--preview-bad';
+  site.apply([putIfUnchanged('stack', { ...site.stack, Previews: { Enabled: true, Limit: 1, TTLSeconds: 3_600 } })]);
+  const web = routed('web', 'crash:1', ['bad.a.test/'], { Name: `${preview}_web`, Labels: { [STACK_LABEL]: preview } });
+  const context = {
+    now: site.clock.now(),
+    random: site.random,
+    user: undefined,
+    permissions: undefined,
+    visible: () => site.view,
+    authorize: () => undefined,
+  };
+  const proposed = proposeRequest(
+    site.view,
+    runToCompletion(acceptStackRequest(preview, { Services: [web] })),
+    context,
+  );
+  site.apply([decideSubmission(proposed, context).transaction ?? expect.unreachable('no transaction')]);
+  site.run(120);
+  expect(site.view.get('stack', stackId(preview))?.History).toMatchObject([{ State: 'failed' }]);
+
+  const status = site.assess();
+  expect(status).toMatchObject({ Health: 'healthy', Services: { Unconverged: [{ Service: { Stack: preview } }] } });
+  expect(status.Diagnosis).toBeUndefined();
+  expect(status.Warnings.filter(({ Stack }) => Stack === preview)).toEqual([
+    { Code: 'preview', Subject: preview, Stack: preview, Message: expect.stringContaining('bad.a.test') },
+  ]);
+  expect(findingsOf(site.view, status)).toEqual({ problems: [], failures: [] });
+
+  site.report(site.nodeOf('app'), { Proxy: { Ports: [80], Problem: 'cannot load' } });
+  expect(site.assess()).toMatchObject({
+    Health: 'degraded',
+    Diagnosis: { Cause: expect.stringContaining('cannot load') },
+  });
+  site.loseNode(site.nodeOf('db'));
+  expect(site.assess().Services.Unconverged.map(({ Service }) => Service.Stack)).toEqual(['shop', preview]);
 });

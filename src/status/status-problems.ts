@@ -1,5 +1,6 @@
 import type { ClusterStatus, NodeSummary } from '../contract/index.ts';
-import type { ObservedProblem } from '../control/index.ts';
+import { isPreview, type ObservedProblem } from '../control/index.ts';
+import type { View } from '../store/index.ts';
 
 /** Tasks normally take a while to pull their image and start, and a rolling update is missing some of them throughout. */
 const STARTING_HOLD_MS = 5 * 60_000;
@@ -9,13 +10,15 @@ const UNREACHABLE_HOLD_MS = 60_000;
 /**
  * Lists the problems in a status, most important first. This is the only definition of a problem: the cluster is healthy
  * exactly if the list is empty, and notifications report the same list. A warning counts if it has a key.
+ *
+ * Nothing about a preview counts, because pull requests are often broken, and every branch can deploy one.
  */
-export function statusProblems(status: Omit<ClusterStatus, 'ClusterID' | 'Health'>): ObservedProblem[] {
+export function statusProblems(view: View, status: Omit<ClusterStatus, 'ClusterID' | 'Health'>): ObservedProblem[] {
   const { Services, Rollouts, Warnings } = status;
   const paused = Rollouts.filter(({ Rollout }) => Rollout?.State.endsWith('paused'));
   // The routes of a service that is still starting get as much time as the service.
   const holds = new Map(Services.Unconverged.map((each) => [`outage/${each.Service.ID}`, serviceProblem(each).holdMs]));
-  return [
+  const problems: ObservedProblem[] = [
     ...nodeProblems(status),
     ...Warnings.flatMap(({ Key, Message, Stack }) => {
       if (Key === undefined) return [];
@@ -29,6 +32,7 @@ export function statusProblems(status: Omit<ClusterStatus, 'ClusterID' | 'Health
     })),
     ...Services.Unconverged.map(serviceProblem),
   ];
+  return problems.filter(({ Stack }) => !isPreview(view, Stack));
 }
 
 /** A node has at most one problem, so that a node that gets worse or recovers in steps is reported once. */

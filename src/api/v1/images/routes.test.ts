@@ -1,9 +1,9 @@
 import type { RequestOptions } from 'node:https';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type AccessApi, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { clusterObject, nodeObject, put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
 import { type CopyReport, findUpload, recordCopy } from '../../../control/index.ts';
-import type { NodeId } from '../../../model/index.ts';
+import { type NodeId, type StoredStack, stackId } from '../../../model/index.ts';
 import { imageWarnings } from '../../../status/images.ts';
 import { Store } from '../../../store/index.ts';
 import { checkKeptUpload, uploadRejection } from '../../access/image-rules.ts';
@@ -144,6 +144,25 @@ test('the status reports a needed image with fewer than two copies on available 
   write(store, [manager('m1')]);
   report('m2', { kind: 'stored', image });
   expect(messages()).toEqual([[], []]);
+});
+
+test('the status does not report the images of previews', () => {
+  const store = new Store();
+  const Name = 'shop--preview-a';
+  const web = serviceObject({ image: ID });
+  const preview = { ...web, ID: stackId(Name), Spec: { Name }, History: [], Preview: { ExpiresAt: 0 } };
+  write(store, [
+    put('cluster', clusterObject()),
+    put('node', {
+      ...nodeObject({ id: 'm1', role: 'manager' }),
+      ManagerStatus: { Reachability: 'reachable', Addr: '' },
+    }),
+    put('service', { ...web, Spec: { ...web.Spec, Labels: inStack(Name) } }),
+  ]);
+  write(store, recordCopy(store, ID, 'm1' as NodeId, { kind: 'stored', image }, 0)?.changes ?? []);
+  expect(imageWarnings(store).warnings).toHaveLength(1);
+  write(store, [put('stack', preview as unknown as StoredStack)]);
+  expect(imageWarnings(store)).toEqual({ problems: [], warnings: [] });
 });
 
 test('a missing image that only a rollback needs does not degrade the cluster', () => {

@@ -46,9 +46,11 @@ export {
   findKeptPayload,
   inputRevision,
   inputStackOf,
+  isPreview,
   isRemoved,
   isUndeployedPreview,
   previewsOf,
+  stacksWithPreparations,
 } from './previews.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './project-files.ts';
 export {

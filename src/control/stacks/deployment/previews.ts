@@ -22,11 +22,23 @@ import { stopDeployment } from './failure.ts';
 import { baseRevision, latestRecord, servicesOfStack, withLatestRecord } from './find.ts';
 import { seriesName } from './payloads.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
+import { stackOf } from './stack-of.ts';
+
+/**
+ * The number of previews of one stack that can own objects before their first revision. Their images and data arrive earlier, and the
+ * leftovers of a failed attempt stay for an hour. They do not count against the stack's limit, because they would then block others.
+ */
+const MAX_UNDEPLOYED_PREVIEWS = 20;
 
 const refused = (reason: string) => controlError('preview-refused', { reason });
 
 /** A removed preview stays in the store until its volumes are deleted. */
 export const isRemoved = (stack: StoredStack): boolean => latestRecord(stack).Origin === 'removal';
+
+/** The name alone does not tell, because a stack from before version 0.5 could have such a name too. */
+export function isPreview(view: View, stack: string | undefined): boolean {
+  return parentStackOf(stack) !== undefined && view.get('stack', stackId(stack ?? ''))?.Preview !== undefined;
+}
 
 /** Returns the previews of a stack that have not been removed. */
 export function previewsOf(view: View, parent: string): StoredStack[] {
@@ -40,6 +52,26 @@ export function previewsOf(view: View, parent: string): StoredStack[] {
 export function isUndeployedPreview(view: View, stack: string): boolean {
   const hasHadPreviews = view.get('stack', stackId(parentStackOf(stack) ?? ''))?.Previews !== undefined;
   return hasHadPreviews && view.get('stack', stackId(stack)) === undefined && servicesOfStack(view, stack).size === 0;
+}
+
+/** Returns the stack of each object that can precede a revision. It reads all such objects. */
+export function stacksWithPreparations(view: View): Set<string> {
+  const stacks = [
+    ...[...view.list('network'), ...view.list('secret'), ...view.list('config')].map(stackOf),
+    ...Array.from(view.list('volumeRecord'), ({ Stack }) => Stack),
+    ...[...view.list('imageUpload'), ...view.list('registryLogin')].map(({ Spec }) => Spec.Stack),
+  ];
+  return new Set(stacks.filter((stack) => stack !== undefined));
+}
+
+function checkUndeployedLimit(view: View, parent: string, stack: string): void {
+  const undeployed = [...stacksWithPreparations(view)].filter(
+    (name) => parentStackOf(name) === parent && isUndeployedPreview(view, name),
+  );
+  if (undeployed.length >= MAX_UNDEPLOYED_PREVIEWS && !undeployed.includes(stack))
+    throw refused(
+      `${undeployed.length} previews of ${parent} have images or other objects, but were never deployed; the cluster removes those after an hour`,
+    );
 }
 
 /**
@@ -72,6 +104,7 @@ export function admitPreview(view: View, stack: string): PreviewSettings | undef
     throw refused(
       `the stack ${parent} has reached its limit of previews (${settings.Limit}); remove one with "ruche stack rm ${parent} --preview NAME", or ask an administrator to raise the limit`,
     );
+  if (stored === undefined) checkUndeployedLimit(view, parent, stack);
   return settings;
 }
 
@@ -155,9 +188,9 @@ export function findKeptPayload(
   { kind, name }: { readonly kind: PayloadKind; readonly name: string },
 ): Payload | undefined {
   const path = Checkout?.PayloadFiles?.[payloadKey(kind, name)];
-  const isPreview = parentStackOf(stack) !== undefined;
+  const hasParent = parentStackOf(stack) !== undefined;
   const isWanted = (object: Payload) =>
-    isPreview
+    hasParent
       ? path !== undefined && base?.Checkout?.PayloadFiles?.[payloadKey(kind, seriesName(object))] === path
       : seriesName(object) === name;
   // External objects are left out, because a user may have lost the privilege to use them.

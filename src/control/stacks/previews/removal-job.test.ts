@@ -1,6 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { STACK_LABEL, stackId } from '../../../model/index.ts';
+import { registryLoginCreation } from '../../cluster/image-catalog/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { acceptStackRequest, decideSubmission, proposeRemoval, proposeRequest } from '../deployment/index.ts';
@@ -116,6 +117,16 @@ test.each([
   else world.run(30);
   world.apply(preparations);
   await run(seconds, stepSeconds);
+  expectNothingLeft();
+});
+
+test('removes a registry login of a preview that was never deployed', async () => {
+  const Spec = { Registry: 'registry.test', Stack: PREVIEW, Username: 'ci' };
+  world.apply([registryLoginCreation(world.view, Spec, { RegistryAuth: 'secret' }, world.clock.now())]);
+  await run(3_500, 500);
+  expect(world.view.count('registryLogin')).toBe(1);
+  await run(300, 50);
+  expect(world.view.count('registryLogin')).toBe(0);
   expectNothingLeft();
 });
 

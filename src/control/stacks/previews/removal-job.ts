@@ -22,10 +22,17 @@ import type { WriteContext } from '../../runtime/write-context.ts';
 import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
 import { activeOperations, changedOperation, hasVolumeHost } from '../../volumes/records/index.ts';
-import { decideSubmission, isRemoved, isUndeployedPreview, latestRecord, proposeRemoval } from '../deployment/index.ts';
+import {
+  decideSubmission,
+  isRemoved,
+  isUndeployedPreview,
+  latestRecord,
+  proposeRemoval,
+  stacksWithPreparations,
+} from '../deployment/index.ts';
 import { stackOf } from '../deployment/stack-of.ts';
 
-/** A deployment creates networks, secrets and volumes before its stack. They are abandoned if no stack follows within this time. */
+/** A deployment creates images, networks, secrets and volumes before its stack. They are abandoned if no stack follows within this time. */
 const ORPHAN_GRACE_MS = 3_600_000;
 /** A removal is repeated after this time if objects remain, such as a network that a stopping task still used. */
 const REPEAT_DELAY_MS = 30_000;
@@ -67,11 +74,7 @@ export function previewRemovalJob(io: PreviewVolumeIo): LeaderJob<Step, void> {
     backoff: { initialMs: 1_000, maxMs: 60_000 },
     concurrency: 4,
     keys: (view) =>
-      onlyPreviews([
-        ...Array.from(view.list('stack'), ({ Spec }) => Spec.Name),
-        ...Array.from(view.list('volumeRecord'), ({ Stack }) => Stack),
-        ...[...view.list('network'), ...view.list('secret'), ...view.list('config')].map(stackOf),
-      ]),
+      onlyPreviews([...Array.from(view.list('stack'), ({ Spec }) => Spec.Name), ...stacksWithPreparations(view)]),
     changedKeys: ({ changes }, view) => onlyPreviews(changes.flatMap((changed) => affectedStacks(view, changed))),
     input: nextStep,
     dueAt(view, name) {
@@ -110,6 +113,9 @@ function affectedStacks(view: View, changed: Changed): Array<string | undefined>
       return [changed.before, changed.after].map((object) => object && stackOf(object));
     case 'volumeRecord':
       return [changed.before?.Stack, changed.after?.Stack];
+    case 'imageUpload':
+    case 'registryLogin':
+      return [(changed.after ?? changed.before)?.Spec.Stack];
     case 'node':
       if (changed.before?.Status.State === changed.after?.Status.State) return [];
       return Array.from(view.find('volumeRecord', 'node', changed.id), ({ Stack }) => Stack);
@@ -140,13 +146,20 @@ function removalStep(view: View, name: string, dueAt: Instant): Step {
 function orphanStep(view: View, name: string): Step | undefined {
   if (!isUndeployedPreview(view, name)) return undefined;
   const objects = [...objectsOf(view, name), ...view.find('volumeRecord', 'stack', name)];
-  if (objects.length === 0) return undefined;
-  const newestAt = objects.reduce((newest, { CreatedAt }) => Math.max(newest, Date.parse(CreatedAt)), 0);
+  const catalogEntries = [...entriesOf(view, 'imageUpload', name), ...entriesOf(view, 'registryLogin', name)];
+  // A repeated upload updates its entry.
+  const times = [...objects.map(({ CreatedAt }) => CreatedAt), ...catalogEntries.map(({ UpdatedAt }) => UpdatedAt)];
+  if (times.length === 0) return undefined;
+  const newestAt = times.reduce((newest, time) => Math.max(newest, Date.parse(time)), 0);
   return { kind: 'remove-objects', dueAt: newestAt - clockOffsetMs(view) + ORPHAN_GRACE_MS };
 }
 
 function objectsOf(view: View, name: string): Meta[] {
   return LABELED_TABLES.flatMap((table): Meta[] => [...view.find(table, 'stack', name)]);
+}
+
+function entriesOf(view: View, table: 'imageUpload' | 'registryLogin', name: string): Meta[] {
+  return [...view.list(table)].filter(({ Spec }) => Spec.Stack === name);
 }
 
 /** Some volumes have no record, so all ready nodes are searched. The removal waits for another node only if that has recorded data. */
@@ -193,7 +206,6 @@ function recordError(stack: StoredStack, error: unknown): Transaction | undefine
 
 function forgetPreview(view: View, stack: StoredStack): Transaction {
   const { Name } = stack.Spec;
-  const isOwn = ({ Spec }: { readonly Spec: { readonly Stack?: string } }) => Spec.Stack === Name;
   const removals = (
     table: 'volumeRecord' | 'imageUpload' | 'registryLogin',
     objects: Iterable<{ readonly ID: string }>,
@@ -206,8 +218,8 @@ function forgetPreview(view: View, stack: StoredStack): Transaction {
         (record): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(Name, record.Number) }),
       ),
       ...removals('volumeRecord', view.find('volumeRecord', 'stack', Name)),
-      ...removals('imageUpload', [...view.list('imageUpload')].filter(isOwn)),
-      ...removals('registryLogin', [...view.list('registryLogin')].filter(isOwn)),
+      ...removals('imageUpload', entriesOf(view, 'imageUpload', Name)),
+      ...removals('registryLogin', entriesOf(view, 'registryLogin', Name)),
     ],
   };
 }
