@@ -168,6 +168,11 @@ export const cliError = defineErrors({
     message: ({ option, value }: { option: string; value: string }) =>
       `invalid ${option} "${value}"; use a duration such as 12h or 90d`,
   },
+  'grant-limited-to-previews': {
+    kind: 'invalid',
+    message: ({ stack }: { stack: string }) =>
+      `the present grant covers only the previews of ${stack}; add --previews-only to change it, or revoke it first to give access to the stack itself`,
+  },
   'grant-not-held': {
     kind: 'notFound',
     message: ({ grants }: { grants: string }) => `there is no such grant; the current grants are: ${grants}`,

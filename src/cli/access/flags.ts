@@ -36,12 +36,24 @@ export function withRevokeOptions(command: Command): Command {
   return command.option('--stack <name>', 'Remove only the grant for this stack (repeatable)', collect);
 }
 
-/** Adds the grants of the options. Each replaces the grant for the same stack, or for the same previews. */
+/**
+ * Adds the grants of the options. Each replaces the grants for the same stack, except that a viewer of a stack can also operate its
+ * previews.
+ *
+ * @throws {RucheError} `grant-limited-to-previews` if a grant would lose that limit, because the option is easy to forget.
+ */
 export function addGrants(grants: readonly Grant[], { role: Role, stack, previewsOnly, allow }: GrantFlags): Grant[] {
   const grant = { Role, ...(previewsOnly && { PreviewsOnly: previewsOnly }), ...(allow && { Allow: [...allow] }) };
   const added: Grant[] = stack?.map((Stack) => ({ ...grant, Stack })) ?? [grant];
-  return [...grants.filter((held) => !added.some((other) => haveSameScope(held, other))), ...added];
+  const isReplaced = (held: Grant) =>
+    added.some((other) => held.Stack === other.Stack && !complements(held, other) && !complements(other, held));
+  const widened = grants.find((held) => held.PreviewsOnly && !previewsOnly && isReplaced(held));
+  if (widened !== undefined) throw cliError('grant-limited-to-previews', { stack: widened.Stack ?? '' });
+  return [...grants.filter((held) => !isReplaced(held)), ...added];
 }
+
+const complements = (forStack: Grant, forPreviews: Grant) =>
+  forStack.Role === 'viewer' && !forStack.PreviewsOnly && forPreviews.Role === 'operator' && forPreviews.PreviewsOnly;
 
 const haveSameScope = (a: Grant, b: Grant) => a.Stack === b.Stack && a.PreviewsOnly === b.PreviewsOnly;
 
@@ -56,7 +68,7 @@ export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlag
 export function describeLostPrivileges(before: readonly Grant[], after: readonly Grant[]): string[] {
   return before.flatMap((held) => {
     const { Stack, PreviewsOnly, Allow = [] } = held;
-    const successor = after.find((grant) => haveSameScope(grant, held));
+    const successor = after.find((grant) => haveSameScope(grant, held)) ?? after.find((grant) => grant.Stack === Stack);
     if (successor === undefined || successor.Role === 'admin') return [];
     const lost = Allow.filter((privilege) => !successor.Allow?.includes(privilege));
     if (lost.length === 0) return [];

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { fetchApi } from '../../client/index.ts';
 import { type Encodable, type RequestOf, type UserInfo, v1 } from '../../contract/index.ts';
-import { formatGrants, formatScope } from '../../model/index.ts';
+import { formatGrants, formatScope, trustWarnings } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
@@ -139,6 +139,8 @@ async function updateUser(
   const updated = await fetchApi(daemon, v1('POST /users/{id}', { id: user.ID, body }));
   printUsers(flags, updated);
   for (const line of describeLostPrivileges(user.Grants, updated.Grants)) writeError(`${printable(line)}\n`);
+  if (updated.Trust === undefined || body.Grants === undefined || updated.Grants.length === 0) return;
+  for (const warning of trustWarnings(updated.Trust, updated.Grants)) writeError(`Warning: ${printable(warning)}\n`);
 }
 
 function printUsers(flags: CommonFlags, result: UserInfo | UserInfo[]): void {

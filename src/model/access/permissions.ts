@@ -32,7 +32,12 @@ export class Permissions {
   }
 
   operates(stack: string | undefined): boolean {
-    return this.grants.some((grant) => grant.Role !== 'viewer' && covers(grant, stack));
+    return this.operatorGrant(stack) !== undefined;
+  }
+
+  /** Returns the first grant that allows changes to a stack. */
+  operatorGrant(stack: string | undefined): Grant | undefined {
+    return this.grants.find((grant) => grant.Role !== 'viewer' && covers(grant, stack));
   }
 
   /** Reports whether the privilege is granted for the objects of a stack. */
