@@ -2,7 +2,7 @@
  * The rules for snapshots, restores and moves. What a request acts on is known only once it has been planned, so the handlers call
  * these functions. `permissions` is undefined for a caller with full access.
  */
-import { type OperationPlan, stackOf, visibleView } from '../../control/index.ts';
+import { admitPreview, type OperationPlan, stackOf, visibleView } from '../../control/index.ts';
 import {
   type BackupSnapshot,
   isHostPath,
@@ -73,6 +73,7 @@ export function authorizeOperation<Plan extends OperationPlan>(
   // A move takes along the volumes of other services, so this check precedes any error that names a volume.
   checkUsers(view, permissions, plan.services);
   if (!permissions.operates(plan.spec.Stack)) throw denied('the volume belongs to a stack that you do not operate');
+  if (!isMove && plan.spec.Stack !== undefined) admitPreview(view, plan.spec.Stack);
   const action = isMove ? 'moving' : 'restoring to';
   const claim = (volume: VolumeReference) => claimVolume(permissions, plan.spec.Stack, volume, action);
   const Volumes = plan.spec.Volumes.map((one) => ({ ...one, Volume: claim(one.Volume) }));

@@ -16,7 +16,7 @@ import { denied, invalid } from '../http/errors.ts';
 import { missingPrivileges } from './privileges.ts';
 import { readRequest, requestedStack } from './requests.ts';
 import type { Guard, RuleContext } from './rule-context.ts';
-import { requireOperator } from './write-rules.ts';
+import { checkPreviewName, requireOperator } from './write-rules.ts';
 
 function requireStack({ permissions }: RuleContext, stack: string): undefined {
   if (!permissions.operates(stack)) throw denied(`you are not an operator of stack ${stack}`);
@@ -42,7 +42,9 @@ function checkLoginScope(context: RuleContext, stack: string | undefined): undef
 
 export const uploadImage: Guard = async (context) => {
   requireOperator(context);
-  return checkImageScope(context, (await readRequest(context.exchange, 'POST /images')).Stack);
+  const { Stack } = await readRequest(context.exchange, 'POST /images');
+  checkImageScope(context, Stack);
+  return checkPreviewName(context, Stack);
 };
 
 export const changeUpload: Guard = (context) => {
@@ -55,7 +57,8 @@ export const loginToRegistry: Guard = async (context) => {
   const { Stack, Helper } = await readRequest(context.exchange, 'POST /registries');
   // A helper runs as root, and it returns the managers' own credentials.
   if (Helper !== undefined && !context.permissions.isAdmin) throw denied('a credential helper requires the admin role');
-  return checkLoginScope(context, Stack);
+  checkLoginScope(context, Stack);
+  return checkPreviewName(context, Stack);
 };
 
 export const logoutFromRegistry: Guard = (context) => {

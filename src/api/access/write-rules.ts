@@ -1,11 +1,12 @@
 /** The rules for changes and for entering containers. They check both the stored and the submitted object. */
 
-import { formatList } from '../../base/index.ts';
-import { stackOf } from '../../control/index.ts';
+import { formatList, formatShellArgument } from '../../base/index.ts';
+import { admitPreview, stackOf } from '../../control/index.ts';
 import {
   canonicalServiceSpec,
   checkLabelIsKnown,
   execCreateSchema,
+  type Grant,
   type Meta,
   networkCreateSchema,
   registryOf,
@@ -55,7 +56,8 @@ export function check(
   const { permissions } = context;
   const stack = stackOf({ Spec });
   requireOperator(context);
-  if (!permissions.operates(stack))
+  const grant = permissions.operatorGrant(stack);
+  if (grant === undefined)
     throw denied(
       stack === undefined
         ? `${what} belongs to no stack; use docker stack deploy, or set the label ${STACK_LABEL} to one of your stacks`
@@ -72,8 +74,18 @@ export function check(
     if (privilege.startsWith('label:')) checkLabelIsKnown(privilege.slice('label:'.length));
   if (missing.size > 0)
     throw denied(
-      `${what} requires privileges that you lack (${formatList([...missing])}); an administrator can add them with: ruche user grant --allow`,
+      `${what} requires privileges that you lack (${formatList([...missing])}); an administrator can add them with: ${grantCommand(grant, missing)}`,
     );
+}
+
+/** The command replaces the grant, so it repeats the scope and the present privileges. */
+function grantCommand({ Stack, PreviewsOnly, Allow = [] }: Grant, missing: ReadonlySet<string>): string {
+  const options = [
+    ...(Stack === undefined ? [] : ['--stack', Stack]),
+    ...(PreviewsOnly ? ['--previews-only'] : []),
+    ...[...Allow, ...missing].flatMap((privilege) => ['--allow', privilege]),
+  ];
+  return `ruche user grant USER --role operator ${options.map(formatShellArgument).join(' ')}`;
 }
 
 /** Like `check`. It also keeps operators from taking the names that other stacks refer to. */
@@ -87,6 +99,11 @@ export function checkNew(
   const prefix = `${stackOf({ Spec })}_`;
   if (!context.permissions.operates(undefined) && !Spec.Name?.startsWith(prefix))
     throw denied(`the name of ${what} must start with ${prefix}`);
+}
+
+/** A grant covers any number of preview names, so only those that could be deployed may own new objects. */
+export function checkPreviewName({ view }: Pick<Authority, 'view'>, stack: string | undefined): undefined {
+  if (stack !== undefined) admitPreview(view(), stack);
 }
 
 /** Checks a spec that is already stored. */
@@ -193,7 +210,8 @@ export const runService: Guard = async (context) => {
 export const createPayload: Guard = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
-  return checkNew(context, `the ${context.exchange.route.resource}`, spec, payloadRequirements(spec));
+  checkNew(context, `the ${context.exchange.route.resource}`, spec, payloadRequirements(spec));
+  return checkPreviewName(context, stackOf({ Spec: spec }));
 };
 
 export function updatePayload(table: 'secret' | 'config'): Guard {
@@ -213,8 +231,10 @@ export function removePayload(table: 'secret' | 'config'): Guard {
 export const createNetwork: Guard = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, networkCreateSchema, MAX_SPEC_BYTES);
-  if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress)
-    return checkNew(context, 'the network', spec, networkRequirements(spec));
+  if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress) {
+    checkNew(context, 'the network', spec, networkRequirements(spec));
+    return checkPreviewName(context, stackOf({ Spec: spec }));
+  }
   if (context.permissions.allows('containers')) return undefined;
   throw denied('a local network requires the admin role or the privilege containers; use --driver overlay');
 };

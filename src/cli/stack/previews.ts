@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { formatMs, formatTimestamp, plural } from '../../base/index.ts';
+import { formatList, formatMs, formatTimestamp, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { DEFAULT_PREVIEW_LIMIT, parentStackOf } from '../../model/index.ts';
+import { DEFAULT_PREVIEW_LIMIT, parentStackOf, type Service, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { parseSeconds, parseWholeNumber } from '../options.ts';
@@ -51,14 +51,33 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
     printNote(
       `Warning: Previews get the variables, secrets, untracked files and registry logins of ${name}. Everyone who can deploy one can read them, and reach whatever they unlock, such as an external database. Enable previews for a staging stack, and not for production.`,
     );
-    if (!flags.yes) await confirm(`Enable previews of ${name}?`);
   }
+  const portWarning = describeReachablePorts(name, await fetchApi<Service[]>(daemon, '/services'));
+  if (portWarning !== undefined) printNote(printable(portWarning));
+  if (!Previews?.Enabled && !flags.yes) await confirm(`Enable previews of ${name}?`);
   const { Limit, TTLSeconds } = await fetchApi(daemon, v1('POST /stacks/{name}/previews', { name, body }));
   const days = TTLSeconds / 86_400;
   const lifetime = Number.isInteger(days) ? plural(days, 'day') : formatMs(TTLSeconds * 1_000);
   printPlain(
     `The stack ${name} can have ${plural(Limit, 'preview')}. Each is removed with its volumes ${lifetime} after its last deployment.`,
   );
+}
+
+/** Returns a warning if a stack publishes ports. A preview reaches them as any other client does, but it also has the passwords. */
+export function describeReachablePorts(
+  stack: string,
+  services: ReadonlyArray<Pick<Service, 'Spec' | 'Endpoint'>>,
+): string | undefined {
+  const entries = services
+    .filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === stack)
+    .flatMap(({ Spec, Endpoint }) => {
+      const ports = (Endpoint?.Ports ?? Spec.EndpointSpec?.Ports ?? []).map(
+        ({ PublishedPort, TargetPort }) => PublishedPort || `a random port for ${TargetPort}`,
+      );
+      return ports.length === 0 ? [] : `${Spec.Name} (${formatList([...new Set(ports.map(String))])})`;
+    });
+  if (entries.length === 0) return undefined;
+  return `Warning: Previews can connect to the published ports of ${stack} with its passwords, and so read or change its data: ${entries.sort().join(', ')}. Remove the ports that only its own services need, and use "ruche port-forward" instead.`;
 }
 
 async function disablePreviews(argument: string | undefined, flags: ConnectionOptions): Promise<void> {

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
 import { type ApiTarget, callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type BackupStatus, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { describeVolumes, isHostPath, isJob, type Service } from '../../model/index.ts';
+import { describeVolumes, isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -76,8 +76,10 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
   const daemon = await resolveDaemon(flags);
   // This rejects a cluster without a repository, and a user who cannot save its state.
   await fetchApi(daemon, v1('GET /backup-repository'));
-  const records = await fetchApi(daemon, v1('GET /volume-records'));
-  const services = await fetchApi<Service[]>(daemon, '/services');
+  const isSaved = await excludingPreviews(daemon);
+  const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(({ Stack }) => isSaved(Stack));
+  const allServices = await fetchApi<Service[]>(daemon, '/services');
+  const services = allServices.filter(({ Spec }) => isSaved(Spec.Labels?.[STACK_LABEL]));
   const failed: string[] = [];
   const save = async (name: string, start: ApiTarget<BackupStatus>) => {
     try {
@@ -115,6 +117,12 @@ function servicesToBackUp(services: readonly Service[], records: readonly Volume
     if (writer !== undefined) names.add(writer);
   }
   return names;
+}
+
+/** Returns a test for the stacks that can have backups. */
+async function excludingPreviews(daemon: DaemonAddress): Promise<(stack: string | undefined) => boolean> {
+  const previews = (await fetchApi(daemon, v1('GET /stacks'))).filter(({ Preview }) => Preview !== undefined);
+  return (stack) => !previews.some(({ Name }) => Name === stack);
 }
 
 /** Returns the status once the request in `started` has been served. */
@@ -176,7 +184,8 @@ interface UnprotectedData extends Pick<VolumeRecordInfo, 'Name' | 'Hostname'> {
 }
 
 async function findUnprotected(daemon: DaemonAddress, statuses: readonly BackupStatus[]): Promise<UnprotectedData[]> {
-  const records = await fetchApi(daemon, v1('GET /volume-records'));
+  const isSaved = await excludingPreviews(daemon);
+  const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(({ Stack }) => isSaved(Stack));
   const scheduled = new Set(statuses.filter(({ Schedule }) => Schedule).map(({ Name }) => Name));
   // A rehearsal has no schedules. The request fails unless this cluster was restored.
   const restore = scheduled.size === 0 ? await callApi(daemon, v1('GET /cluster-restore')) : undefined;

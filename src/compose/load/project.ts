@@ -11,7 +11,7 @@ import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
 import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
-import type { VariableFiles, VariableUsage } from './variables.ts';
+import { ObservedVariables, type VariableFiles, type VariableUsage } from './variables.ts';
 
 const defaultFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 const overrideFileNames = [
@@ -196,7 +196,7 @@ function projectName(reader: Reader, request: ProjectRequest, paths: readonly st
     })
     .findLast((tree) => textOf(tree));
   // A name that the user gives is not changed, because `docker stack deploy` also allows capitals and dots.
-  const given = request.name ?? (scope.variables.get('COMPOSE_PROJECT_NAME') || undefined);
+  const given = request.name ?? (ObservedVariables.peek(scope.variables, 'COMPOSE_PROJECT_NAME') || undefined);
   const fromFile = () => normalizeName((written && textOf(interpolateTree(written, scope))) ?? '');
   const name = given ?? (fromFile() || normalizeName(baseName(scope.directory)));
   if (STACK_NAME.test(name)) return name;

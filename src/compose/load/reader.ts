@@ -41,11 +41,15 @@ export class Reader {
   }
 
   get variableUsage(): VariableUsage {
-    const isRead = (name: string) => this.lookups.has(name) || this.references.has(name);
+    const lookups = new Map(this.lookups);
+    // This variable always has the name of the stack, whatever a file says.
+    const usesProjectName = lookups.delete('COMPOSE_PROJECT_NAME');
+    const isRead = (name: string) => lookups.has(name) || this.references.has(name);
     const isUsed = (name: string) => this.usesAllStored || (isRead(name) && !this.overridden.has(name));
     return {
       files: this.variableFiles,
-      lookups: this.lookups,
+      lookups,
+      usesProjectName,
       stored: [...this.stored.keys()].filter(isUsed),
       overridden: [...this.overridden].filter(isRead),
     };

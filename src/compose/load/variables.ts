@@ -13,6 +13,8 @@ export interface VariableUsage {
   readonly files: ReadonlyMap<string, VariableFile>;
   /** The names that the project has looked up, and whether they had a value other than the empty one. */
   readonly lookups: ReadonlyMap<string, boolean>;
+  /** Whether it has looked up `COMPOSE_PROJECT_NAME`, which is not among `lookups`. */
+  readonly usesProjectName: boolean;
   /** The names of the stored variables whose values may have reached the project. */
   readonly stored: readonly string[];
   /** The names of the stored variables for which the shell or a named file has another value. */
@@ -30,8 +32,7 @@ export class ObservedVariables extends Map<string, string> {
 
   override get(name: string): string | undefined {
     const value = super.get(name);
-    // This variable always has the name of the stack, whatever a file says.
-    if (name !== 'COMPOSE_PROJECT_NAME' && !this.#lookups.get(name)) this.#lookups.set(name, Boolean(value));
+    if (!this.#lookups.get(name)) this.#lookups.set(name, Boolean(value));
     return value;
   }
 

@@ -76,3 +76,10 @@ test('suspends schedules, and drops backups, snapshots and the standby', () => {
   const db = specOf({ volumes: ['data:/data'], deploy: { labels } }, { volumes: { data: {} } });
   expect(Object.keys(db?.Labels ?? {}).filter((label) => label in labels)).toEqual([]);
 });
+
+test('says that COMPOSE_PROJECT_NAME does not tell a preview from its stack', () => {
+  const notesFor = (BUCKET: string) =>
+    JSON.stringify(previewOf({ services: { web: { image: 'web', environment: { BUCKET } } } }).notes);
+  expect(notesFor('$COMPOSE_PROJECT_NAME')).toContain('COMPOSE_PROJECT_NAME is shop');
+  expect(notesFor('shop')).not.toContain('COMPOSE_PROJECT_NAME');
+});

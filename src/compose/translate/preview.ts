@@ -39,6 +39,11 @@ class PreviewConverter {
   convert(): ComposeModel {
     const { model } = this.#project;
     const { services, networks, volumes, secrets, configs } = model;
+    if (this.#project.variableUsage.usesProjectName)
+      this.#note(
+        ['services'],
+        `COMPOSE_PROJECT_NAME is ${model.name} in a preview too. To keep a name apart from the stack's, add RUCHE_PREVIEW.`,
+      );
     return compact<ComposeModel>({
       ...model,
       name: previewStackName(this.#preview.parent, this.#preview.name),

@@ -57,11 +57,46 @@ beforeAll(async () => {
 });
 afterAll(() => api.stop());
 
+/** Tries to create each kind of object that can precede a deployment, and returns the errors. */
+async function prepare(stack: string): Promise<string[]> {
+  const named = { Name: `${stack}_early`, Labels: inStack(stack) };
+  const login = { Registry: 'registry.test', Username: 'ci', Password: 'secret', Stack: stack };
+  const responses = [
+    await api.send(ci, 'POST', '/networks/create', { ...named, Driver: 'overlay' }),
+    await api.send(ci, 'POST', '/secrets/create', { ...named, Data: btoa('x') }),
+    await api.send(ci, 'POST', '/configs/create', { ...named, Data: btoa('x') }),
+    await api.send(ci, 'POST', '/ruche/v1/registries', login),
+    await api.send(ci, 'POST', '/ruche/v1/images', { Name: 'web:1', Stack: stack, Configs: [btoa('{}')] }),
+    await api.send(
+      ci,
+      'GET',
+      `/ruche/v1/volume-operations/import/plan?name=${named.Name}&stack=${stack}&node=${await nodeId()}`,
+    ),
+  ];
+  return responses.map(({ body }) => body.message);
+}
+
+const nodeId = async (): Promise<string> => (await api.root('GET', '/nodes'))[0].ID;
+
+test('stores nothing under the name of a preview while previews are not enabled', async () => {
+  for (const message of await prepare(PREVIEW)) expect(message).toContain('previews of shop are not enabled');
+});
+
 test('shares nothing until an administrator enables previews', async () => {
   for (const response of [await api.send(ci, 'GET', `${STACKS}/${PREVIEW}/checkout`), await plan(admin, web())])
     expect(response.body.message).toContain('previews of shop are not enabled');
   const settings = await api.root('POST', `${STACKS}/shop/previews`, { Enabled: true, Limit: 1 });
   expect(settings).toEqual({ Enabled: true, Limit: 1, TTLSeconds: 7 * 86_400 });
+});
+
+test('limits the number of names that own objects without a deployment', async () => {
+  const create = (stack: string, key = 'early') =>
+    api.send(ci, 'POST', '/configs/create', { Name: `${stack}_${key}`, Labels: inStack(stack), Data: btoa('x') });
+  const ids: string[] = [];
+  for (let count = 0; count < 20; count++) ids.push((await create(`shop--preview-n${count}`)).body.ID);
+  for (const message of await prepare(PREVIEW)) expect(message).toContain('were never deployed');
+  ids.push((await create('shop--preview-n0', 'second')).body.ID);
+  for (const id of ids) expect((await api.send(ci, 'DELETE', `/configs/${id}`)).status).toBe(204);
 });
 
 const volume = (Source: string, options = {}) => ({
@@ -89,7 +124,9 @@ test('never takes a host name that another stack serves, exactly or with a wildc
   await api.root('POST', '/services/create', withLabels(stackService('blog_site'), route('*.blog.test,a.news.test')));
   expect((await plan(admin, withLabels(web(), route('a.blog.test')))).body.message).toContain('a wildcard route');
   expect((await plan(admin, withLabels(web(), route('a.news.test')))).body.message).toContain('another stack');
-  expect((await plan(ci, withLabels(web(), route('a.other.test')))).body.message).toContain('host:a.other.test');
+  expect((await plan(ci, withLabels(web(), route('a.other.test')))).body.message).toContain(
+    "ruche user grant USER --role operator --stack shop --previews-only --allow 'host:*.shop.test' --allow host:a.other.test",
+  );
 });
 
 test('reserves the names of previews', async () => {
@@ -131,6 +168,28 @@ test('applies the isolation to the Docker API too, and limits the number of prev
   expect((await api.send(ci, 'POST', path, moved)).status).toBe(403);
   const second = await plan(ci, web({}, {}, 'shop--preview-b'), 'shop--preview-b');
   expect(second.body.message).toContain('limit of previews (1)');
+  for (const message of await prepare('shop--preview-b')) expect(message).toContain('limit of previews (1)');
+});
+
+test.each([
+  ['its name', volume(`${PREVIEW}_data`, { Labels: {} })],
+  ['its label', volume('blog_data')],
+])('keeps other stacks from mounting a volume that belongs to a preview by %s', async (_reason, container) => {
+  const response = await api.send(admin, 'POST', '/services/create', stackService('blog_keep', container));
+  expect(response.body.message).toContain(`is deleted with the preview ${PREVIEW}`);
+});
+
+test('refuses a backup, which would outlast the preview', async () => {
+  const response = await api.send(admin, 'POST', `/ruche/v1/services/${PREVIEW}_web/backup`, {});
+  expect(response.body.message).toContain('a preview has no backups');
+});
+
+test('still accepts changes after another stack has added a wildcard for its host name', async () => {
+  const { ID } = await api.root('POST', '/services/create', withLabels(stackService('blog_all'), route('*.shop.test')));
+  const { Spec, Version } = await api.root('GET', `/services/${PREVIEW}_web`);
+  const path = `/services/${PREVIEW}_web/update?version=${Version.Index}`;
+  expect((await api.send(ci, 'POST', path, withLabels(Spec, { note: 'changed' }))).status).toBe(200);
+  await api.root('DELETE', `/services/${ID}`);
 });
 
 test("a grant for previews can change neither their stack nor another stack's previews, also through a scoped token", async () => {

@@ -4,6 +4,8 @@ import {
   backupRequest,
   backupStateOf,
   controlError,
+  isPreview,
+  stackOf,
   stateBackupRequest,
 } from '../../../control/index.ts';
 import { CLUSTER_BACKUP, newId, type Service } from '../../../model/index.ts';
@@ -45,7 +47,14 @@ export function backupHandlers(ports: ApiPorts) {
     'GET /services/{id}/backup': describe,
     'POST /services/{id}/backup': async (exchange, { CopiesFiles = false }) => {
       const request = { ID: newId(ports.random), CopiesFiles };
-      await change(exchange, (view, service, now) => backupRequest(view, service, request, now));
+      await change(exchange, (view, service, now) => {
+        // The repository never expires the last snapshots of a volume, so they would outlast the preview.
+        if (isPreview(view, stackOf(service)))
+          throw controlError('preview-refused', {
+            reason: 'a preview has no backups; to save its data, use "ruche volume export"',
+          });
+        return backupRequest(view, service, request, now);
+      });
       return describe(exchange);
     },
     'POST /services/{id}/backup/cancel': async (exchange) => {

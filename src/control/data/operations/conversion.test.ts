@@ -2,10 +2,17 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { LEVEL_0_4, LEVEL_0_5, type OperationPhase, type ServiceId } from '../../../model/index.ts';
+import {
+  LEVEL_0_4,
+  LEVEL_0_5,
+  type OperationPhase,
+  type ServiceId,
+  type VolumeOperation,
+} from '../../../model/index.ts';
 import { withConversion } from '../../stacks/deployment/conversions.ts';
 import { runCreation } from '../../stacks/run/index.ts';
 import { findVolumeRecord, listOperations, volumeCheckJob, volumeReset } from '../../volumes/records/index.ts';
+import { withStorage } from './conversion.ts';
 import { operationCreation, planMove } from './index.ts';
 
 const SNAPSHOTS = { 'ruche.volume.snapshots': '24h' };
@@ -55,7 +62,7 @@ function start(labels: Record<string, string> = PLAIN) {
   const fail = () => record({ kind: 'failed', error: new Error('the disk is full'), failures: 1 });
   const succeed = () => record({ kind: 'succeeded', result: {} });
   const data = () => findVolumeRecord(world.view, node.ID, 'data');
-  return { world, db, relabel, operations, check, readiness, begin, stored, reach, fail, succeed, data };
+  return { world, node, db, relabel, operations, check, readiness, begin, stored, reach, fail, succeed, data };
 }
 
 test('stops every user only after the copy, and records where the data is', () => {
@@ -165,4 +172,17 @@ test('a one-off task waits until the swap is over', () => {
   reach('starting');
   world.run(3);
   expect(world.tasks(id as ServiceId).map(({ NodeID }) => NodeID)).toEqual([expect.any(String)]);
+});
+
+test('a copy of a local snapshot stays in the pool, unless it is for a preview', () => {
+  const { world, node, begin, stored } = start();
+  begin();
+  const isPooled = (Stack: string) => {
+    const { Spec } = stored();
+    const Volumes = Spec.Volumes.map((entry) => ({ ...entry, Volume: { Name: `${Stack}_data`, Labels: {} } }));
+    const Source = { Kind: 'local-snapshot', NodeID: node.ID } as VolumeOperation['Spec']['Source'];
+    return withStorage(world.view, { ...Spec, Stack, Source, Volumes, MovedSlots: [] }, node).Volumes[0]?.Volume
+      .IsPooled;
+  };
+  expect([isPooled('shop'), isPooled('shop--preview-a')]).toEqual([true, undefined]);
 });

@@ -11,7 +11,9 @@ import {
   isScheduled,
   labelValue,
   type Mount,
+  parentStackOf,
   parsePreviewStack,
+  previewOfObjectName,
   type ServiceSpec,
   STACK_LABEL,
   stackId,
@@ -25,13 +27,16 @@ const TIME_ZONE_FILES = ['/etc/localtime', '/etc/timezone'];
 
 /**
  * @param spec It refers to its networks by ID.
+ * @param current The stored spec that `spec` replaces.
  * @throws {RucheError} `preview-refused`
  */
-export function checkPreviewIsolation(view: View, spec: ServiceSpec): void {
+export function checkPreviewIsolation(view: View, spec: ServiceSpec, current: ServiceSpec | undefined): void {
   const stack = spec.Labels?.[STACK_LABEL] ?? '';
   const preview = parsePreviewStack(stack);
-  if (preview === undefined) return;
-  const [reason] = findViolations(view, spec, stack, preview.name);
+  const [reason] =
+    preview === undefined
+      ? mountsOfPreviewVolumes(view, spec)
+      : findViolations(view, spec, current, stack, preview.name);
   if (reason !== undefined) throw controlError('preview-refused', { reason });
 }
 
@@ -49,7 +54,27 @@ export function checkPreviewExists(view: View, spec: ServiceSpec): void {
   throw controlError('preview-refused', { reason });
 }
 
-function* findViolations(view: View, spec: ServiceSpec, stack: string, preview: string): Generator<string> {
+/** The removal of a preview deletes all volumes with its label, so no other service may keep data in one. */
+function* mountsOfPreviewVolumes(view: View, spec: ServiceSpec): Generator<string> {
+  const canBePreview = (stack: string | undefined) => {
+    const parent = parentStackOf(stack);
+    return parent !== undefined && view.get('stack', stackId(parent))?.Previews !== undefined;
+  };
+  for (const { Type, Source = '', VolumeOptions } of spec.TaskTemplate?.ContainerSpec?.Mounts ?? []) {
+    if (Type !== 'volume') continue;
+    const owner = [previewOfObjectName(Source), VolumeOptions?.Labels?.[STACK_LABEL]].find(canBePreview);
+    if (owner !== undefined)
+      yield `the volume ${Source} is deleted with the preview ${owner}, so no other service can mount it; to keep its data, copy it with "ruche volume export" and "ruche volume import"`;
+  }
+}
+
+function* findViolations(
+  view: View,
+  spec: ServiceSpec,
+  current: ServiceSpec | undefined,
+  stack: string,
+  preview: string,
+): Generator<string> {
   const { Mounts = [], Labels } = spec.TaskTemplate?.ContainerSpec ?? {};
   if (!spec.Name?.startsWith(`${stack}_`)) yield `the name of a preview's service must start with ${stack}_`;
   for (const mount of Mounts) yield* mountViolations(mount, stack);
@@ -64,10 +89,12 @@ function* findViolations(view: View, spec: ServiceSpec, stack: string, preview: 
     if (isExcludedFromPreviews(label)) yield `a preview cannot have the label ${label}`;
   if (isScheduled(spec) && !labelValue(spec, 'ruche.cron.suspend'))
     yield 'a preview runs no schedules; set the label ruche.cron.suspend=true';
+  // Another stack can add its wildcard later, and the preview must then still accept changes.
+  const heldHosts = new Set(hostClaims(current ?? {}).map(({ host }) => host));
   for (const { host } of hostClaims(spec)) {
     if (!isHostOfPreview(preview, host))
       yield `the host names of this preview start with "${preview}.", unlike ${host}`;
-    if (isServedByWildcard(view, host, stack))
+    if (!heldHosts.has(host) && isServedByWildcard(view, host, stack))
       yield `a wildcard route of another stack serves ${host}, so a preview cannot take that name`;
   }
 }

@@ -321,7 +321,7 @@ function resolveSpec(
 ): ServiceSpec {
   const spec = withNetworkIds(view, requested, findNetwork);
   if (!isAccepted) checkPreviewExists(view, spec);
-  checkPreviewIsolation(view, spec);
+  checkPreviewIsolation(view, spec, view.get('service', serviceId ?? '')?.Spec);
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
