@@ -158,7 +158,7 @@ function objectsOf(view: View, name: string): Meta[] {
   return LABELED_TABLES.flatMap((table): Meta[] => [...view.find(table, 'stack', name)]);
 }
 
-function entriesOf(view: View, table: 'imageUpload' | 'registryLogin', name: string): Meta[] {
+function entriesOf(view: View, table: 'imageUpload' | 'registryLogin', name: string) {
   return [...view.list(table)].filter(({ Spec }) => Spec.Stack === name);
 }
 
