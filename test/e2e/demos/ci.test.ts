@@ -346,6 +346,8 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     expect(await failure(runJob)).toContain('BROKEN');
     expect(await failure(runJob)).toContain('did not succeed');
     expect(await failure('ruche run pull sh /pull.sh again')).toContain('BROKEN');
+    // The failed run would keep the status degraded for the next test.
+    await ok('pull', 'ruche stack rm shop-pull --yes');
   });
 
   test('the commands of the skill file work with its Compose file', async () => {
