@@ -1,4 +1,4 @@
-// The programs of Debian 13 that the daemon runs, for `npm run test:full -- --debian-13-programs` on a machine with Debian 12.
+// The programs of Debian 13 that the daemon runs, for `npm run test:full -- --debian-13` on a machine with Debian 12.
 import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';

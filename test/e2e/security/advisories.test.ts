@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { DATA_ADDRESS, x86Program } from '../../support/programs-32-bit.ts';
 import { appliesIf } from '../../support/skip.ts';
@@ -43,34 +43,56 @@ async function socketErrors(calls: readonly string[], ...flags: string[]): Promi
 }
 
 test.each(['--cap-add=AUDIT_WRITE', '--cap-drop=ALL'])('denies AF_ALG and AF_VSOCK sockets with %s', async (flag) => {
-  const { EPERM, ENOSYS } = constants.errno;
+  const { EPERM } = constants.errno;
   // The kernel ignores the upper half of the family, but a filter sees it.
   const denied = ['38, 5, 0', '40, 1, 0', '(1 << 32) + 38, 5, 0'];
   const unixInetAndNetlink = ['1, 1, 0', '2, 1, 0', '16, 3, 0'];
-  expect(await socketErrors([...denied, ...unixInetAndNetlink], flag)).toEqual([EPERM, EPERM, ENOSYS, 0, 0, 0]);
+  expect(await socketErrors([...denied, ...unixInetAndNetlink], flag)).toEqual([EPERM, EPERM, EPERM, 0, 0, 0]);
 });
 
-test(
-  '32-bit x86 programs run under the same rules, and cannot evade them',
-  appliesIf(process.arch === 'x64', 'needs amd64'),
-  async () => {
-    const { EPERM } = constants.errno;
-    const [SOCKETCALL, UNSHARE, SOCKET, SYS_SOCKET, CLONE_NEWUSER] = [102, 310, 359, 1, 0x10000000];
-    const programs = {
-      inet: x86Program(SOCKET, [2, 1, 0]),
-      alg: x86Program(SOCKET, [38, 5, 0]),
-      multiplexed: x86Program(SOCKETCALL, [SYS_SOCKET, DATA_ADDRESS], [38, 5, 0]),
-      unshare: x86Program(UNSHARE, [CLONE_NEWUSER]),
-    };
-    const folder = join(directory, 'programs');
-    await mkdir(folder);
-    for (const [name, program] of Object.entries(programs))
-      await writeFile(join(folder, name), program, { mode: 0o755 });
-    const script = `for name in ${Object.keys(programs).join(' ')}; do /programs/$name; echo $name=$?; done`;
-    const output = await run('-v', `${folder}:/programs:ro`, 'busybox', 'sh', '-c', script);
-    expect(output.split('\n')).toEqual(['inet=0', `alg=${EPERM}`, `multiplexed=${EPERM}`, `unshare=${EPERM}`]);
-  },
-);
+/** The kernel rejects this type with EINVAL before it looks for the module of a family. That error shows that the filter allowed the call. */
+const INVALID_SOCKET_TYPE = 0x7000;
+const FAMILIES = [...Array(66).keys()];
+const FAMILY_ERRORS = FAMILIES.map((family) => {
+  if (family === 38 || family === 40) return constants.errno.EPERM;
+  return family < 46 ? constants.errno.EINVAL : constants.errno.ENOSYS;
+});
+
+test.each([
+  '--cap-add=AUDIT_WRITE',
+  '--cap-drop=ALL',
+])('allows exactly the other known families with %s', async (flag) => {
+  const calls = FAMILIES.map((family) => `${family}, ${INVALID_SOCKET_TYPE}, 0`);
+  expect(await socketErrors(calls, flag)).toEqual(FAMILY_ERRORS);
+});
+
+describe('32-bit x86 programs', appliesIf(process.arch === 'x64', 'needs amd64'), () => {
+  const { EPERM } = constants.errno;
+  const [SOCKETCALL, UNSHARE, SOCKET, SYS_SOCKET, CLONE_NEWUSER] = [102, 310, 359, 1, 0x10000000];
+  const multiplexed = (family: number, type: number) =>
+    x86Program(SOCKETCALL, [SYS_SOCKET, DATA_ADDRESS], [family, type, 0]);
+
+  async function exitCodes(programs: readonly Buffer[], ...flags: string[]): Promise<number[]> {
+    const folder = await mkdtemp(join(directory, 'programs-'));
+    for (const [index, program] of programs.entries())
+      await writeFile(join(folder, String(index)), program, { mode: 0o755 });
+    const script = `for index in $(seq 0 ${programs.length - 1}); do /programs/$index; echo $?; done`;
+    return (await run(...flags, '-v', `${folder}:/programs:ro`, 'busybox', 'sh', '-c', script)).split('\n').map(Number);
+  }
+
+  test('run under the same rules, and cannot evade them', async () => {
+    const programs = [x86Program(SOCKET, [2, 1, 0]), multiplexed(38, 5), x86Program(UNSHARE, [CLONE_NEWUSER])];
+    expect(await exitCodes(programs)).toEqual([0, EPERM, EPERM]);
+    const sockets = FAMILIES.map((family) => x86Program(SOCKET, [family, INVALID_SOCKET_TYPE]));
+    expect(await exitCodes(sockets)).toEqual(FAMILY_ERRORS);
+  });
+
+  test('can use socketcall with the profile that the documentation names', async () => {
+    expect(await exitCodes([multiplexed(2, 1)], '--security-opt=seccomp=/usr/share/containers/seccomp.json')).toEqual([
+      0,
+    ]);
+  });
+});
 
 test('an audit socket looks unsupported without CAP_AUDIT_WRITE', async () => {
   expect(await socketErrors(['16, 3, 9'], '--cap-drop=ALL')).toEqual([constants.errno.EINVAL]);

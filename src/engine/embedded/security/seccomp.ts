@@ -98,28 +98,46 @@ const NAMESPACE_FLAGS = 0x7e020000;
 const AF_NETLINK = 16;
 const AF_ALG = 38;
 const AF_VSOCK = 40;
-/** The number of address families in Linux 6. */
-const AF_MAX = 46;
 const NETLINK_AUDIT = 9;
-
 /**
- * Denies the kernel's crypto API (CVE-2026-31431) and sockets to the hypervisor, as Docker does. Each family has its own rule, because the
- * kernel ignores the upper 32 bits of the argument, so a denied family could pass a comparison such as "greater than".
+ * All other address families of Linux 6, as blocks whose size is a power of two and divides their first number. One rule matches a whole
+ * block. That matters because runc compiles the filter for every start, exec and health check.
  */
+const ORDINARY_FAMILIES: ReadonlyArray<readonly [first: number, size: number]> = [
+  [0, 16],
+  [17, 1],
+  [18, 2],
+  [20, 4],
+  [24, 8],
+  [32, 4],
+  [36, 2],
+  [39, 1],
+  [41, 1],
+  [42, 2],
+  [44, 2],
+];
+
+/** Compares only the lower 32 bits, as the kernel does. With higher bits set, a denied family would pass a test such as "greater than". */
+function familyIn(first: number, size = 1) {
+  return { index: 0, value: 2 ** 32 - size, valueTwo: first, op: 'SCMP_CMP_MASKED_EQ' };
+}
+
+/** Denies the kernel's crypto API (CVE-2026-31431) and sockets to the hypervisor, as Docker does. */
 function socketRules(mayAudit: boolean): OciSeccompRule[] {
   const allow = { names: ['socket'], action: 'SCMP_ACT_ALLOW' };
   const deny = { names: ['socket'], action: 'SCMP_ACT_ERRNO' };
+  const isNetlink = familyIn(AF_NETLINK);
   const isAudit = { index: 2, value: NETLINK_AUDIT, valueTwo: 0, op: 'SCMP_CMP_EQ' };
-  return [...Array(AF_MAX).keys()].flatMap((family): OciSeccompRule[] => {
-    const isFamily = { index: 0, value: family, valueTwo: 0, op: 'SCMP_CMP_EQ' };
-    if (family === AF_ALG || family === AF_VSOCK) return [{ ...deny, errnoRet: EPERM, args: [isFamily] }];
-    if (family !== AF_NETLINK || mayAudit) return [{ ...allow, args: [isFamily] }];
-    // As in the packaged profile, EINVAL tells programs such as sudo to work without auditing.
-    return [
-      { ...deny, errnoRet: EINVAL, args: [isFamily, isAudit] },
-      { ...allow, args: [isFamily, { ...isAudit, op: 'SCMP_CMP_NE' }] },
-    ];
-  });
+  // As in the packaged profile, EINVAL tells programs such as sudo to work without auditing.
+  const netlinkWithoutAudit = [
+    { ...deny, errnoRet: EINVAL, args: [isNetlink, isAudit] },
+    { ...allow, args: [isNetlink, { ...isAudit, op: 'SCMP_CMP_NE' }] },
+  ];
+  return [
+    ...ORDINARY_FAMILIES.map(([first, size]) => ({ ...allow, args: [familyIn(first, size)] })),
+    ...[AF_ALG, AF_VSOCK].map((family) => ({ ...deny, errnoRet: EPERM, args: [familyIn(family)] })),
+    ...(mayAudit ? [{ ...allow, args: [isNetlink] }] : netlinkWithoutAudit),
+  ];
 }
 
 function matchesIncludes(condition: Condition, target: SeccompTarget): boolean {
