@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Risk } from '../contract/index.ts';
 import type { Node } from '../model/index.ts';
-import { describeProtection, type ProtectionFacts } from './protection.ts';
+import { describeProtection, type ClusterSetup } from './protection.ts';
 
 const nodesOf = (...roles: string[]) =>
   roles.map((Role, index) => ({ Spec: { Role }, Description: { Hostname: `server${index + 1}` } }) as Node);
@@ -9,7 +9,7 @@ const risksOf = (...kinds: Risk['Kind'][]) => {
   const Risks = kinds.map((Kind) => ({ Kind, Critical: Kind !== 'unplaced', Message: Kind, Fix: 'Fix it.' }));
   return { Nodes: [{ ID: 'a', Name: 'server1', Risks }] };
 };
-const safe: ProtectionFacts = {
+const safe: ClusterSetup = {
   nodes: nodesOf('manager', 'manager', 'manager'),
   resilience: risksOf('unplaced'),
   ingress: { Enabled: true, TrustedProxies: ['192.0.2.9/32'] },
@@ -17,7 +17,7 @@ const safe: ProtectionFacts = {
   hasRepository: true,
 };
 const volume = { Name: 'shop_db', Driver: 'local', NodeID: 'a', Hostname: 'server1', Services: ['shop_db'] };
-const problemsWith = (facts: Partial<ProtectionFacts>) => describeProtection({ ...safe, ...facts }).join('\n');
+const problemsWith = (setup: Partial<ClusterSetup>) => describeProtection({ ...safe, ...setup }).join('\n');
 
 test('lists nothing for a protected cluster', () => {
   const volumes = [
@@ -27,7 +27,7 @@ test('lists nothing for a protected cluster', () => {
   expect(problemsWith({ volumes })).toMatch(/^The cluster survives[^\n]*$/);
 });
 
-test.each<[string, Partial<ProtectionFacts>]>([
+test.each<[string, Partial<ClusterSetup>]>([
   ['ruche node add USER@HOST USER@HOST', { nodes: nodesOf('manager') }],
   ['Add a third server', { nodes: nodesOf('manager', 'worker') }],
   ['ruche node update --role manager server2 server3', { nodes: nodesOf('manager', 'worker', 'worker', 'worker') }],
@@ -35,8 +35,8 @@ test.each<[string, Partial<ProtectionFacts>]>([
   ['--floating-address', { ingress: { Enabled: true, TrustedProxies: [] } }],
   ['Nothing is backed up.', { hasRepository: false }],
   ['These volumes have no backup: shop_db.', { volumes: [volume] }],
-])('says "%s"', (text, facts) => {
-  expect(problemsWith(facts)).toContain(text);
+])('says "%s"', (text, setup) => {
+  expect(problemsWith(setup)).toContain(text);
 });
 
 test('does not repeat the loss of the quorum for each service', () => {

@@ -10,7 +10,7 @@ import { printNote, printPlain } from './output.ts';
 const MAX_NODES = 10;
 const NO_REPOSITORY_STATUS = 409;
 
-export interface ProtectionFacts {
+export interface ClusterSetup {
   readonly nodes: readonly Node[];
   readonly resilience: Pick<Resilience, 'Nodes'>;
   readonly ingress: Pick<IngressStatus, 'Enabled' | 'FloatingAddress' | 'TrustedProxies'>;
@@ -27,13 +27,13 @@ interface Gap {
 export async function printProtection(daemon: DaemonAddress): Promise<void> {
   try {
     const nodes = await listNodes(daemon);
-    if (nodes.length <= MAX_NODES) printPlain('', ...describeProtection(await readFacts(daemon, nodes)));
+    if (nodes.length <= MAX_NODES) printPlain('', ...describeProtection(await readSetup(daemon, nodes)));
   } catch (error) {
     printNote(`Warning: it is unknown what a failure would break (${messageOf(error)}); run: ruche what-if`);
   }
 }
 
-async function readFacts(daemon: DaemonAddress, nodes: readonly Node[]): Promise<ProtectionFacts> {
+async function readSetup(daemon: DaemonAddress, nodes: readonly Node[]): Promise<ClusterSetup> {
   const resilience = await fetchApi(daemon, v1('GET /resilience'));
   const ingress = await fetchApi(daemon, v1('GET /ingress'));
   const { Volumes: volumes } = await fetchApi(daemon, v1('GET /volumes', { query: { sizes: false } }));
@@ -42,13 +42,13 @@ async function readFacts(daemon: DaemonAddress, nodes: readonly Node[]): Promise
   return { nodes, resilience, ingress, volumes, hasRepository: repository.ok };
 }
 
-export function describeProtection(facts: ProtectionFacts): string[] {
-  const gaps = [...managerGaps(facts), ...serviceGaps(facts), ...entryGaps(facts), ...backupGaps(facts)];
+export function describeProtection(setup: ClusterSetup): string[] {
+  const gaps = [...managerGaps(setup), ...serviceGaps(setup), ...entryGaps(setup), ...backupGaps(setup)];
   if (gaps.length === 0) return ['The cluster survives the loss of any one server, and it has a backup repository.'];
   return ['Not yet protected:', ...gaps.flatMap(({ problem, fix }) => [`  ${problem}`, `    ${fix}`])];
 }
 
-function managerGaps({ nodes }: ProtectionFacts): Gap[] {
+function managerGaps({ nodes }: ClusterSetup): Gap[] {
   const workers = nodes.filter(({ Spec }) => Spec.Role !== 'manager');
   const missing = TOLERANT_MANAGERS - (nodes.length - workers.length);
   if (missing <= 0) return [];
@@ -64,7 +64,7 @@ function managerGaps({ nodes }: ProtectionFacts): Gap[] {
 }
 
 /** Without a quorum, every service is at risk for that one reason, so only data is listed then. */
-function serviceGaps({ resilience: { Nodes } }: ProtectionFacts): Gap[] {
+function serviceGaps({ resilience: { Nodes } }: ClusterSetup): Gap[] {
   return Nodes.flatMap(({ Name, Risks }) => {
     const losesQuorum = Risks.some(({ Kind }) => Kind === 'quorum');
     const listed = Risks.filter(({ Critical, Kind }) => (losesQuorum ? Kind === 'data' : Critical));
@@ -73,7 +73,7 @@ function serviceGaps({ resilience: { Nodes } }: ProtectionFacts): Gap[] {
 }
 
 /** Trusted proxies mean that a load balancer chooses the node. */
-function entryGaps({ nodes, ingress }: ProtectionFacts): Gap[] {
+function entryGaps({ nodes, ingress }: ClusterSetup): Gap[] {
   const hasFailover = ingress.FloatingAddress !== undefined || ingress.TrustedProxies.length > 0;
   if (!ingress.Enabled || nodes.length === 1 || hasFailover) return [];
   return [
@@ -84,7 +84,7 @@ function entryGaps({ nodes, ingress }: ProtectionFacts): Gap[] {
   ];
 }
 
-function backupGaps({ volumes, hasRepository }: ProtectionFacts): Gap[] {
+function backupGaps({ volumes, hasRepository }: ClusterSetup): Gap[] {
   const gaps: Gap[] = [];
   if (!hasRepository)
     gaps.push({
