@@ -122,6 +122,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Data of the volume {{ $labels.volume }} is missing. Run "ruche status".'
+      - alert: StandbyUnhealthy
+        expr: max by (volume, node_id) (ruche_volume_standby_healthy) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The standby of the volume {{ $labels.volume }} is missing, behind or failing. Run "ruche status".'
       - alert: RouteWithoutTasks
         expr: max by (route) (ruche_ingress_route_tasks{service!~".+--preview-.+"}) == 0
         for: 1m

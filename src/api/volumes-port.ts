@@ -11,6 +11,7 @@ import type {
   ProjectFileSet,
   ReportedSnapshot,
   StandbyInventory,
+  StandbyResponses,
   VolumeCheck,
   VolumeReference,
 } from '../model/index.ts';
@@ -82,6 +83,8 @@ export interface VolumesPort {
   ): Promise<readonly ReportedSnapshot[]>;
   /** Returns what a node has of some volumes as their standby. */
   describeStandby(nodeId: NodeId, recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory>;
+  /** Returns what all standbys have, within a second. It never rejects, and it is empty on a worker. */
+  readStandbys(): Promise<StandbyResponses>;
   listLocalSnapshots(nodeId: NodeId, signal: AbortSignal): Promise<readonly ReportedSnapshot[]>;
   /** Streams a tar archive. The stream is complete, or it throws. */
   readLocalSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
@@ -109,4 +112,9 @@ export interface VolumesPort {
 export function requireVolumes({ volumes }: { readonly volumes?: VolumesPort }): VolumesPort {
   if (volumes === undefined) throw apiError('manager-not-ready');
   return volumes;
+}
+
+/** A simulated node has no volumes, and therefore no responses. */
+export async function readStandbys({ volumes }: { readonly volumes?: VolumesPort }): Promise<StandbyResponses> {
+  return (await volumes?.readStandbys()) ?? new Map();
 }

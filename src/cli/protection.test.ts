@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Risk } from '../contract/index.ts';
 import type { Node } from '../model/index.ts';
-import { describeProtection, type ClusterSetup } from './protection.ts';
+import { type ClusterSetup, describeProtection } from './protection.ts';
 
 const nodesOf = (...roles: string[]) =>
   roles.map((Role, index) => ({ Spec: { Role }, Description: { Hostname: `server${index + 1}` } }) as Node);

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { plural } from '../base/index.ts';
+import { plural, trueFirst } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
-import { type ClusterStatus, v1 } from '../contract/index.ts';
+import { type ClusterStatus, describeStandby, type StandbySummary, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, printResult } from './output.ts';
 
@@ -35,7 +35,7 @@ export function registerStatus(program: Command): void {
 }
 
 function formatStatus(status: ClusterStatus, showsAll = false): string {
-  const { Health, Quorum, Nodes, Services, Rollouts } = status;
+  const { Health, Quorum, Nodes, Services, Rollouts, Standbys = [] } = status;
   const warnings = status.Warnings.filter(({ Code }) => Code !== 'outage' || !Quorum.Available);
   const section = (title: string, summary: string, rows: readonly (readonly string[])[]) => {
     const listed = alignColumns(showsAll ? rows : rows.slice(0, MAX_ROWS));
@@ -83,6 +83,10 @@ function formatStatus(status: ClusterStatus, showsAll = false): string {
     ]);
     sections.push(section('Rollouts', `${Rollouts.length} unfinished`, rows));
   }
+  if (Standbys.length > 0)
+    sections.push(
+      section('Standbys', `${Standbys.filter(isCurrent).length} of ${Standbys.length} current`, standbyRows(Standbys)),
+    );
   if (warnings.length > 0)
     sections.push(
       section(
@@ -96,6 +100,14 @@ function formatStatus(status: ClusterStatus, showsAll = false): string {
   );
   if (fixes.size > 0) sections.push(section('Fixes', plural(fixes.size, 'condition'), [...fixes]));
   return sections.join('\n\n');
+}
+
+const isCurrent = ({ Standby }: StandbySummary) => Standby.State === 'current';
+
+function standbyRows(standbys: readonly StandbySummary[]): string[][] {
+  return standbys
+    .toSorted((a, b) => trueFirst(!isCurrent(a), !isCurrent(b)))
+    .map(({ Services, Hostname, Standby }) => [Services.join(', '), `${Hostname} -> ${describeStandby(Standby)}`]);
 }
 
 function diagnosisRows({ Diagnosis, Warnings }: ClusterStatus): string[][] {

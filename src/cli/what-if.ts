@@ -102,18 +102,26 @@ function formatWhatIf({ Survives, Lost, Drained, Quorum, Services, Risks }: What
   const verdict =
     Risks.length === 0
       ? paint('green', 'Nothing is lost.')
-      : paint('bold', Survives ? 'Nothing goes down, but:' : 'The cluster does not survive this:');
+      : paint('bold', Survives ? 'The cluster survives this, but:' : 'The cluster does not survive this:');
   return [facts.map(printable), table, [verdict, ...Risks.flatMap(formatRisk)]]
     .map((lines) => lines.join('\n'))
     .join('\n\n');
 }
 
-function describeChanges({ Moved, Started, Stopped, Unplaced, Interrupted, Destinations }: ServiceForecast): string {
+function describeChanges({
+  Moved,
+  Started,
+  Stopped,
+  Unplaced,
+  Interrupted,
+  UsesStandby,
+  Destinations,
+}: ServiceForecast): string {
   const counts = Object.entries({ moved: Moved, started: Started, stopped: Stopped, 'not placed': Unplaced });
   const changes = counts.filter(([, count]) => count > 0).map(([change, count]) => `${count} ${change}`);
   const destinations =
     Destinations.length === 0 ? '' : `; new tasks on ${formatList(Destinations.map(({ Name }) => Name).sort())}`;
-  return `${changes.join(', ')}${destinations}${Interrupted ? '; all tasks restart' : ''}`;
+  return `${changes.join(', ')}${destinations}${UsesStandby ? ' (standby)' : ''}${Interrupted ? '; all tasks restart' : ''}`;
 }
 
 function formatRisk({ Critical, Message, Fix }: Risk): readonly string[] {

@@ -18,6 +18,7 @@ import {
 } from '../model/index.ts';
 import { flag, integer, JSON_LINES, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { standbySummarySchema } from './protection.ts';
 
 const optional = Type.Optional;
 
@@ -260,8 +261,8 @@ const drainEffect = named('DrainEffect', {
 export type DrainEffect = Type.Static<typeof drainEffect>;
 
 const risk = named('Risk', {
-  Kind: oneOf('quorum', 'data', 'down', 'unplaced', 'ingress', 'blocked'),
-  Critical: flag('False if the service keeps running with fewer replicas than it should have.'),
+  Kind: oneOf('quorum', 'data', 'down', 'unplaced', 'ingress', 'blocked', 'failover'),
+  Critical: flag('False if the service keeps running with fewer replicas than it should have, or fails over.'),
   ServiceID: optional(text()),
   Message: text(),
   Fix: text(),
@@ -278,6 +279,7 @@ const serviceForecast = named('ServiceForecast', {
   Stopped: integer(),
   Unplaced: integer(),
   Interrupted: flag('Whether all running tasks are replaced.'),
+  UsesStandby: optional(flag('Set if a replica continues on its standby.')),
   Destinations: list(Type.Object({ ID: text(), Name: text(), Tasks: integer() }), 'The nodes that get new tasks.'),
 });
 export type ServiceForecast = Type.Static<typeof serviceForecast>;
@@ -510,6 +512,7 @@ export const statusSchema = named('ClusterStatus', {
     Unconverged: list(Type.Object({ Service: serviceSummary, Problem: optional(problem) })),
   }),
   Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
+  Standbys: optional(list(standbySummarySchema)),
   Warnings: list(
     named('Warning', {
       Code: optional(text('The kind of warning, such as `backup`. Version 0.4 omits it and the subject.')),

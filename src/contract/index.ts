@@ -101,6 +101,14 @@ export {
   type ResponseOf,
   type V1Endpoint,
 } from './operations.ts';
+export type {
+  DataProtection,
+  RecoveryPoint,
+  StackProtection,
+  StandbyStatus,
+  StandbySummary,
+  VolumeProtection,
+} from './protection.ts';
 export type { ClusterRestoreInfo, ClusterRestoreRequest, RecoveryPlan, RecoveryProgress } from './recovery.ts';
 export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
@@ -138,6 +146,7 @@ export {
 export type { WarningDetail } from './warnings.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
+export { describeDataLoss, describeStandby, formatCopyAge } from './wording/protection.ts';
 export { describeSplitRisk } from './wording/services.ts';
 export {
   changedServices,

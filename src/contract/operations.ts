@@ -7,6 +7,7 @@ import { historyOperations } from './history.ts';
 import { imageOperations } from './images.ts';
 import { logOperations } from './logs.ts';
 import { notificationOperations } from './notifications.ts';
+import { protectionOperations } from './protection.ts';
 import { recoveryOperations } from './recovery.ts';
 import { rotationOperations } from './rotation.ts';
 import { runOperations } from './runs.ts';
@@ -28,6 +29,7 @@ export const operations = {
   ...stackOperations,
   ...volumeOperations,
   ...recoveryOperations,
+  ...protectionOperations,
 };
 
 export type V1Endpoint = keyof typeof operations;

@@ -13,6 +13,7 @@ import {
 } from '../model/index.ts';
 import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { standbySummarySchema } from './protection.ts';
 import { warningProperties } from './warnings.ts';
 
 const optional = Type.Optional;
@@ -136,6 +137,7 @@ const deploymentStatusSchema = named('DeploymentStatus', {
   FailureLog: optional(list(text(), 'The last lines of the task that failed the newest revision.')),
   FailureLogError: optional(text('Why those lines could not be read.')),
   URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
+  Standbys: optional(list(standbySummarySchema, 'The standbys of the newest revision, once it has succeeded.')),
   URLProblems: optional(
     list(
       Type.Object({ URL: text(), Message: text(), Pending: flag('The certificate is being issued.') }),

@@ -3,6 +3,7 @@ import * as Type from 'typebox';
 import { OPERATION_PHASES, SNAPSHOT_REASONS } from '../model/index.ts';
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { standbyStatusSchema } from './protection.ts';
 import { warningProperties } from './warnings.ts';
 
 const MAX_SECRET_CHARACTERS = 16_384;
@@ -291,6 +292,7 @@ const clusterVolumesSchema = Type.Object(
         IsSuperseded: Type.Optional(Type.Boolean({ description: 'It is what a move or a restore has left behind.' })),
         SizeBytes: Type.Optional(Type.Integer()),
         Services: Type.Array(Type.String()),
+        Standby: Type.Optional(standbyStatusSchema),
         LastBackup: Type.Optional(Type.Object({ Time: time('When it started.'), Kind: snapshotKind })),
       }),
     ),

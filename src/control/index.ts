@@ -102,6 +102,7 @@ export {
   phaseCompletion,
   planDataRollback,
   planDeparture,
+  planFailover,
   planImport,
   planManualFailover,
   planMove,
@@ -324,6 +325,7 @@ export {
   withComposeStartup,
   withExistingVolumes,
   withoutVariables,
+  withStandbyAdvice,
   withStandbyGroups,
 } from './stacks/deployment/index.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';

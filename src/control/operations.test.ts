@@ -109,6 +109,7 @@ class Scene extends OperationWorld {
         own: undefined,
         permissions: undefined,
         accessWarnings: [],
+        standbyResponses: new Map(),
         environment: { now: this.now, sha256: String },
       }),
     );

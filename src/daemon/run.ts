@@ -119,7 +119,7 @@ async function start(
   const volumes = await openNodeVolumes(context, node, pool);
   shutdown.add('volume operations', () => volumes.close());
 
-  const notifier = createNotifier(context.clock);
+  const notifier = createNotifier(context.clock, volumes.port);
   const swarm = await SwarmNode.open({
     ...context,
     node,
@@ -174,6 +174,7 @@ async function start(
       metricsServer.attach({
         swarm,
         engine: node.info,
+        volumes: volumes.port,
         logCounters: node.logCounters,
         taskLogs: node.taskLogs,
       }),

@@ -591,6 +591,7 @@ export {
 } from './service/image.ts';
 export { presentServiceSpec } from './service/kind.ts';
 export {
+  couldUseStandby,
   dataMounts,
   dataNameOf,
   describeVolumes,
@@ -882,6 +883,8 @@ export {
   type StandbyCopy,
   type StandbyEntry,
   type StandbyInventory,
+  type StandbyResponse,
+  type StandbyResponses,
   type StandbyVolume,
   standbyHolder,
 } from './volume/standby.ts';

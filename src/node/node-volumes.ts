@@ -22,6 +22,7 @@ import {
   resultOf,
   SnapshotHost,
   StandbyHost,
+  StandbyMonitor,
   StandbyRunner,
   Subpaths,
   serveOperation,
@@ -142,6 +143,7 @@ export async function openNodeVolumes(
   };
   const backups = new BackupRunner(options);
   const runner = new StandbyRunner(options);
+  const monitor = new StandbyMonitor(clock, transport);
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
@@ -164,6 +166,10 @@ export async function openNodeVolumes(
       takeSnapshots: (nodeId, volumes, signal) =>
         takeSnapshots(options, manager().view(), { nodeId, volumes, reason: 'manual' }, signal),
       describeStandby: (...request) => transport.describeStandby(...request),
+      async readStandbys() {
+        const view = swarm?.manager()?.view();
+        return view === undefined ? new Map() : await monitor.read(view);
+      },
       listLocalSnapshots: (nodeId, signal) => transport.listSnapshots(nodeId, signal),
       readLocalSnapshot: (nodeId, id, signal) =>
         transport.readSnapshot(nodeId, { id, listsProjectFiles: false }, signal),

@@ -110,10 +110,16 @@ async function predictDrain({ cluster, node }: Step): Promise<WhatIf> {
 
 function describeDrain({ Services, Risks }: WhatIf): string[] {
   const stopped = Services.filter(({ Before, After }) => Before > 0 && After === 0).map(({ Name }) => Name);
-  const replaced = Services.filter(({ Interrupted }) => Interrupted).map(({ Name }) => Name);
+  const replaced = Services.filter(({ Interrupted, UsesStandby }) => Interrupted && !UsesStandby).map(
+    ({ Name }) => Name,
+  );
+  const handedOver = Services.filter(({ UsesStandby }) => UsesStandby).map(({ Name }) => Name);
   return [
     ...(stopped.length > 0 ? [`interrupts ${formatList(stopped)}`] : []),
     ...(replaced.length > 0 ? [`restarts all tasks of ${formatList(replaced)} on other nodes`] : []),
+    ...(handedOver.length > 0
+      ? [`moves ${formatList(handedOver)} to the standby with a short stop, and back if that node is rebooted later`]
+      : []),
     ...Risks.filter(({ Kind }) => Kind === 'blocked').map(({ Message }) => Message),
   ];
 }

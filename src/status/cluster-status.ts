@@ -22,6 +22,7 @@ import {
   type OwnHealth,
   type Permissions,
   type Service,
+  type StandbyResponses,
   type Task,
   unreachablePeersOf,
   withOwnHealth,
@@ -48,6 +49,7 @@ import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { splitDataWarnings } from './split-data.ts';
 import { previewWarnings, stackProblems, variableWarnings } from './stacks.ts';
+import { assessStandbys, standbyWarnings } from './standbys.ts';
 import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
@@ -75,6 +77,7 @@ export interface StatusOptions {
   /** The result of probing the other managers. It is set exactly if there is no quorum. */
   readonly probes: readonly ManagerProbe[] | undefined;
   readonly environment: IngressEnvironment;
+  readonly standbyResponses: StandbyResponses;
   readonly own: OwnHealth | undefined;
   /** The totals and the health consider only the services that these cover. */
   readonly permissions: Permissions | undefined;
@@ -85,7 +88,7 @@ export interface StatusOptions {
 /** Describes the cluster. It yields before each service, so that the caller can let other work run. */
 export function* assessCluster(
   manager: StatusSource,
-  { probes, own, permissions, accessWarnings, environment }: StatusOptions,
+  { probes, own, permissions, accessWarnings, environment, standbyResponses }: StatusOptions,
 ): Generator<undefined, ClusterStatus> {
   const Quorum = quorumStatus(manager, probes);
   const { Services, Rollouts } = yield* serviceStatuses(manager, permissions);
@@ -100,6 +103,7 @@ export function* assessCluster(
   const images = imageWarnings(view, permissions);
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
   const backups = backupWarnings(view, manager.storeNow(), permissions);
+  const standbys = assessStandbys({ view, now: manager.storeNow(), responses: standbyResponses, permissions });
   const cron = cronProblems(view, permissions, manager.storeNow());
   const deliveries = permissions?.viewsAllStacks === false ? [] : deliveryProblems(view, manager.storeNow());
   const report: Omit<ClusterStatus, 'ClusterID' | 'Health'> = {
@@ -112,6 +116,7 @@ export function* assessCluster(
     },
     Services,
     Rollouts,
+    ...(standbys.length > 0 && { Standbys: standbys.map(({ summary }) => summary) }),
     Warnings: demotePreviews(view, [
       ...withCode(
         'data-path',
@@ -129,6 +134,7 @@ export function* assessCluster(
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
       ...withCode('data', conversionFindings(view, permissions)),
       ...withCode('data', failoverFindings(view, manager.storeNow(), permissions)),
+      ...withCode('standby', standbyWarnings(view, standbys)),
       ...withCode('backup', backups.problems),
       ...withCode('data', backups.notes),
       ...withCode('cron-run', cron.problems),

@@ -1,8 +1,10 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
 import { formatList, formatMs, type Instant, RucheError } from '../base/index.ts';
+import type { Problem } from '../contract/index.ts';
 import {
   findFailoverObstacle,
   findOperation,
+  findStandbyGroup,
   findStartObstacle,
   isPrimaryLost,
   listOperations,
@@ -14,6 +16,7 @@ import {
   standbyNodeOf,
   timeOfDay,
 } from '../control/index.ts';
+import { slotKeyOf } from '../control/replicas/tasks/index.ts';
 import {
   type ClusterProblem,
   describeVolumes,
@@ -21,6 +24,7 @@ import {
   nameOf,
   type Permissions,
   TAKEOVER_DELAY_MS,
+  type Task,
   type Timestamp,
   volumesOfOperation,
 } from '../model/index.ts';
@@ -28,7 +32,7 @@ import type { View } from '../store/index.ts';
 
 type Finding = Omit<ClusterProblem, 'Key'> & { readonly Key?: string };
 
-/** Describes the failovers of the last day, and the groups that do not fail over. Only those that are down meanwhile have a key. */
+/** Describes the failovers of the last day, and the groups that are down because their standby has not taken over. Only the latter have a key. */
 export function failoverFindings(view: View, now: Instant, permissions: Permissions | undefined): Finding[] {
   const primaries = new Set([...view.list('volumeRecord')].flatMap(({ NodeID, Standby }) => (Standby ? NodeID : [])));
   const groups = [...primaries].flatMap((nodeId) => standbyGroupsOn(view, nodeId));
@@ -76,9 +80,7 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
     const rejection = primary?.Spec.Availability === 'drain' ? findDepartureObstacle(view, group) : undefined;
     if (rejection !== undefined)
       return { ...subject, Message: `${names} cannot move from the drained node ${host} to the standby: ${rejection}` };
-    const obstacle = record.Standby?.Obstacle ?? findFailoverObstacle(view, group);
-    if (obstacle === undefined) return undefined;
-    return { Message: `${names} would not fail over from ${host}: ${obstacle}`, ...(Stack && { Stack }) };
+    return undefined;
   }
 
   const state = describeOutage(view, group, now);
@@ -95,7 +97,8 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
   return { ...subject, Message };
 }
 
-function findDepartureObstacle(view: View, group: StandbyGroup): string | undefined {
+/** Returns why a group could not move to its standby now. */
+export function findDepartureObstacle(view: View, group: StandbyGroup): string | undefined {
   try {
     return planDeparture(view, group)?.rejection;
   } catch (error) {
@@ -105,7 +108,7 @@ function findDepartureObstacle(view: View, group: StandbyGroup): string | undefi
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */
-function describeOutage(
+export function describeOutage(
   view: View,
   group: StandbyGroup,
   now: Instant,
@@ -131,4 +134,25 @@ function describeOutage(
   if (operation === undefined || hasOperationEnded(operation))
     return { kind: 'refused', reason: operation?.Status.Error ?? 'its attempt has failed' };
   return startObstacle === undefined ? undefined : { kind: 'waiting', reason: startObstacle };
+}
+
+/** Explains the wait of a task whose data is on a node that is down, or returns `undefined` unless that data has a standby. */
+export function describeFailoverWait(
+  view: View,
+  task: Task,
+  now: Instant,
+): Pick<Problem, 'Reason' | 'Message' | 'Hint'> | undefined {
+  const [record] = view.find('volumeRecord', 'slot', slotKeyOf(task));
+  const primary = view.get('node', record?.NodeID ?? '');
+  if (record?.Standby === undefined || primary?.Status.State !== 'down') return undefined;
+  const group = findStandbyGroup(view, record);
+  const standby = group && view.get('node', standbyNodeOf(group) ?? '');
+  if (group === undefined || standby === undefined) return undefined;
+  const name = nameOf('node', standby);
+  const isManual =
+    describeOutage(view, group, now)?.kind === 'refused' || findFailoverObstacle(view, group) !== undefined;
+  const Hint = isManual
+    ? `Its standby ${name} does not take over by itself. For the reason and the command, see "ruche status".`
+    : `Its standby ${name} takes over if its copy is current and the machine stays off. See "ruche status".`;
+  return { Reason: 'node', Message: `node ${nameOf('node', primary)}, which has the data, went down`, Hint };
 }

@@ -6,9 +6,11 @@
 
 export { describeObstacle } from './autoscale.ts';
 export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
-export { assessCluster, type StatusSource } from './cluster-status.ts';
+export { assessCluster, type StatusOptions, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';
+export { assessDataProtection } from './data-protection.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';
+export { findDepartureObstacle } from './failovers.ts';
 export { findingsOf } from './findings.ts';
 export { floatingReportOf } from './floating-address.ts';
 export { catalogImages, describeUpload, visibleUses } from './images.ts';
@@ -31,4 +33,5 @@ export { describeImage, imageProblems } from './services/image-problems.ts';
 export { primaryProblems } from './services/primary.ts';
 export { serviceProblems, taskProblems } from './services/problems.ts';
 export { serviceStatus } from './services/task-counts.ts';
+export { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyStatus, standbysByRecord } from './standbys.ts';
 export { summarize, summarizeRebalance, summarizeService, summarizeTask } from './summaries.ts';

@@ -36,6 +36,7 @@ class Site extends RouteWorld {
       own: undefined,
       permissions,
       accessWarnings: [],
+      standbyResponses: new Map(),
       environment,
     });
     for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;

@@ -29,6 +29,7 @@ export { requireRecordedData } from './recorded-data.ts';
 export { SnapshotHost } from './snapshot-host.ts';
 export { StandbyHost } from './standby/host.ts';
 export { type LedgerState, StandbyLedger } from './standby/ledger.ts';
+export { StandbyMonitor } from './standby/monitor.ts';
 export { StandbyRunner, type StandbyTransport } from './standby/runner.ts';
 export { standbySteps } from './standby/steps.ts';
 export { resultOf } from './streams.ts';

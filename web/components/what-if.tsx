@@ -14,6 +14,7 @@ const LISTED_RISKS = 5;
 
 const riskLabels: Record<Risk['Kind'], string> = {
   blocked: 'Blocked drain',
+  failover: 'Failover',
   quorum: 'Quorum lost',
   data: 'Data unavailable',
   down: 'Service down',

@@ -86,7 +86,10 @@ export function formatPlan(plan: Plan, options: PlanOptions): string[] {
 }
 
 function mayRegroup({ Action, Fields }: ServiceChange): boolean {
-  return Action === 'create' || Fields.some(({ Field }) => Field.includes('placement'));
+  return (
+    Action === 'create' ||
+    Fields.some(({ Field }) => /placement|ruche\.volume\.standby|ruche\.unreachable\.action/.test(Field))
+  );
 }
 
 function formatWarnings({ Warnings, WarningDetails = [] }: Plan, local: readonly string[]): string[] {

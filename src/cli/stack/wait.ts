@@ -1,7 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatList, formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
-import { type DeploymentStatus, describeFailure, v1 } from '../../contract/index.ts';
+import {
+  type DeploymentStatus,
+  describeFailure,
+  formatCopyAge,
+  type StandbySummary,
+  v1,
+} from '../../contract/index.ts';
 import { isInProgress, userNamespaceHint } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -12,8 +18,8 @@ import { type ProgressDisplay, progressDisplay, type Screen } from './progress.t
 /** How long the manager may be unreachable or without a leader before the command gives up, in milliseconds. */
 const MAX_OUTAGE_MS = 120_000;
 const RETRY_DELAY_MS = 1_000;
-/** How long after a deployment the command waits for certificates, in milliseconds. An ACME order takes a few seconds. */
-const CERTIFICATE_WAIT_MS = 20_000;
+/** How long after a deployment the command waits for certificates and standbys. An ACME order or a small copy takes a few seconds. */
+const PENDING_WORK_WAIT_MS = 20_000;
 
 /** The revision to follow, and the `Index` of the last step that was seen. */
 interface Position {
@@ -71,7 +77,7 @@ export async function followDeployment(
       display.update(status);
       query.revision = status.Revision.Number;
       if (!isInProgress(status.Revision.State))
-        return await waitForCertificates(status, () => fetchStatus(daemon, name, query, display), display);
+        return await waitForPendingWork(status, () => fetchStatus(daemon, name, query, display), display);
       query.after = status.Index;
     }
   } finally {
@@ -81,24 +87,32 @@ export async function followDeployment(
   }
 }
 
-/** Returns the status of a deployment that has ended, once no certificate is being issued or the wait is over. */
-async function waitForCertificates(
+/** Returns the status of a deployment that has ended, once its certificates and first copies are complete or the wait is over. */
+async function waitForPendingWork(
   ended: DeploymentStatus,
   fetchAgain: () => Promise<DeploymentStatus | undefined>,
   display: ProgressDisplay,
 ): Promise<DeploymentStatus> {
-  const pendingUrls = ({ URLProblems = [] }: DeploymentStatus) =>
-    URLProblems.flatMap(({ URL, Pending }) => (Pending ? URL : []));
-  if (pendingUrls(ended).length === 0) return ended;
-  display.announce(printable(`Waiting for the certificate of ${formatList(pendingUrls(ended))}.`));
-  const giveUpAt = performance.now() + CERTIFICATE_WAIT_MS;
+  for (const work of pendingWork(ended)) display.announce(printable(`Waiting for ${work}.`));
+  const giveUpAt = performance.now() + PENDING_WORK_WAIT_MS;
   let status = ended;
-  while (pendingUrls(status).length > 0 && performance.now() < giveUpAt) {
+  while (pendingWork(status).length > 0 && performance.now() < giveUpAt) {
     await delay(RETRY_DELAY_MS);
     status = (await fetchAgain()) ?? status;
   }
   return status;
 }
+
+function pendingWork({ URLProblems = [], Standbys = [] }: DeploymentStatus): string[] {
+  const urls = URLProblems.flatMap(({ URL, Pending }) => (Pending ? URL : []));
+  const services = Standbys.filter(isCopyPending).flatMap(({ Services }) => Services);
+  return [
+    ...(urls.length > 0 ? [`the certificate of ${formatList(urls)}`] : []),
+    ...(services.length > 0 ? [`the standby of ${formatList(services)}`] : []),
+  ];
+}
+
+const isCopyPending = ({ Standby }: StandbySummary) => Standby.State !== 'current' && Standby.Problem === undefined;
 
 async function fetchStatus(daemon: DaemonAddress, name: string, query: Position, display: ProgressDisplay) {
   const giveUpAt = performance.now() + MAX_OUTAGE_MS;
@@ -126,7 +140,7 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
   if (State === 'succeeded') {
     const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
-    return [result, ...describeUrls(status), ...notes];
+    return [result, ...describeUrls(status), ...(status.Standbys ?? []).map(describeCopy), ...notes];
   }
   const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [
@@ -136,6 +150,18 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
     ...notes,
     ...(remains ? [printable(`To investigate, run: ruche explain ${Failure.Service}`)] : []),
   ];
+}
+
+function describeCopy({ Services, Standby }: StandbySummary): string {
+  const { State, Hostname, AgeMs = 0, Problem, FailoverObstacle } = Standby;
+  const names = formatList(Services);
+  const warning = (text: string) => paint('yellow', printable(text));
+  if (Problem !== undefined) return warning(`There is no working standby for ${names}: ${Problem}`);
+  if (State !== 'current')
+    return warning(`The standby of ${names} is not ready: ${FailoverObstacle}. To follow it, run: ruche status`);
+  const complete = `The standby of ${names} on ${Hostname} has a complete copy (${formatCopyAge(AgeMs)} old).`;
+  if (FailoverObstacle === undefined) return printable(complete);
+  return warning(`${complete} It would not take over by itself: ${FailoverObstacle}`);
 }
 
 function describeUrls({ URLs, URLProblems = [] }: DeploymentStatus): string[] {

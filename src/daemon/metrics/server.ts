@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import type { EngineInfo, SwarmMembership } from '../../api/index.ts';
+import type { EngineInfo, SwarmMembership, VolumesPort } from '../../api/index.ts';
 import type { Cancel } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { MemberReport, NodeEngine } from '../../node/index.ts';
@@ -15,6 +15,7 @@ import { logMetrics, retainedLogMetrics } from './log-metrics.ts';
 import type { Metrics } from './metrics.ts';
 import { nodeMetrics } from './node-metrics.ts';
 import { healthProblem, type Problem, readinessProblem } from './readiness.ts';
+import { standbyMetrics } from './standby-metrics.ts';
 import { formatMetrics } from './text-format.ts';
 import { usageMetrics } from './usage-metrics.ts';
 
@@ -30,6 +31,7 @@ export interface MonitoredComponents {
     watchCommits(listener: (commit: Commit) => void): Cancel;
   };
   readonly engine: { info(signal: AbortSignal): Promise<EngineInfo> };
+  readonly volumes?: Pick<VolumesPort, 'readStandbys'>;
   readonly logCounters?: NodeEngine['logCounters'];
   readonly taskLogs?: NodeEngine['taskLogs'];
 }
@@ -140,11 +142,14 @@ export class MetricsServer {
         this.#options.log.warn({ error }, 'failed to collect the metrics of the HTTP proxy');
         return undefined;
       });
+    const responses = await components?.volumes?.readStandbys();
     const member = components?.swarm.report();
+    const manager = member?.manager;
     const input = { version, metrics, isReady: this.#readiness() === undefined, member, engine, usage };
     return formatMetrics([
       ...nodeMetrics(input),
       ...clusterMetrics(input),
+      ...(manager && responses ? standbyMetrics({ view: manager.view(), now: manager.storeNow(), responses }) : []),
       ...dockerMetrics(input),
       ...usageMetrics(input),
       ...trafficMetrics(traffic ?? []),

@@ -316,7 +316,7 @@ export const labelRegistry = {
     level: LEVEL_0_5,
     privilege: 'none',
     description:
-      "Is not finished, because no command shows the age of the copy. It updates a copy of the service's volumes on another node at this interval, which takes over if the node is drained or lost. It implies ruche.volume.snapshots=24h. Adding or removing it replaces the tasks.",
+      "Updates a copy of the service's volumes on another node at this interval, such as 10s. The service continues there if its node is drained or fails. A failure normally loses about one interval of writes, and a drain loses none. An automatic failover needs three managers. It implies ruche.volume.snapshots=24h. Adding or removing it replaces the tasks.",
   },
   ...containerOptionLabels,
   ...portLabels,

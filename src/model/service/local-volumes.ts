@@ -168,3 +168,9 @@ export function describeVolumes(names: readonly string[]): string {
   const noun = names.length > 0 && names.every(isHostPath) ? 'host path' : 'volume';
   return `${noun}${names.length === 1 ? '' : 's'} ${names.join(', ')}`;
 }
+
+/** Reports whether the label `ruche.volume.standby` would let a service with data survive its node. */
+export function couldUseStandby(spec: ServiceSpec): boolean {
+  const isEligible = spec.Mode?.Replicated !== undefined && standbyObstacle(spec) === undefined;
+  return isEligible && !hasStandby(spec) && potentialDataMounts(spec).length > 0;
+}

@@ -53,6 +53,14 @@ export interface StandbyInventory {
   readonly snapshotIds: readonly string[];
 }
 
+/** How a node has responded to a manager's request for its inventory. */
+export type StandbyResponse =
+  | { readonly kind: 'inventory'; readonly inventory: StandbyInventory }
+  | { readonly kind: 'failed'; readonly reason: string };
+
+/** A node is absent if it has not responded recently, and its call has not failed yet. */
+export type StandbyResponses = ReadonlyMap<NodeId, StandbyResponse>;
+
 /** Snapshots on a standby that show all volumes of a group at one instant. The lists are in the order of the volumes. */
 export interface StandbyCopy {
   readonly snapshotIds: readonly string[];

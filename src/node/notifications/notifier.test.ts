@@ -37,7 +37,7 @@ class NotifyingWorld extends StackWorld {
   electLeader(): void {
     for (const runner of this.#runners) runner.stop();
     const swarm = { manager: () => this.#manager } as SwarmControl;
-    const check = problemCheckJob(async () => this.findings ?? readFindings(swarm));
+    const check = problemCheckJob(async () => this.findings ?? readFindings({ swarm }));
     const delivery = deliveryJob(async ({ url, notification }) => {
       if (this.behaviors.get(url) === 'fails') throw new Error('it is broken');
       if (this.behaviors.get(url) === 'hangs') await new Promise(() => undefined);
@@ -68,7 +68,11 @@ class NotifyingWorld extends StackWorld {
   }
 
   status(permissions?: Permissions) {
-    return clusterStatus(this.#manager, true, new AbortController().signal, undefined, permissions);
+    return clusterStatus(this.#manager, true, new AbortController().signal, {
+      own: undefined,
+      permissions,
+      standbyResponses: new Map(),
+    });
   }
 
   /** Returns the events of each notification that a destination has received. */

@@ -24,6 +24,7 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { describeFailoverWait } from '../failovers.ts';
 import { serviceStatus } from './task-counts.ts';
 
 /** A failure is reported for this long, even if its replacement runs. This reveals tasks that crash repeatedly. */
@@ -173,6 +174,9 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
       : undefined;
   if (State === 'shutdown')
     return { Reason: 'stopped', Message: Err || probeProblem(task.Status) || 'the cluster shut the task down' };
+  const isWaiting = isLive(task) && !isTerminal(State) && !isKnownToRun(view, task);
+  const failoverWait = isWaiting ? describeFailoverWait(view, task, now) : undefined;
+  if (failoverWait !== undefined) return failoverWait;
   const node = view.get('node', task.NodeID ?? '');
   const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
   if (State === 'orphaned' || (isNodeLost && !isTerminal(State))) return causeOfNodeLoss(view, task);

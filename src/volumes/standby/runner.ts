@@ -1,11 +1,5 @@
-import { type Clock, type Instant, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
-import {
-  type PassPlan,
-  type StandbyGroup,
-  type StandbyIo,
-  type StandbyReport,
-  standbyReport,
-} from '../../control/index.ts';
+import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
+import type { PassPlan, StandbyIo } from '../../control/index.ts';
 import {
   findCompleteCopy,
   type NodeId,
@@ -23,7 +17,6 @@ import type { VolumeTransport } from '../transport/transport.ts';
 
 /** A node responds from its memory, or after one small write. */
 const CALL_TIMEOUT_MS = 30_000;
-const REPORT_TIMEOUT_MS = 10_000;
 /** A node first writes all dirty data of its pool, both before a snapshot and at the end of a stream. */
 const FLUSH_TIMEOUT_MS = 5 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
@@ -91,27 +84,6 @@ export class StandbyRunner implements StandbyIo {
   async prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
     const { manager, transport } = this.#options;
     for (const template of templates) await transport.prepare(nodeId, previewOf(manager().view(), template), signal);
-  }
-
-  /**
-   * Asks a group's standby for its copy, and judges it. Any manager can call it, also while the primary is down.
-   *
-   * @param at The store time against which the age is measured. The default is now.
-   */
-  async report(group: StandbyGroup, signal: AbortSignal, at?: Instant): Promise<StandbyReport> {
-    const { manager, transport } = this.#options;
-    const judge = (inventory?: StandbyInventory) => standbyReport(group, inventory, manager().storeNow(), at);
-    const withoutResponse = judge();
-    if (withoutResponse.state === 'unassigned') return withoutResponse;
-    const recordIds = group.records.map(({ ID }) => ID);
-    const describe = (inner: AbortSignal) => transport.describeStandby(withoutResponse.nodeId, recordIds, inner);
-    try {
-      return judge(await this.#call('asking the standby', REPORT_TIMEOUT_MS, signal, describe));
-    } catch (error) {
-      signal.throwIfAborted();
-      if (error instanceof RucheError) return withoutResponse;
-      throw error;
-    }
   }
 
   /** `known` must be from before the call, so that its sequence orders these snapshots after those of the standby's copy. */

@@ -17,11 +17,13 @@ import {
   withColocation,
   withComposeStartup,
   withExistingVolumes,
+  withStandbyAdvice,
   withStandbyGroups,
 } from '../../../control/index.ts';
 import {
   clockOffsetMs,
   encodeJson,
+  hasStandby,
   isInProgress,
   proxySettings,
   type RevisionRecord,
@@ -30,6 +32,7 @@ import {
   stackId,
   stackVariablesId,
 } from '../../../model/index.ts';
+import { assessStandbys } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
@@ -41,6 +44,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
+import { readProtection } from '../volumes/protection.ts';
 import { checkBaseRevision, describeCheckout, withKeptPayloads } from './checkout.ts';
 import { findIgnoredHostData, prepareData } from './data.ts';
 import {
@@ -146,7 +150,7 @@ async function deploy(
       const proposed = proposeRequest(view, data?.request ?? request, context);
       const withData = data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context);
       const checked = { ...withData, conflict: withData.conflict ?? ignored?.conflict };
-      const placed = withStandbyGroups(withColocation(checked, localNode, hosts));
+      const placed = withStandbyAdvice(withStandbyGroups(withColocation(checked, localNode, hosts)));
       return withAuthors(withComposeStartup(placed), body, authorOf(exchange));
     },
   });
@@ -217,7 +221,19 @@ async function watchDeployment(ports: ApiPorts, exchange: Exchange<'revision' | 
     status = describe(requireManager(ports.swarm).view());
   }
   await waitForProxies(ports, status);
-  return status;
+  return await withStandbys(ports, exchange, status);
+}
+
+/** Adds the stack's standbys to the status of its newest revision, once that has succeeded. */
+async function withStandbys(ports: ApiPorts, exchange: Exchange, status: DeploymentStatus): Promise<DeploymentStatus> {
+  const name = exchange.param('name');
+  const view = requireManager(ports.swarm).view();
+  const stack = view.get('stack', stackId(name));
+  const isRunning =
+    status.Revision.State === 'succeeded' && stack && latestRecord(stack).Number === status.Revision.Number;
+  if (!isRunning || ![...view.find('service', 'stack', name)].some(({ Spec }) => hasStandby(Spec))) return status;
+  const standbys = assessStandbys(await readProtection(ports, exchange.identity?.permissions));
+  return { ...status, Standbys: standbys.map(({ summary }) => summary).filter(({ Stack }) => Stack === name) };
 }
 
 /** Delays the response that a deployment has just ended until the proxies serve its routes. */

@@ -3,6 +3,8 @@ import { cluster, nodeObject, put, write } from '../../../../test/support/store/
 import type { ManagerPort } from '../../ports.ts';
 import { clusterStatus } from './routes.ts';
 
+const inputs = { own: undefined, permissions: undefined, standbyResponses: new Map() };
+
 test('does not count a manager that is still joining toward the quorum', async () => {
   const store = cluster();
   const managers = (['reachable', 'reachable', 'reachable', 'unknown'] as const).map((Reachability, index) => ({
@@ -19,7 +21,7 @@ test('does not count a manager that is still joining toward the quorum', async (
     storeNow: () => store.storeTime,
   };
   // With a quorum, the status uses no other method.
-  const { Quorum, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal);
+  const { Quorum, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal, inputs);
   expect(Quorum).toMatchObject({ Required: 2, FailuresTolerated: 1 });
   expect(Health).toBe('degraded');
 });
@@ -34,7 +36,7 @@ test('reports an overloaded manager as a problem', async () => {
     storeNow: () => store.storeTime,
     stats: () => ({ log: { lastIndex: 1, others: [] }, overloadedManager: node.ID }),
   };
-  const { Warnings, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal);
+  const { Warnings, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal, inputs);
   const Message = expect.stringContaining(`manager ${node.Description?.Hostname} is overloaded`);
   expect(Warnings).toContainEqual({ Code: 'overload', Subject: 'cluster', Key: 'overload', Message });
   expect(Health).toBe('degraded');

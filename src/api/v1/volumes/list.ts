@@ -1,6 +1,7 @@
 import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
 import type { ClusterVolumes } from '../../../contract/index.ts';
 import {
+  findVolumeRecord,
   hasHiddenContainers,
   hasVolumeHost,
   replicasWithVolumes,
@@ -8,7 +9,7 @@ import {
   volumeMountsOn,
 } from '../../../control/index.ts';
 import { nameOf, type Permissions } from '../../../model/index.ts';
-import { lastBackupOf } from '../../../status/index.ts';
+import { lastBackupOf, standbysByRecord } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
@@ -17,6 +18,7 @@ import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
+import { readProtection } from './protection.ts';
 
 /** The limit is shared by all requests, because any viewer can send them. */
 const MAX_CONCURRENT_NODES = 16;
@@ -35,6 +37,7 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
   const withSizes = flag(query, 'sizes');
   const view = await consistentView(ports.swarm, signal);
   const port = requireVolumes(ports);
+  const standbys = standbysByRecord(await readProtection(ports, permissions));
   const users = servicesByVolume(view, permissions);
   const result: ClusterVolumes = { Volumes: [], Missing: [] };
   const nodes = [...view.list('node')].filter(hasVolumeHost);
@@ -53,7 +56,15 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
           const key = `${node.ID}/${volume.Name}`;
           const LastBackup = lastBackupOf(view, node.ID, volume.Name);
           const Services = [...(users.get(key) ?? [])].sort();
-          result.Volumes.push({ ...volume, NodeID: node.ID, Hostname, Services, ...(LastBackup && { LastBackup }) });
+          const Standby = standbys.get(findVolumeRecord(view, node.ID, volume.Name)?.ID ?? '');
+          result.Volumes.push({
+            ...volume,
+            NodeID: node.ID,
+            Hostname,
+            Services,
+            ...(Standby && { Standby }),
+            ...(LastBackup && { LastBackup }),
+          });
         }
       } catch (error) {
         result.Missing.push({ Hostname, Reason: messageOf(error) });

@@ -10,6 +10,7 @@ import { volumeListHandlers } from './list.ts';
 import { localSnapshotHandlers } from './local-snapshots.ts';
 import { moveHandlers } from './moves.ts';
 import { operationHandlers } from './operations.ts';
+import { protectionHandlers } from './protection.ts';
 import { recordHandlers } from './records.ts';
 import { recoveryHandlers } from './recovery.ts';
 import { repositoryHandlers } from './repository.ts';
@@ -19,6 +20,7 @@ export function volumeHandlers(ports: ApiPorts) {
   return {
     ...volumeListHandlers(ports),
     ...recordHandlers(ports),
+    ...protectionHandlers(ports),
     ...repositoryHandlers(ports),
     ...backupHandlers(ports),
     ...localSnapshotHandlers(ports),

@@ -43,6 +43,7 @@ const volumes: VolumesPort = {
   },
   takeSnapshots: async () => localSnapshots.slice(0, 1),
   describeStandby: () => expect.unreachable(),
+  readStandbys: async () => new Map(),
   listLocalSnapshots: async (nodeId) => (['pool-host', 'former-host'].includes(nodeId) ? localSnapshots : []),
   async *readLocalSnapshot(_node, id) {
     yield Buffer.from(`content of ${id}`);

@@ -7,11 +7,15 @@ import { Forecast, type Scenario } from '../../../control/index.ts';
 import { runInSlices } from '../slices.ts';
 import { DomainAnalysis } from './domains.ts';
 import { describePrediction } from './report.ts';
+import { predictWithStandbys } from './standbys.ts';
 
 async function risksOf({ view, clock }: World, scenario: Scenario) {
   const { signal } = new AbortController();
   const forecast = await runInSlices(Forecast.of(view, clock.now(), new SeededRandom(1)), signal);
-  const prediction = await runInSlices(forecast.predict(scenario), signal);
+  const prediction = await runInSlices(
+    predictWithStandbys(forecast, scenario, { now: clock.now(), responses: new Map() }),
+    signal,
+  );
   return describePrediction(forecast.view, scenario, prediction, new DomainAnalysis(view, view), undefined).Risks;
 }
 

@@ -1,5 +1,5 @@
 import { formatList } from '../../../base/index.ts';
-import type { Risk, ServiceForecast, WhatIf } from '../../../contract/index.ts';
+import { formatCopyAge, type Risk, type ServiceForecast, type WhatIf } from '../../../contract/index.ts';
 import {
   AvailabilityBudget,
   type Prediction,
@@ -10,8 +10,10 @@ import {
 } from '../../../control/index.ts';
 import { needsPrimary } from '../../../control/replicas/tasks/index.ts';
 import {
+  couldUseStandby,
   describeVolumes,
   desiredReplicas,
+  hasStandby,
   imageReferenceOf,
   isJob,
   type NodeId,
@@ -21,12 +23,13 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { DomainAnalysis } from './domains.ts';
+import { type PredictionWithStandbys, type Takeover, takeoversOf } from './standbys.ts';
 
 /** Returns the response for one scenario. `view` provides the names of the nodes. */
 export function describePrediction(
   view: View,
   { lose = [], drain = [] }: Scenario,
-  prediction: Prediction,
+  prediction: PredictionWithStandbys,
   domains: DomainAnalysis,
   permissions: Permissions | undefined,
 ): Omit<WhatIf, 'Unconverged'> {
@@ -70,13 +73,17 @@ function describeService(outcome: ServiceOutcome, nodeName: (id: NodeId) => stri
     Stopped: count('stops'),
     Unplaced: count('pending'),
     Interrupted: before > 0 && departures === before && after > 0,
+    ...(replicas.some(({ usesStandby }) => usesStandby) && { UsesStandby: true }),
     Destinations: Array.from(arrivals, ([ID, { length }]) => ({ ID, Name: nodeName(ID), Tasks: length })),
   };
 }
 
 /** Lists what a scenario breaks, with the critical risks first. */
-export function findRisks({ quorum, services }: Prediction): Risk[] {
-  const risks = services.toSorted(byName).flatMap((outcome) => serviceRisks(outcome, quorum.holds));
+export function findRisks({ quorum, services, takeovers }: PredictionWithStandbys): Risk[] {
+  const risks = services.toSorted(byName).flatMap((outcome) => {
+    const own = takeoversOf(takeovers, outcome.service);
+    return [...serviceRisks(outcome, quorum.holds, own), ...failoverRisks(outcome, own)];
+  });
   return [
     ...quorumRisks(quorum),
     ...risks.filter(({ Critical }) => Critical),
@@ -119,7 +126,20 @@ function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk
   return [{ Kind: 'quorum', Critical: true, Message, Fix }];
 }
 
-function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean): Risk[] {
+/** A service survives a failover, but not without a loss. */
+function failoverRisks({ service, replicas }: ServiceOutcome, takeovers: readonly Takeover[]): Risk[] {
+  if (!replicas.some(({ usesStandby }) => usesStandby)) return [];
+  const failovers = takeovers.filter(({ kind, obstacle }) => kind === 'failover' && obstacle === undefined);
+  return failovers.map(({ standby: { Hostname, AgeMs = 0 } }) => ({
+    Kind: 'failover',
+    Critical: false,
+    ServiceID: service.ID,
+    Message: `${nameOf('service', service)} continues on its standby ${Hostname} after about a minute, without the writes of the last ${formatCopyAge(AgeMs)}`,
+    Fix: 'To lose nothing in planned maintenance, drain the node first.',
+  }));
+}
+
+function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, takeovers: readonly Takeover[]): Risk[] {
   const { service, before, after, replicas } = outcome;
   const name = nameOf('service', service);
   const risk = (Kind: Risk['Kind'], Message: string, Fix: string): Risk[] => [
@@ -149,7 +169,8 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean): Risk[] {
     );
   }
   const risks: Risk[] = [];
-  if (withData.length > 0) risks.push(...risk('data', describeLostData(name, withData, isDown), dataFix(outcome)));
+  if (withData.length > 0)
+    risks.push(...risk('data', describeLostData(name, withData, isDown), dataFix(outcome, takeovers)));
   if (isDown && otherCause !== undefined)
     risks.push(...risk('down', `${name} goes down: ${otherCause.reason}`, outageFix(outcome, hasQuorum)));
   else if (withoutNode.length > 0) {
@@ -159,14 +180,19 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean): Risk[] {
   return risks;
 }
 
-function dataFix({ service }: ServiceOutcome): string {
+function dataFix({ service }: ServiceOutcome, takeovers: readonly Takeover[]): string {
+  const obstacle = takeovers.find((takeover) => takeover.obstacle !== undefined)?.obstacle;
+  if (obstacle !== undefined) return `Its standby would not take over by itself: ${obstacle}.`;
+  if (hasStandby(service.Spec)) return 'Its standby is not ready. See "ruche status".';
   const hasPostgresMount = service.Spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Target }) =>
     Target?.startsWith('/var/lib/postgresql'),
   );
   const isPostgres = hasPostgresMount === true || /postgres|postgis/.test(imageReferenceOf(service.Spec));
-  return isPostgres && !needsPrimary(service)
-    ? 'Replicate it with "ruche recipe add postgres". The guide "Run PostgreSQL with failover" shows how to move the data.'
+  const general = couldUseStandby(service.Spec)
+    ? 'Keep a copy on another node with the service label ruche.volume.standby=10s.'
     : 'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
+  if (!isPostgres || needsPrimary(service)) return general;
+  return `${general} To lose no write, use "ruche recipe add postgres" instead.`;
 }
 
 const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';

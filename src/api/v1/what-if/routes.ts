@@ -1,14 +1,6 @@
 import { Semaphore } from '../../../base/index.ts';
 import type { DomainForecast, DrainEffect, Resilience, WhatIf } from '../../../contract/index.ts';
-import {
-  Forecast,
-  type Prediction,
-  type ReplicaOutcome,
-  type Scenario,
-  stackOf,
-  updateSpec,
-  visibleView,
-} from '../../../control/index.ts';
+import { Forecast, type ReplicaOutcome, type Scenario, updateSpec, visibleView } from '../../../control/index.ts';
 import {
   autoscalePolicy,
   isJob,
@@ -29,8 +21,10 @@ import { consistentView, requireManager } from '../../manager/manager-access.ts'
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
+import { readProtection } from '../volumes/protection.ts';
 import { DomainAnalysis, worstPerHost } from './domains.ts';
 import { describePrediction, findRisks } from './report.ts';
+import { type PredictionWithStandbys, predictWithStandbys, type Takeover, takeoversOf } from './standbys.ts';
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_SCENARIOS = 2;
@@ -41,22 +35,30 @@ const MAX_CONCURRENT_SURVEYS = 1;
 /** The number of replicas that a scenario may add. Each one is a task in the manager's memory during the analysis. */
 const MAX_ADDED_REPLICAS = 10_000;
 
-type Analysis<Result> = (forecast: Forecast) => Generator<undefined, Result>;
+type Predict = (scenario: Scenario) => Generator<undefined, PredictionWithStandbys>;
+/** `initial` is the state that all predictions start from. */
+type Analysis<Result> = (predict: Predict, initial: View) => Generator<undefined, Result>;
 
 export function whatIfHandlers(ports: ApiPorts) {
   const scenarios = new Semaphore(MAX_CONCURRENT_SCENARIOS);
   const surveys = new Semaphore(MAX_CONCURRENT_SURVEYS);
 
   /** `prepare` validates the request against the current state, before the state is copied. */
-  const analyze = <Result>(limit: Semaphore, { signal }: Exchange, prepare: (view: View) => Analysis<Result>) =>
+  const analyze = <Result>(
+    limit: Semaphore,
+    { signal, identity }: Exchange,
+    prepare: (view: View) => Analysis<Result>,
+  ) =>
     limit.run(async () => {
+      const protection = await readProtection(ports, identity?.permissions);
       const view = await consistentView(ports.swarm, signal);
       const analysis = prepare(view);
       const forecast = await runInSlices(
         Forecast.of(view, requireManager(ports.swarm).storeNow(), ports.random),
         signal,
       );
-      return json(await runInSlices(analysis(forecast), signal));
+      const predict: Predict = (scenario) => predictWithStandbys(forecast, scenario, protection);
+      return json(await runInSlices(analysis(predict, forecast.view), signal));
     }, signal);
 
   return {
@@ -66,10 +68,10 @@ export function whatIfHandlers(ports: ApiPorts) {
         const scenario = parseScenario(visibleView(view, permissions), exchange.queryParams);
         const Unconverged = unconvergedNames(view, permissions);
         const domains = new DomainAnalysis(view, visibleView(view, permissions));
-        return function* (forecast) {
-          const prediction = onlyVisible(yield* forecast.predict(scenario), permissions);
+        return function* (predict, initial) {
+          const prediction = yield* predict(scenario);
           return {
-            ...describePrediction(forecast.view, scenario, prediction, domains, permissions),
+            ...describePrediction(initial, scenario, prediction, domains, permissions),
             Unconverged,
           } satisfies WhatIf;
         };
@@ -79,24 +81,18 @@ export function whatIfHandlers(ports: ApiPorts) {
         const permissions = exchange.identity?.permissions;
         const Unconverged = unconvergedNames(view, permissions);
         const domains = new DomainAnalysis(view, visibleView(view, permissions));
-        return function* (forecast) {
-          return { ...(yield* tryEachNode(forecast, domains, permissions)), Unconverged } satisfies Resilience;
+        return function* (predict, initial) {
+          return { ...(yield* tryEachNode(predict, initial, domains)), Unconverged } satisfies Resilience;
         };
       }),
     'GET /nodes/{id}/drain-preview': (exchange) =>
       analyze(scenarios, exchange, (view) => {
         const { ID } = findObject(view, 'node', exchange.param('id'));
-        return function* (forecast) {
-          return drainEffects(onlyVisible(yield* forecast.predict({ drain: [ID] }), exchange.identity?.permissions));
+        return function* (predict) {
+          return drainEffects(yield* predict({ drain: [ID] }));
         };
       }),
   } satisfies Handlers;
-}
-
-/** All services compete for the nodes, but a user learns only what happens to their own. */
-function onlyVisible(prediction: Prediction, permissions: Permissions | undefined): Prediction {
-  if (permissions === undefined) return prediction;
-  return { ...prediction, services: prediction.services.filter(({ service }) => permissions.views(stackOf(service))) };
 }
 
 /** Names the services for which a prediction starts from a better state than the real one. */
@@ -113,16 +109,16 @@ function unconvergedNames(view: View, permissions: Permissions | undefined): str
 }
 
 function* tryEachNode(
-  forecast: Forecast,
+  predict: Predict,
+  initial: View,
   domains: DomainAnalysis,
-  permissions: Permissions | undefined,
 ): Generator<undefined, Omit<Resilience, 'Unconverged'>> {
-  const nodes = [...forecast.view.list('node')].filter(({ Status }) => Status.State !== 'down');
+  const nodes = [...initial.list('node')].filter(({ Status }) => Status.State !== 'down');
   const weak: Resilience['Nodes'] = [];
   let Domains: DomainForecast[] = [];
   for (const node of nodes) {
     const lose = [node.ID];
-    const prediction = onlyVisible(yield* forecast.predict({ lose }), permissions);
+    const prediction = yield* predict({ lose });
     const Risks = [...domains.risks(lose), ...findRisks(prediction)];
     Domains = worstPerHost([...Domains, ...domains.predict(lose, prediction)]);
     if (Risks.length > 0) weak.push({ ID: node.ID, Name: nameOf('node', node), Risks });
@@ -135,7 +131,7 @@ function* tryEachNode(
   };
 }
 
-function drainEffects({ services }: Prediction): readonly DrainEffect[] {
+function drainEffects({ services, takeovers }: PredictionWithStandbys): readonly DrainEffect[] {
   const outcomeOf = ({ kind, lostData }: ReplicaOutcome): DrainEffect['Outcome'] => {
     if (kind === 'stops' || kind === 'pending') return kind;
     return lostData === undefined ? 'moves' : 'moves-without-data';
@@ -146,9 +142,17 @@ function drainEffects({ services }: Prediction): readonly DrainEffect[] {
       ServiceID: service.ID,
       Tasks: group.length,
       Outcome,
-      Reason: group[0]?.reason ?? (Outcome === 'moves' ? 'another node can take it' : 'the volumes stay on this node'),
+      Reason: drainReason(group[0], takeoversOf(takeovers, service)),
     }));
   });
+}
+
+function drainReason(replica: ReplicaOutcome | undefined, takeovers: readonly Takeover[]): string {
+  const obstacle = takeovers.find((takeover) => takeover.obstacle !== undefined)?.obstacle;
+  if (replica?.usesStandby) return 'its standby takes over, with all data';
+  if (replica?.lostData === undefined) return replica?.reason ?? 'another node can take it';
+  if (obstacle !== undefined) return `its standby cannot take over: ${obstacle}`;
+  return replica.reason ?? 'the volumes stay on this node';
 }
 
 function parseScenario(view: View, query: QueryParams<ParameterOf<'GET /what-if'>>): Scenario {

@@ -6,7 +6,13 @@ export { arrivalObstacle } from './capacity.ts';
 export { conversionLoop } from './conversion-loop.ts';
 export { impossible } from './errors.ts';
 export { chooseCopy } from './failover.ts';
-export { findFailoverObstacle, findStartObstacle, isPrimaryLost, planManualFailover } from './failover-plan.ts';
+export {
+  findFailoverObstacle,
+  findStartObstacle,
+  isPrimaryLost,
+  planFailover,
+  planManualFailover,
+} from './failover-plan.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';
 export {

@@ -1,11 +1,12 @@
 import type { Instant, Random } from '../../../base/index.ts';
-import type { Node, NodeId, ServiceId } from '../../../model/index.ts';
+import type { Node, NodeId, ServiceId, VolumeOperation } from '../../../model/index.ts';
 import { Store, type Transaction, type View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { ForecastRun } from './forecast-run.ts';
 import { captureService, compareService, type ServiceOutcome, type ServiceState } from './outcomes.ts';
+import { completedTakeover } from './takeover.ts';
 
 /** Changes that happen at the same time. */
 export interface Scenario {
@@ -14,6 +15,8 @@ export interface Scenario {
   readonly drain?: readonly NodeId[];
   /** Other writes, such as a new or a changed service. Each is decided on the state that the previous ones left. */
   readonly writes?: readonly ((view: View, context: LoopContext) => Transaction)[];
+  /** Each returns the move or the failover with which a standby responds, if any. It is called when all else has settled. */
+  readonly takeovers?: readonly ((view: View) => VolumeOperation['Spec'] | undefined)[];
   /** Reads the predicted state before it is undone. Outcomes do not show an update that waits beside a running task. */
   readonly inspect?: (view: View) => void;
 }
@@ -68,7 +71,13 @@ export class Forecast {
    *
    * @throws {RucheError} `forecast-write-failed` if the preconditions of a write do not hold. Errors of `writes` pass through.
    */
-  *predict({ lose = [], drain = [], writes = [], inspect }: Scenario): Generator<undefined, Prediction> {
+  *predict({
+    lose = [],
+    drain = [],
+    writes = [],
+    takeovers = [],
+    inspect,
+  }: Scenario): Generator<undefined, Prediction> {
     const store = this.#store;
     const lost = new Set(lose);
     const quorum = quorumWithout(store, lost);
@@ -88,6 +97,12 @@ export class Forecast {
         yield;
       }
       yield* run.settle();
+      for (const plan of takeovers) {
+        const spec = plan(store);
+        if (spec !== undefined && !run.apply([completedTakeover(store, spec, run.context)]))
+          throw controlError('forecast-write-failed');
+        yield* run.settle();
+      }
     }
     inspect?.(store);
 

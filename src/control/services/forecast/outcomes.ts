@@ -11,7 +11,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { isKnownToRun, isLive, isNewer, type SlotKey, slotKeyOf, slotRefOf } from '../../replicas/tasks/index.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
-import { findVolumeLocation, hasUsedLocalVolumes } from '../../volumes/records/index.ts';
+import { findVolumeLocation, hasUsedLocalVolumes, recordsOfSlot } from '../../volumes/records/index.ts';
 
 /** What happens to one replica. A replica that stays where it is has no outcome. */
 export interface ReplicaOutcome {
@@ -24,6 +24,8 @@ export interface ReplicaOutcome {
   readonly reason: string | undefined;
   /** The local volumes that the replica uses now and no longer has afterward. */
   readonly lostData: VolumeLocation | undefined;
+  /** It moves together with its local volumes. */
+  readonly usesStandby?: true;
 }
 
 /** What happens to one service. The counts are those of the replicas that run. */
@@ -39,6 +41,8 @@ interface Replica {
   readonly task: Task;
   readonly runsOn: NodeId | undefined;
   readonly data: VolumeLocation | undefined;
+  /** The IDs of its volume records on the node where it runs. Data keeps its ID when it changes its node. */
+  readonly recordIds: readonly string[];
 }
 
 /** The state of a service at one point, which stays valid when the store changes. */
@@ -57,13 +61,19 @@ export function* captureService(view: View, id: ServiceId): Generator<undefined,
     const other = replicas.get(key);
     if (other !== undefined && !takesPrecedence({ task, runsOn }, other)) return;
     const hasData = runsOn !== undefined && hasUsedLocalVolumes(view, task);
-    replicas.set(key, { task, runsOn, data: hasData ? findVolumeLocation(view, id, task.Slot) : undefined });
+    const records = hasData ? recordsOfSlot(view, key).filter(({ NodeID }) => NodeID === runsOn) : [];
+    replicas.set(key, {
+      task,
+      runsOn,
+      recordIds: records.map(({ ID }) => ID),
+      data: hasData ? findVolumeLocation(view, id, task.Slot) : undefined,
+    });
   });
   return { service: view.get('service', id), replicas };
 }
 
 /** A slot is represented by the newest of its tasks that run, or else by the newest of all. */
-function takesPrecedence(replica: Omit<Replica, 'data'>, other: Replica): boolean {
+function takesPrecedence(replica: Pick<Replica, 'task' | 'runsOn'>, other: Replica): boolean {
   const runs = replica.runsOn !== undefined;
   const otherRuns = other.runsOn !== undefined;
   return runs === otherRuns ? isNewer(replica.task, other.task) : runs;
@@ -84,6 +94,7 @@ export function* compareService(
     const isUnchanged = from === to && (old === undefined) === (current === undefined);
     if (isUnchanged) return undefined;
     const change = { from, to, reason: undefined, lostData: old?.data };
+    if (hasSameData(old, current)) return { ...change, kind: 'moves', lostData: undefined, usesStandby: true };
     if (to !== undefined) return { ...change, kind: from === undefined ? 'starts' : 'moves' };
     if (!hasQuorum) return { ...change, kind: 'stops', reason: 'the managers cannot replace it without a quorum' };
     if (current !== undefined)
@@ -99,6 +110,11 @@ export function* compareService(
   });
   if (replicas.length === 0) return undefined;
   return { service, before: countRunning(before), after: countRunning(after), replicas };
+}
+
+function hasSameData(old: Replica | undefined, current: Replica | undefined): boolean {
+  const ids = old?.recordIds ?? [];
+  return ids.length > 0 && ids.every((id) => current?.recordIds.includes(id));
 }
 
 function* slotsOf(before: ServiceState, after: ServiceState): Iterable<SlotKey> {

@@ -196,12 +196,8 @@ function snapshotWarnings(spec: ServiceSpec): readonly string[] {
 }
 
 function standbyWarnings(spec: ServiceSpec): readonly string[] {
-  if (!hasStandby(spec)) return [];
-  const unfinished =
-    'ruche.volume.standby is not finished: the status does not show the age of the copy, or that it is behind';
-  if (isJob(spec) || spec.Labels?.['ruche.unreachable.action'] !== undefined) return [unfinished];
+  if (!hasStandby(spec) || isJob(spec) || spec.Labels?.['ruche.unreachable.action'] !== undefined) return [];
   return [
-    unfinished,
     'the standby takes over only with "ruche volume move --accept-data-loss"; an automatic failover needs three managers and the label ruche.unreachable.action=stop, which "ruche deploy" then adds',
   ];
 }

@@ -65,7 +65,7 @@ export { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';
-export { withStandbyGroups } from './standby-groups.ts';
+export { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
 export { type HostState, hasStartRequirements, type StartCheck, startObstacles } from './start-requirements.ts';
 export { withComposeStartup } from './startup.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';

@@ -6,7 +6,7 @@ import { isExclusive } from '../../../model/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
 import { proposeRequest } from './proposed-revision.ts';
 import { acceptStackRequest } from './request.ts';
-import { withStandbyGroups } from './standby-groups.ts';
+import { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
 
 const LABEL = 'ruche.volume.standby';
 const service = (volumes: string[], labels = {}) => ({ image: 'app:1', volumes, deploy: { labels } });
@@ -14,15 +14,27 @@ const app = service(['files:/files'], { [LABEL]: '10s' });
 
 function plan(services: object, managers = 0) {
   const world = new OperationWorld();
+  for (const { ID } of [...world.view.list('node')]) world.removeNode(ID);
   for (let count = 0; count < managers; count++) world.addNode({ role: 'manager' });
-  const file = JSON.stringify({ services, volumes: { data: {}, files: {}, cache: {}, other: {} } });
+  const file = JSON.stringify({
+    services,
+    volumes: { data: {}, files: {}, cache: {}, other: {}, remote: { driver: 'rclone' } },
+  });
   const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
   const context = { ...world.context, permissions: undefined, visible: () => world.view };
   const accepted = runToCompletion(acceptStackRequest('shop', request));
-  const { content, placement } = withStandbyGroups(proposeRequest(world.view, accepted, context));
+  const proposed = withStandbyGroups(proposeRequest(world.view, accepted, context));
+  const { content, placement } = proposed;
+  const advice = withStandbyAdvice(proposed).placement?.notes.slice(placement?.notes.length) ?? [];
   const labeled = content.Services.filter(({ Spec }) => Spec.Labels?.[LABEL] === '10s');
   const leased = content.Services.map(({ Spec }) => Spec).filter(({ Labels }) => isExclusive(Labels));
-  return { leased, labeled: labeled.map(({ Spec }) => Spec.Name).sort(), notes: placement?.notes };
+  return {
+    leased,
+    labeled: labeled.map(({ Spec }) => Spec.Name).sort(),
+    notes: placement?.notes,
+    warnings: placement?.warnings,
+    advice,
+  };
 }
 
 test('the label extends to the services with data that must run on the same node', () => {
@@ -52,4 +64,15 @@ test('with three managers, all members get leases, unless one prefers a manual f
   expect(plan(services, 2).leased).toEqual([]);
   const reader = service(['files:/files:ro'], { 'ruche.unreachable.action': 'keep' });
   expect(plan({ ...services, reader }, 3).leased).toEqual([]);
+});
+
+test('the plan names the volume of a plugin that a member without the label has', () => {
+  const { warnings } = plan({ app, reader: service(['files:/files:ro', 'remote:/remote']) });
+  expect(warnings).toMatchObject([{ subject: 'shop_reader', message: expect.stringContaining('no copy of /remote') }]);
+});
+
+test('the first plan on three nodes suggests the label where it would work', () => {
+  const services = { app, db: service(['data:/data']), legacy: service(['/srv/old:/old']), web: service([]) };
+  expect(plan(services, 3).advice).toEqual([expect.stringMatching(/^shop_db: .* ruche.volume.standby=10s$/)]);
+  expect(plan(services, 2).advice).toEqual([]);
 });

@@ -1,17 +1,22 @@
 /** Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md. */
-import { formatMs, messageOf } from '../../../base/index.ts';
+import { formatList, formatMs, messageOf } from '../../../base/index.ts';
 import {
   checkExclusiveSpec,
+  couldUseStandby,
+  hasSnapshots,
   hasStandby,
   isExclusive,
+  isIgnoredMount,
   isJob,
   labelValue,
   localVolumeMounts,
+  parentStackOf,
   potentialDataMounts,
   type ServiceSpec,
   standbyObstacle,
   TASK_LEASE_MS,
 } from '../../../model/index.ts';
+import { warning } from '../../runtime/write-context.ts';
 import { nameOfSpec } from './find.ts';
 import { NodeGroups } from './node-groups.ts';
 import { isGlobal, listNames } from './one-machine.ts';
@@ -43,11 +48,13 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   const intervals = new Map<ServiceSpec, string>();
   const leased = new Set<ServiceSpec>();
   const notes: string[] = [];
+  const followers = new Set<ServiceSpec>();
   const isKept = (spec: ServiceSpec) => kept?.has(nameOfSpec(spec)) === true;
   const managers = [...view.list('node')].filter(({ Spec }) => Spec.Role === 'manager').length;
   for (const origin of labeled) {
     const companions = companionsOf(origin, targets);
     for (const spec of companions) {
+      followers.add(spec);
       const obstacle = standbyObstacle(spec);
       if (obstacle !== undefined)
         throw invalidStack(`${origin.Name} has the label ${LABEL} and must run beside ${spec.Name}, which ${obstacle}`);
@@ -70,11 +77,45 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     const Spec = leased.has(service.Spec) ? withLease(service.Spec) : service.Spec;
     return { ...service, Spec: interval === undefined ? Spec : withLabel(Spec, LABEL, interval) };
   });
+  // A service with snapshots gets this warning from its own spec.
+  const unlabeled = [...followers].filter((spec) => !hasSnapshots(spec) && !intervals.has(spec));
+  const warnings = unlabeled.flatMap(uncopiedVolumeWarnings);
   return {
     ...proposed,
     content: { ...content, Services },
-    placement: { notes: [...(placement?.notes ?? []), ...notes], warnings: placement?.warnings ?? [] },
+    placement: {
+      notes: [...(placement?.notes ?? []), ...notes],
+      warnings: [...(placement?.warnings ?? []), ...warnings],
+    },
   };
+}
+
+/** Names the label in the plan that creates a service with data, if the cluster is large enough for a failover. */
+export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision {
+  const { view, stack, content, placement } = proposed;
+  const isNew = (spec: ServiceSpec) => [...view.byName('service', nameOfSpec(spec))].length === 0;
+  const unprotected = content.Services.map(({ Spec }) => Spec).filter((spec) => couldUseStandby(spec) && isNew(spec));
+  if (unprotected.length === 0 || parentStackOf(stack) !== undefined) return proposed;
+  const nodes = [...view.list('node')];
+  const withPool = nodes.filter(({ Description }) => !Description?.Internal?.PoolUnsupported);
+  if (nodes.length < MIN_MANAGERS_FOR_LEASES || withPool.length < 2) return proposed;
+  const advice = `${listNames(unprotected)}: the data is on one node; to survive its failure, add the service label ${LABEL}=10s`;
+  return {
+    ...proposed,
+    placement: { notes: [...(placement?.notes ?? []), advice], warnings: placement?.warnings ?? [] },
+  };
+}
+
+/** Names the volumes of plugins and the network volumes of a service that follows a failover. */
+function uncopiedVolumeWarnings(spec: ServiceSpec) {
+  const local = localVolumeMounts(spec.TaskTemplate);
+  const targets = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => mount.VolumeOptions?.DriverConfig !== undefined && !local.includes(mount))
+    .filter((mount) => mount.ReadOnly !== true && !isIgnoredMount(spec, mount))
+    .map(({ Target = '' }) => Target);
+  if (targets.length === 0) return [];
+  const message = `${spec.Name}: the standby gets no copy of ${formatList(targets)}, so its volume driver must provide that data there`;
+  return [warning('data-left-behind', nameOfSpec(spec), message)];
 }
 
 function withLabel(spec: ServiceSpec, label: string, value: string): ServiceSpec {

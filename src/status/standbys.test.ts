@@ -1,0 +1,90 @@
+import { expect, test } from 'vitest';
+import { web } from '../../test/support/control/specs.ts';
+import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
+import { Permissions, STACK_LABEL } from '../model/index.ts';
+import { serviceProblems } from './services/problems.ts';
+import { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyWarnings } from './standbys.ts';
+
+function assess(source: ProtectionSource) {
+  const standbys = assessStandbys(source);
+  const warnings = standbyWarnings(source.view, standbys);
+  return { ...standbys[0]?.summary.Standby, warnings, isDegraded: warnings.some(({ Key }) => Key !== undefined) };
+}
+
+test('a copy that is behind is a problem, and a first copy is not', () => {
+  const world = new StandbyWorld();
+  expect(assess(world.withCopy(8_000))).toMatchObject({
+    State: 'current',
+    AgeMs: 8_000,
+    NodeID: world.standby,
+    warnings: [],
+  });
+  expect(assess(world.withCopy(61_000))).toMatchObject({ State: 'behind', isDegraded: true });
+  expect(assess(world.withCopy(undefined))).toMatchObject({
+    State: 'copying',
+    isDegraded: false,
+    FailoverObstacle: expect.stringContaining('not complete'),
+  });
+});
+
+test('failing passes are a problem before the copy is behind', () => {
+  const world = new StandbyWorld();
+  world.changeRecord({ Standby: { NodeID: world.standby, PassError: 'the disk is full' } });
+  for (const ageMs of [8_000, undefined])
+    expect(assess(world.withCopy(ageMs))).toMatchObject({
+      isDegraded: true,
+      Problem: expect.stringContaining('the disk is full'),
+    });
+});
+
+test('a standby that fails, is down or is missing is a problem, and a slow response is not', () => {
+  const world = new StandbyWorld();
+  const source = world.withCopy(0);
+  expect(assess({ ...source, responses: new Map() })).toMatchObject({ State: 'unreachable', isDegraded: false });
+  const responses = new Map([[world.standby, { kind: 'failed', reason: 'timed out' } as const]]);
+  expect(assess({ ...source, responses })).toMatchObject({ State: 'unreachable', isDegraded: true });
+  world.setState(world.standby, 'down');
+  expect(assess(world.withCopy(0))).toMatchObject({ State: 'unreachable', isDegraded: true });
+  world.removeNode(world.standby);
+  world.run(20);
+  expect(assess(world.withCopy(0))).toMatchObject({ State: 'missing', isDegraded: true });
+});
+
+test('a copy stops aging when its primary is lost, but not when only the daemon is', () => {
+  const ageAfterLoss = (HasLostDaemon?: true) => {
+    const world = new StandbyWorld();
+    world.setState(world.primary, 'down', { By: world.standby, LostCount: 1, ...(HasLostDaemon && { HasLostDaemon }) });
+    world.run(20);
+    return assess(world.withCopy(25_000)).AgeMs;
+  };
+  expect([ageAfterLoss(), ageAfterLoss(true)]).toEqual([5_000, 25_000]);
+});
+
+test('a user learns nothing about the other stacks of a group', () => {
+  const world = new StandbyWorld();
+  const ContainerSpec = { Image: 'web:1', Mounts: [{ Type: 'volume', Source: 'shop_db', Target: '/data' }] } as const;
+  const Labels = { [STACK_LABEL]: 'bank', 'ruche.volume.affinity': 'require' };
+  world.createService(web(1, { Name: 'bank_ledger', Labels, TaskTemplate: { ContainerSpec } }));
+  world.run(20);
+  const seenBy = (Stack: string) =>
+    assessStandbys({ ...world.withCopy(0), permissions: new Permissions([{ Role: 'viewer', Stack }]) }).map(
+      ({ summary }) => summary,
+    );
+  expect(assess(world.withCopy(0)).FailoverObstacle).toContain('bank_ledger');
+  expect(seenBy('shop')).toMatchObject([{ Services: ['shop_db'], Standby: { FailoverObstacle: HIDDEN_REASON } }]);
+  expect(JSON.stringify(seenBy('shop'))).not.toContain('bank');
+  expect(seenBy('blog')).toEqual([]);
+});
+
+test.each([
+  ['takes over if', AUTOMATIC_FAILOVER],
+  ['does not take over', { 'ruche.volume.standby': '10s' }],
+])('the hint of a task on a lost node says that its standby %s', (phrase, labels) => {
+  const world = new StandbyWorld(labels);
+  world.setState(world.primary, 'down');
+  world.run(10);
+  const [service = expect.unreachable()] = world.view.list('service');
+  expect(serviceProblems(world.view, service, world.clock.now())).toMatchObject([
+    { Hint: expect.stringContaining(phrase) },
+  ]);
+});

@@ -1,0 +1,189 @@
+/** The state of each standby, as the status, the volume list, predictions, deployments and metrics show it. See docs/design/standby.md. */
+import { compareText, formatList, type Instant } from '../base/index.ts';
+import { type ClusterStatus, formatCopyAge, type StandbyStatus, type StandbySummary } from '../contract/index.ts';
+import {
+  findFailoverObstacle,
+  findStandbyGroup,
+  findStartObstacle,
+  hostnameOfData,
+  isPrimaryLost,
+  mainWriterOf,
+  type StandbyGroup,
+  stackOf,
+  standbyNodeOf,
+  standbyReport,
+  timeOfDay,
+} from '../control/index.ts';
+import {
+  hasStandby,
+  type Node,
+  nameOf,
+  type Permissions,
+  type StandbyResponses,
+  type VolumeRecord,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { describeOutage } from './failovers.ts';
+
+/** Replaces a message that may name a service or a volume that the caller may not see. */
+export const HIDDEN_REASON = 'the reason may concern another stack; ask an administrator';
+
+export interface ProtectionSource {
+  readonly view: View;
+  /** The current store time. */
+  readonly now: Instant;
+  readonly responses: StandbyResponses;
+  /** The results have only the volumes and the services that these cover. */
+  readonly permissions?: Permissions | undefined;
+}
+
+export interface AssessedStandby {
+  readonly group: StandbyGroup;
+  /** The records of the group that the caller may see. */
+  readonly records: readonly VolumeRecord[];
+  readonly summary: StandbySummary;
+}
+
+/** Describes the standby of each group with the label, including those that have no node for it yet. It scans the volume records. */
+export function assessStandbys(source: ProtectionSource): AssessedStandby[] {
+  const { view, permissions } = source;
+  const isVisible = (stack: string | undefined) => permissions?.views(stack) ?? true;
+  const standbys = listGroups(view).flatMap((group) => {
+    const records = group.records.filter(({ Stack }) => isVisible(Stack));
+    const [first] = records;
+    if (first === undefined) return [];
+    const services = group.services.filter((service) => isVisible(stackOf(service)));
+    const writerIds = new Set(records.flatMap(({ Claims }) => Claims.map(({ ServiceID }) => ServiceID)));
+    const writers = services.filter(({ ID }) => writerIds.has(ID));
+    const isWhollyVisible = records.length === group.records.length && services.length === group.services.length;
+    const status = standbyStatus(source, group);
+    const summary: StandbySummary = {
+      Services: writers.map((service) => nameOf('service', service)).sort(),
+      ...(first.Stack && { Stack: first.Stack }),
+      Hostname: hostnameOfData(view, first),
+      Standby: isWhollyVisible ? status : withoutNames(status),
+    };
+    return { group, records, summary };
+  });
+  return standbys.sort((a, b) => compareText(a.summary.Services.join(), b.summary.Services.join()));
+}
+
+/** Returns the standby of each volume that has one, by the ID of its record. */
+export function standbysByRecord(source: ProtectionSource): Map<string, StandbyStatus> {
+  return new Map(
+    assessStandbys(source).flatMap(({ records, summary }) => records.map(({ ID }) => [ID, summary.Standby])),
+  );
+}
+
+/** Returns a problem for each standby that is missing, behind or failing, and a note for each other one that would not take over. */
+export function standbyWarnings(view: View, standbys: readonly AssessedStandby[]): ClusterStatus['Warnings'] {
+  return standbys.flatMap(({ group, summary: { Services, Stack, Hostname, Standby } }): ClusterStatus['Warnings'] => {
+    // `failoverFindings` reports the outage.
+    if (isPrimaryLost(view, group)) return [];
+    const names = formatList(Services);
+    if (Standby.Problem !== undefined) {
+      const Message = `there is no working standby for ${names}: ${Standby.Problem}`;
+      return [{ Key: `standby/${group.records[0]?.ID}`, Message, ...(Stack && { Stack }) }];
+    }
+    if (Standby.FailoverObstacle === undefined) return [];
+    return [
+      {
+        Message: `${names} would not fail over from ${Hostname}: ${Standby.FailoverObstacle}`,
+        ...(Stack && { Stack }),
+      },
+    ];
+  });
+}
+
+function listGroups(view: View): StandbyGroup[] {
+  const groups: StandbyGroup[] = [];
+  const grouped = new Set<string>();
+  for (const record of view.list('volumeRecord')) {
+    const hasLabel = record.Claims.some(({ ServiceID }) => hasStandby(view.get('service', ServiceID)?.Spec ?? {}));
+    const group = hasLabel && !grouped.has(record.ID) ? findStandbyGroup(view, record) : undefined;
+    if (group === undefined) continue;
+    groups.push(group);
+    for (const { ID } of group.records) grouped.add(ID);
+  }
+  return groups;
+}
+
+/** A group can span stacks, and its messages can name any of its services and volumes. */
+function withoutNames({ Replica: _replica, ...status }: StandbyStatus): StandbyStatus {
+  return {
+    ...status,
+    ...(status.Problem && { Problem: HIDDEN_REASON }),
+    ...(status.FailoverObstacle && { FailoverObstacle: HIDDEN_REASON }),
+  };
+}
+
+/** Describes the standby of one group. It does not authorize. */
+export function standbyStatus(source: ProtectionSource, group: StandbyGroup): StandbyStatus {
+  const { view, now } = source;
+  const node = view.get('node', standbyNodeOf(group) ?? '');
+  const writer = mainWriterOf(group);
+  const { defect, isTransient, ...copy } = assessCopy(source, group, node);
+  const cause = storedProblem(group, node);
+  const Problem = cause ?? (isTransient ? undefined : defect);
+  const outage = isPrimaryLost(view, group) ? describeOutage(view, group, now) : undefined;
+  const refusal = outage?.kind === 'refused' ? outage.reason : undefined;
+  const copyObstacle = defect && (cause ?? defect);
+  const FailoverObstacle =
+    refusal ?? copyObstacle ?? findFailoverObstacle(view, group) ?? (node && findStartObstacle(view, group, node));
+  return {
+    ...copy,
+    ...(node && { NodeID: node.ID, Hostname: nameOf('node', node) }),
+    ...(writer && { Replica: `${nameOf('service', writer.service)}.${writer.slot}` }),
+    IntervalMs: group.intervalMs,
+    ...(Problem && { Problem }),
+    ...(FailoverObstacle && { FailoverObstacle }),
+  };
+}
+
+interface CopyAssessment extends Pick<StandbyStatus, 'State' | 'CopiedAt' | 'AgeMs'> {
+  /** Why the copy is not current. */
+  readonly defect?: string;
+  /** The defect is normal for a while. If it lasts because something fails, `storedProblem` says so. */
+  readonly isTransient?: true;
+}
+
+function assessCopy(
+  { view, now, responses }: ProtectionSource,
+  group: StandbyGroup,
+  node: Node | undefined,
+): CopyAssessment {
+  if (node === undefined)
+    return { State: 'missing', defect: 'no node has been chosen as its standby yet', isTransient: true };
+  const host = nameOf('node', node);
+  if (node.Status.State !== 'ready') return { State: 'unreachable', defect: `its standby ${host} is not ready` };
+  const response = responses.get(node.ID);
+  if (response === undefined)
+    return { State: 'unreachable', defect: `its standby ${host} has not responded yet`, isTransient: true };
+  if (response.kind === 'failed')
+    return { State: 'unreachable', defect: `the copy on ${host} cannot be checked: ${response.reason}` };
+
+  const report = standbyReport(group, response.inventory, now, lostAt(view, group));
+  if (report.state !== 'current' && report.state !== 'behind') {
+    if (isPrimaryLost(view, group)) return { State: 'missing', defect: `${host} has no copy of the current data` };
+    return { State: 'copying', defect: `the copy on ${host} is not complete yet`, isTransient: true };
+  }
+  const age = { CopiedAt: timeOfDay(view, report.copy.confirmedAt), AgeMs: Math.ceil(report.ageMs) };
+  if (report.state === 'current') return { State: 'current', ...age };
+  return { State: 'behind', ...age, defect: `the copy on ${host} is ${formatCopyAge(report.ageMs)} behind` };
+}
+
+/** Returns the store time at which the primary was lost, if it was. Tasks outlive their daemon, so that loss does not count. */
+function lostAt(view: View, { nodeId }: StandbyGroup): Instant | undefined {
+  const { DownSince, MarkedDown } = view.get('node', nodeId)?.Internal ?? {};
+  return MarkedDown?.HasLostDaemon ? undefined : DownSince;
+}
+
+/** Returns what the leader has stored about a standby that does not work. */
+function storedProblem({ records }: StandbyGroup, node: Node | undefined): string | undefined {
+  const { Obstacle, PassError, StartError } = records[0]?.Standby ?? {};
+  // The errors of a node that is down only repeat that.
+  if (Obstacle !== undefined || node?.Status.State !== 'ready') return Obstacle;
+  const host = nameOf('node', node);
+  if (PassError !== undefined) return `the copy on ${host} cannot be updated: ${PassError}`;
+  return StartError && `its tasks could not start on ${host}: ${StartError}`;
+}
