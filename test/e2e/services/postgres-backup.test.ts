@@ -122,7 +122,9 @@ describe('PostgreSQL with backups on S3', { ...requirements }, () => {
       `dump ${home}`,
       `files ${home}`,
     ]);
-    expect(await ruche('volume ls')).toMatch(new RegExp(`shop_data +${home} +[\\d.]+ MiB +shop_db +\\S+ \\(files\\)`));
+    expect(await ruche('volume ls')).toMatch(
+      new RegExp(`shop_data +${home} +[\\d.]+ MiB +shop_db +- +\\S+ \\(files\\)`),
+    );
     await sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgbench'");
     expect((await load).stdout).toContain('number of failed transactions: 0');
   });

@@ -31,7 +31,7 @@ describe('a service with a standby', requiresBtrfs, () => {
     return await docker(`exec ${await docker('ps -q --filter name=shop_app')} sh -ec`, [script]);
   }
 
-  async function deploy(labels: object): Promise<void> {
+  async function deploy(labels: object): Promise<string> {
     const placement = { constraints: ['node.role == worker'] };
     const app = {
       image: 'busybox',
@@ -42,7 +42,7 @@ describe('a service with a standby', requiresBtrfs, () => {
     };
     const file = join(root, 'compose.yaml');
     writeFileSync(file, JSON.stringify({ name: 'shop', services: { app }, volumes: { data: {}, log: {} } }));
-    await ruche(`deploy --yes --pull never -f ${file}`);
+    return await ruche(`deploy --yes --pull never -f ${file}`);
   }
 
   /** Returns the complete copy that the standby has on its disk. */
@@ -79,13 +79,20 @@ describe('a service with a standby', requiresBtrfs, () => {
   });
 
   test('the other worker gets the data and the image', async () => {
-    await deploy({ 'ruche.volume.standby': '1s' });
+    expect(await deploy({ 'ruche.volume.standby': '1s' })).toContain('The standby of shop_app');
     primary = (await runningTask('shop_app')).node;
     standby = swarm.workers.find((name) => name !== primary) ?? '';
     await writeAndWait('first');
     const { docker } = commandsOn(() => swarm.socketOf(standby));
     await expect.poll(() => docker('image ls -aq')).not.toBe('');
     expect(await ruche('volume snapshot ls shop_app')).not.toContain(standby);
+  });
+
+  test('the volume list, the status and a prediction show the standby', async () => {
+    const withAge = new RegExp(`${standby} \\(\\d+ s old\\)`);
+    await expect.poll(() => ruche('volume ls --no-size')).toMatch(withAge);
+    expect(await ruche('status')).toMatch(withAge);
+    expect(await ruche(`what-if --drain ${primary}`)).toContain(`new tasks on ${standby} (standby)`);
   });
 
   test('an idle volume is confirmed without a new snapshot', async () => {
