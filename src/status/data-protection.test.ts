@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { StandbyWorld } from '../../test/support/control/standby-world.ts';
-import { repositoryUpdate } from '../control/index.ts';
-import { DEFAULT_RETENTION, Permissions } from '../model/index.ts';
+import { Permissions } from '../model/index.ts';
 import { assessDataProtection } from './data-protection.ts';
 
 test('a stack loses what its least protected volume loses', () => {
@@ -43,10 +42,7 @@ test('a user sees only the volumes of their stacks', () => {
 test('a backup counts when all nodes fail, and when it is newer than a standby that is behind', () => {
   const world = new StandbyWorld();
   world.run(300);
-  const now = world.clock.now();
-  const Spec = { Location: '/backups', Retention: DEFAULT_RETENTION };
-  world.apply([repositoryUpdate(world.view, { Spec, Credentials: { Password: 'secret' } }, now)]);
-  world.changeRecord({ LastBackup: { Location: Spec.Location, Kind: 'files', At: now - 100_000 } });
+  world.addBackup(100_000);
   const backup = { Source: 'backup', AgeMs: 100_000 };
   const stacksWith = (ageMs: number) => assessDataProtection(world.withCopy(ageMs)).Stacks;
   expect(stacksWith(90_000)).toMatchObject([{ IfNodeFails: { Source: 'standby' }, IfAllNodesFail: backup }]);

@@ -62,7 +62,9 @@ export function recoveryNotes(view: View, permissions: Permissions | undefined):
     if (node.Status.State !== 'down') continue;
     const records = [...view.find('volumeRecord', 'node', node.ID)];
     const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
-    const hasBackup = findRepository(view) !== undefined && records.some(({ LastBackup }) => LastBackup);
+    // A standby has newer data than a backup, and `failoverFindings` has the advice for it.
+    const withoutCopy = records.filter(({ Standby }) => !Standby?.HasCopy);
+    const hasBackup = findRepository(view) !== undefined && withoutCopy.some(({ LastBackup }) => LastBackup);
     if (!isReplicated && !hasBackup) continue;
     const name = nameOf('node', node);
     const reference = view.byName('node', name).length === 1 ? formatShellArgument(name) : node.ID;

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
 import { Permissions, STACK_LABEL } from '../model/index.ts';
+import { recoveryNotes } from './recovery.ts';
 import { serviceProblems } from './services/problems.ts';
 import { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyWarnings } from './standbys.ts';
 
@@ -87,4 +88,13 @@ test.each([
   expect(serviceProblems(world.view, service, world.clock.now())).toMatchObject([
     { Hint: expect.stringContaining(phrase) },
   ]);
+});
+
+test('the status does not suggest the backups of a lost node whose standby has a copy', () => {
+  const world = new StandbyWorld();
+  world.addBackup(0);
+  world.setState(world.primary, 'down');
+  expect(recoveryNotes(world.view, undefined)).toHaveLength(1);
+  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
+  expect(recoveryNotes(world.view, undefined)).toEqual([]);
 });

@@ -1,5 +1,7 @@
 import { expect } from 'vitest';
+import { repositoryUpdate } from '../../../src/control/index.ts';
 import {
+  DEFAULT_RETENTION,
   LEVEL_0_5,
   type NodeId,
   STACK_LABEL,
@@ -41,6 +43,13 @@ export class StandbyWorld extends World {
     this.apply([
       { preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object: { ...record, ...change } }] },
     ]);
+  }
+
+  addBackup(ageMs: number): void {
+    const now = this.clock.now();
+    const Spec = { Location: '/backups', Retention: DEFAULT_RETENTION };
+    this.apply([repositoryUpdate(this.view, { Spec, Credentials: { Password: 'secret' } }, now)]);
+    this.changeRecord({ LastBackup: { Location: Spec.Location, Kind: 'files', At: now - ageMs } });
   }
 
   /** Returns the state in which the standby has responded with a copy of this age, or without any. */
