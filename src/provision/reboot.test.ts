@@ -13,6 +13,7 @@ import { RESTART_GRACE_MS } from './upgrade.ts';
 /** Two workers. A database has its only replica on `b`, and another service never works. */
 class FakeCluster {
   readonly events: string[] = [];
+  readonly predictedServices: object[] = [];
   readonly nodes = ['a', 'b'].map((ID) => ({
     ID,
     Version: { Index: 1 },
@@ -63,7 +64,7 @@ class FakeCluster {
 
   #respond(path: string, body: string): unknown {
     const [, collection, id, action] = new URL(path, 'http://cluster').pathname.split('/');
-    if (path.includes('/what-if')) return { Services: [], Risks: [] };
+    if (path.includes('/what-if')) return { Services: this.predictedServices, Risks: [] };
     if (path.endsWith('/drain-preview')) return [];
     if (path.endsWith('/unstable-services')) return this.#unstable();
     if (collection === 'swarm') return { UnlockKey: '' };
@@ -110,4 +111,10 @@ test('the plan names a node that an interrupted run has left drained', async () 
   const cluster = await new FakeCluster().start();
   await cluster.reboot(['b'], 'ls');
   expect(await cluster.reboot(['a'])).toContainEqual(expect.stringContaining('b is skipped, and stays drained'));
+});
+
+test('the plan says which services move to their standby', async () => {
+  const cluster = await new FakeCluster().start();
+  cluster.predictedServices.push({ Name: 'db', Before: 1, After: 1, Interrupted: true, UsesStandby: true });
+  expect(await cluster.reboot(['a'], 'touch')).toEqual([expect.stringMatching(/^a: moves db to the standby/)]);
 });

@@ -56,3 +56,14 @@ test('a service with data and no standby is pointed to the label', async () => {
   const world = new StandbyWorld({});
   expect(await predict(world, { lose: [world.primary] })).toMatchObject(goesDown('ruche.volume.standby=10s'));
 });
+
+test('a service with a lease stops with the quorum, although its node is up', async () => {
+  const world = new StandbyWorld();
+  const ManagerStatus = { Reachability: 'reachable', Addr: '192.0.2.1:2377' } as const;
+  const manager = { ...world.addNode({ role: 'manager' }), ManagerStatus };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'node', object: manager }] }]);
+  expect(await predict(world, { lose: [manager.ID] })).toMatchObject({
+    Services: [{ Name: 'shop_db', After: 0 }],
+    Risks: [{ Kind: 'quorum' }, { Kind: 'down', Fix: 'Keep the quorum.' }],
+  });
+});

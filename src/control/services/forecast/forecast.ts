@@ -1,5 +1,5 @@
 import type { Instant, Random } from '../../../base/index.ts';
-import type { Node, NodeId, ServiceId, VolumeOperation } from '../../../model/index.ts';
+import { isExclusive, type Node, type NodeId, type ServiceId, type VolumeOperation } from '../../../model/index.ts';
 import { Store, type Transaction, type View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
@@ -83,6 +83,8 @@ export class Forecast {
     const quorum = quorumWithout(store, lost);
     const affected = new Set<ServiceId>();
     for (const id of lost) yield* eachInSteps(store.tasksOfNode(id), ({ ServiceID }) => affected.add(ServiceID));
+    if (!quorum.holds)
+      yield* eachInSteps(store.list('service'), ({ ID, Spec }) => isExclusive(Spec.Labels) && affected.add(ID));
 
     const run = new ForecastRun(store, this.#now, this.#random);
     const { now } = run.context;

@@ -1,6 +1,7 @@
 import {
   describeVolumes,
   hasRequiredData,
+  isExclusive,
   type NodeId,
   restartPolicy,
   type Service,
@@ -12,6 +13,8 @@ import type { View } from '../../../store/index.ts';
 import { isKnownToRun, isLive, isNewer, type SlotKey, slotKeyOf, slotRefOf } from '../../replicas/tasks/index.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { findVolumeLocation, hasUsedLocalVolumes, recordsOfSlot } from '../../volumes/records/index.ts';
+
+const LEASE_REASON = 'ruche.unreachable.action=stop stops it without a quorum';
 
 /** What happens to one replica. A replica that stays where it is has no outcome. */
 export interface ReplicaOutcome {
@@ -88,9 +91,12 @@ export function* compareService(
   const service = after.service ?? before.service;
   if (service === undefined) return undefined;
   const isShrunk = after.service === undefined || replicasOf(after.service) < replicasOf(before.service);
+  const losesLeases = !hasQuorum && isExclusive(service.Spec.Labels);
   const outcomeOf = (old: Replica | undefined, current: Replica | undefined): ReplicaOutcome | undefined => {
     const from = old?.runsOn;
     const to = current?.runsOn;
+    if (losesLeases && to !== undefined)
+      return { kind: 'stops', from, to: undefined, reason: LEASE_REASON, lostData: undefined };
     const isUnchanged = from === to && (old === undefined) === (current === undefined);
     if (isUnchanged) return undefined;
     const change = { from, to, reason: undefined, lostData: old?.data };
@@ -109,7 +115,7 @@ export function* compareService(
     if (outcome !== undefined) replicas.push(outcome);
   });
   if (replicas.length === 0) return undefined;
-  return { service, before: countRunning(before), after: countRunning(after), replicas };
+  return { service, before: countRunning(before), after: losesLeases ? 0 : countRunning(after), replicas };
 }
 
 function hasSameData(old: Replica | undefined, current: Replica | undefined): boolean {
