@@ -90,8 +90,10 @@ export {
 export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
 export {
   chooseCopy,
+  findDepartureObstacle,
   findFailoverObstacle,
   findStartObstacle,
+  handoverProgress,
   isPrimaryLost,
   loadStart,
   type OperationPlan,

@@ -1,9 +1,10 @@
 import { messageOf } from '../base/index.ts';
-import { execOutput } from '../os/index.ts';
+import { exec, execOutput } from '../os/index.ts';
 import type { Log } from './log.ts';
 
 /** The limit for stopping all components. Init systems send SIGKILL after 90 s. */
 const STOP_TIMEOUT_MS = 30_000;
+const SYSTEMCTL_TIMEOUT_MS = 10_000;
 
 export const isRoot = process.getuid?.() === 0;
 
@@ -68,4 +69,17 @@ export function notifyReady(log: Log): void {
   execOutput('systemd-notify', ['--ready']).catch((error: unknown) =>
     log.warn({ reason: messageOf(error) }, 'systemd-notify failed'),
   );
+}
+
+/** Reports whether systemd stops the daemon because the host shuts down or reboots, unlike for a restart or an upgrade. */
+export async function isHostShuttingDown(log: Log): Promise<boolean> {
+  if (process.env.NOTIFY_SOCKET === undefined) return false;
+  try {
+    // The exit code is not zero in any state but `running`.
+    const { stdout } = await exec('systemctl', ['is-system-running'], { timeoutMs: SYSTEMCTL_TIMEOUT_MS });
+    return stdout.trim() === 'stopping';
+  } catch (error) {
+    log.warn({ reason: messageOf(error) }, 'cannot tell whether the host is shutting down, so no standby takes over');
+    return false;
+  }
 }

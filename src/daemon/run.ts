@@ -23,6 +23,7 @@ import {
   locateHostPath,
   lockState,
   type NodeEngine,
+  type NodeVolumes,
   openDocker,
   openEmbedded,
   openNodeVolumes,
@@ -40,7 +41,7 @@ import { apiListeners } from './listeners.ts';
 import { createLog, type Log } from './log.ts';
 import { Metrics } from './metrics/metrics.ts';
 import { MetricsServer } from './metrics/server.ts';
-import { exitOnFatal, isRoot, notifyReady, Shutdown, waitForSignal } from './process.ts';
+import { exitOnFatal, isHostShuttingDown, isRoot, notifyReady, Shutdown, waitForSignal } from './process.ts';
 import { systemEnvironment } from './system.ts';
 
 export interface RunOptions {
@@ -63,8 +64,9 @@ export async function runDaemon(configuration: Configuration, options: RunOption
   const shutdown = new Shutdown(log);
   const signaled = waitForSignal(log);
   try {
-    await start(configuration, options, log, shutdown);
+    const { swarm, volumes } = await start(configuration, options, log, shutdown);
     await signaled;
+    if (volumes.takesPartInStandby() && (await isHostShuttingDown(log))) await swarm.handOver();
   } finally {
     await shutdown.run();
   }
@@ -78,7 +80,7 @@ async function start(
   { version, onReady }: RunOptions,
   log: Log,
   shutdown: Shutdown,
-): Promise<void> {
+): Promise<{ swarm: SwarmNode; volumes: NodeVolumes }> {
   const listeners = await apiListeners(requested, log);
   const metricsAddress = requested.metricsAddress === '' ? undefined : splitAddressOrPort(requested.metricsAddress);
   const metricsListeners = metricsAddress === undefined ? [] : [{ kind: 'tcp', ...metricsAddress } as const];
@@ -182,6 +184,7 @@ async function start(
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   notifyReady(log);
   onReady?.({ socket: configuration.socket, membership: swarm.membership() });
+  return { swarm, volumes };
 }
 
 /**

@@ -391,6 +391,7 @@ export {
 } from './node/condition-types.ts';
 export {
   conditionsOf,
+  isShuttingDown,
   MAX_UNREACHABLE_PEERS,
   type OwnHealth,
   recordingErrorOf,
@@ -879,6 +880,8 @@ export {
 export {
   type FailoverDecision,
   findCompleteCopy,
+  type HandoverProgress,
+  isStandbyHolder,
   type StandbyAssignment,
   type StandbyCopy,
   type StandbyEntry,

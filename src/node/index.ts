@@ -23,6 +23,7 @@ export { rootAuthorizer } from './identity/peer-authorization.ts';
 export { openPeers } from './identity/peers.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
 export { AgentTransport } from './lifecycle/agent-transport.ts';
+export { awaitHandover, readHandover } from './lifecycle/handover.ts';
 export { joinAt } from './lifecycle/join.ts';
 export { KnownManagers } from './lifecycle/known-managers.ts';
 export { rucheVersion } from './lifecycle/node-description.ts';
@@ -30,7 +31,7 @@ export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.
 export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } from './lifecycle/role-reconciler.ts';
 export { isManagerNow } from './lifecycle/role-requests.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
-export { openNodeVolumes, openVolumePool } from './node-volumes.ts';
+export { type NodeVolumes, openNodeVolumes, openVolumePool } from './node-volumes.ts';
 export { createNotifier } from './notifications/notifier.ts';
 export { ContainerApiSocket } from './runtime/api-socket/api-socket.ts';
 export { localContainers } from './runtime/container-ports.ts';

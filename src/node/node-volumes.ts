@@ -4,7 +4,7 @@ import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
-import { type Node, VOLUME_NAME } from '../model/index.ts';
+import { isStandbyHolder, type Node, VOLUME_NAME } from '../model/index.ts';
 import { isHostRunning } from '../rpc/index.ts';
 import {
   BackupRunner,
@@ -51,6 +51,8 @@ export interface NodeVolumes {
   readonly checkVolume: CheckVolume;
   readonly projectMounts: ProjectMounts;
   readonly leaderIo: VolumeIo;
+  /** Reports whether this node is the primary or the standby of any volume. It needs no manager. */
+  takesPartInStandby(): boolean;
   /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
   attach(swarm: SwarmNode): void;
   close(): Promise<void>;
@@ -200,6 +202,7 @@ export async function openNodeVolumes(
         return takeSnapshots(options, manager().view(), { nodeId, volumes, reason }, signal);
       },
     },
+    takesPartInStandby: () => pool.snapshots.list().some(({ holds }) => holds.some(isStandbyHolder)),
     attach(opened) {
       swarm = opened;
       attached.resolve();

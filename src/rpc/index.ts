@@ -43,6 +43,7 @@ export {
   networkFind,
   networksSync,
   nodeDuplicate,
+  nodeHandover,
   nodeRole,
   raftMessages,
   raftSnapshot,

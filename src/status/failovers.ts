@@ -1,7 +1,8 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
-import { formatList, formatMs, type Instant, RucheError } from '../base/index.ts';
+import { formatList, formatMs, type Instant } from '../base/index.ts';
 import type { Problem } from '../contract/index.ts';
 import {
+  findDepartureObstacle,
   findFailoverObstacle,
   findOperation,
   findStandbyGroup,
@@ -9,7 +10,6 @@ import {
   isPrimaryLost,
   listOperations,
   mainWriterOf,
-  planDeparture,
   type StandbyGroup,
   stackOf,
   standbyGroupsOn,
@@ -95,16 +95,6 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
       : `run: ruche volume move ${nameOf('service', service)}.${slot} ${nameOf('node', holder)} --accept-data-loss`;
   const Message = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else ${remedy}`;
   return { ...subject, Message };
-}
-
-/** Returns why a group could not move to its standby now. */
-export function findDepartureObstacle(view: View, group: StandbyGroup): string | undefined {
-  try {
-    return planDeparture(view, group)?.rejection;
-  } catch (error) {
-    if (error instanceof RucheError && error.code === 'volume-operation-impossible') return error.message;
-    throw error;
-  }
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */

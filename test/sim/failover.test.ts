@@ -15,7 +15,7 @@ import {
 import { initialVersion } from './world/versions.ts';
 
 /** Runs a plan under all invariants, with the first seed whose set-up succeeds, and expects these numbers of promotions. */
-async function expectFailovers(plan: Plan, { automatic = 0, manual = 0 }): Promise<void> {
+async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handovers = 0 }): Promise<void> {
   await searchSeeds('a move uses the standby', async (seed) => {
     if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
@@ -23,6 +23,7 @@ async function expectFailovers(plan: Plan, { automatic = 0, manual = 0 }): Promi
     if (!counts.has('branch move through the standby')) return false;
     const promotions = ['automatic', 'manual'].map((kind) => counts.get(`branch ${kind} failover`) ?? 0);
     expect(promotions).toEqual([automatic, manual]);
+    expect(counts.get('branch move from a host that is shutting down') ?? 0).toBe(handovers);
     return true;
   });
 }
@@ -64,8 +65,17 @@ test('a primary that returns during the failover keeps its data', async () => {
   });
 });
 
-test('nothing is promoted while only the daemon is dead', async () => {
-  await expectFailovers(afterSetUp([lossOfPrimary('crash')]), {});
+test.each(['crash', 'pause', 'restart'] as const)('no standby takes over after a %s of the daemon', async (kind) => {
+  await expectFailovers(afterSetUp([lossOfPrimary(kind)]), {});
+});
+
+test('a host that shuts down hands over with nothing lost, also without the first leader', async () => {
+  const leaderCrash = faultAfter(1_000, { kind: 'crash', node: 'leader', forMs: 2_000 });
+  await expectFailovers(afterSetUp([lossOfPrimary('shutdown'), leaderCrash]), { handovers: 1 });
+});
+
+test('the data stays if the standby shuts down too', async () => {
+  await expectFailovers(afterSetUp([faultAfter(0, { kind: 'shutdown', node: 'allWorkers', forMs: 60_000 })]), {});
 });
 
 test('a copy from before a restore is not promoted', async () => {

@@ -28,6 +28,11 @@ export function unreachablePeersOf({ Description, Status }: Node): UnreachablePe
   return Status.State === 'ready' ? Description?.Internal?.UnreachablePeers : undefined;
 }
 
+/** Reports whether a node is still ready, but has announced that its host is shutting down. */
+export function isShuttingDown({ Description, Status }: Node): boolean {
+  return Status.State === 'ready' && Description?.Internal?.IsShuttingDown === true;
+}
+
 /** Returns why a ready node fails to record its logs or its usage, if it does. */
 export function recordingErrorOf({ Description, Status }: Node, subject: keyof RecordingErrors): string | undefined {
   return Status.State === 'ready' ? Description?.Internal?.RecordingErrors?.[subject] : undefined;

@@ -78,6 +78,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly PoolProblem?: string;
     /** Set if the node cannot have a volume pool, because it has no btrfs or uses the Docker Engine. */
     readonly PoolUnsupported?: true;
+    /** The host is shutting down, and the daemon waits for its standbys to take over. Read it with `isShuttingDown`. */
+    readonly IsShuttingDown?: true;
     /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
     readonly Devices?: readonly string[];
     readonly CdiAliases?: readonly CdiAlias[];

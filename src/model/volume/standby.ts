@@ -26,6 +26,14 @@ export type FailoverDecision =
   | { readonly DownSince: Instant; readonly OperationID: string }
   | { readonly DownSince: Instant; readonly Refusal: string };
 
+/** Tells a node whose host is shutting down whether its standbys have taken over. */
+export interface HandoverProgress {
+  /** It is `blocked` if a group is still on the node, and nothing is under way. */
+  readonly state: 'done' | 'moving' | 'blocked';
+  /** A line for the node's log. */
+  readonly message: string;
+}
+
 /** A volume record as both nodes of a pass see it. */
 export interface StandbyVolume {
   readonly recordId: string;
@@ -84,3 +92,5 @@ export function findCompleteCopy({ entries }: StandbyInventory, recordIds: reado
 
 /** Returns the name under which both nodes hold the snapshots that the passes of a volume need. */
 export const standbyHolder = (recordId: string): string => `standby/${recordId}`;
+
+export const isStandbyHolder = (holder: string): boolean => holder.startsWith(standbyHolder(''));

@@ -33,6 +33,7 @@ import { taskUsageReader } from '../usage/task-usage.ts';
 import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { requestRenewal } from './certificate-requests.ts';
+import { awaitHandover, queryHandover } from './handover.ts';
 import { isTokenOf } from './join.ts';
 import { ManagerComponent } from './manager-component.ts';
 import { MemberConnections } from './member-connections.ts';
@@ -118,6 +119,7 @@ export class ActiveMember {
   #hasBeenWorker: boolean;
   #isRemoved = false;
   #isStopping = false;
+  #isHostShuttingDown = false;
 
   private constructor(options: ActiveMemberOptions, identity: NodeIdentity) {
     const { context, member } = options;
@@ -241,6 +243,7 @@ export class ActiveMember {
             hasPool: context.pool?.exists === true,
             isPoolUnsupported: context.pool?.isSupported !== true || context.configuration.engine === 'docker',
             poolProblem: active.#monitors.poolProblem,
+            isShuttingDown: active.#isHostShuttingDown,
             recordingErrors: active.#monitors.recordingErrors,
             unmetRequirements: active.#monitors.unmetRequirements,
             devices: active.#monitors.devices.report,
@@ -438,6 +441,14 @@ export class ActiveMember {
     signal.throwIfAborted();
     if (this.#isRemoved) throw nodeError('node-removed');
     if (outcome === 'timeout') throw nodeError('join-timeout');
+  }
+
+  /** Tells the managers that the host is shutting down, and waits until its standbys have taken over. It never rejects. */
+  handOver(): Promise<void> {
+    this.#isHostShuttingDown = true;
+    this.#agent?.checkDescription();
+    const query = (signal: AbortSignal) => queryHandover(this.#connections, this.#member.nodeId, signal);
+    return awaitHandover(this.#options.context, query);
   }
 
   /** Stops the member. Tasks keep running. */

@@ -34,6 +34,7 @@ export interface InternalDetails {
   readonly recordingErrors?: RecordingErrors | undefined;
   readonly hasPool?: boolean;
   readonly isPoolUnsupported?: boolean;
+  readonly isShuttingDown?: boolean;
   readonly poolProblem?: string | undefined;
   readonly unmetRequirements?: readonly string[];
   readonly devices?: DeviceReport;
@@ -75,6 +76,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(details.hasPool && { HasPool: true }),
       ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
       ...(details.isPoolUnsupported && { PoolUnsupported: true }),
+      ...(details.isShuttingDown && { IsShuttingDown: true }),
       ...(UnmetRequirements.length > 0 && { UnmetRequirements }),
       ...(Devices.length > 0 && { Devices }),
       ...(CdiAliases.length > 0 && { CdiAliases }),

@@ -11,11 +11,13 @@ import {
   networkDetach,
   networkFind,
   networksSync,
+  nodeHandover,
   nodeRole,
   type Peers,
   serveAgentStreams,
 } from '../../rpc/index.ts';
 import { storeError } from '../../store/index.ts';
+import { readHandover } from './handover.ts';
 import { handleResign, isManagerNow } from './role-requests.ts';
 import { serveTaskLogs } from './task-logs.ts';
 
@@ -85,6 +87,10 @@ export function registerManagerHandlers(
   peers.handleCall(nodeRole, async (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);
     return { isManager: await isManagerNow(local, nodeId, signal) };
+  });
+  peers.handleCall(nodeHandover, (_request, { from, signal }) => {
+    const { local, nodeId } = requireManager(from.nodeId);
+    return readHandover(local, nodeId, signal);
   });
   peers.handleCall(managerResign, async (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);

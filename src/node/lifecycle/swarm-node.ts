@@ -357,6 +357,11 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     yield* member.taskLogs(task, options, signal);
   }
 
+  /** Has the standbys of this node's volumes take over. Call it before `stop`, and only if the host is shutting down. */
+  async handOver(): Promise<void> {
+    await this.#supervisor.member?.handOver();
+  }
+
   /** Stops the node for a daemon shutdown. Tasks keep running. */
   stop(): Promise<void> {
     this.#waitingJoin?.canceled.abort();

@@ -283,6 +283,17 @@ export const nodeRole = callMethod({
   timeoutMs: 3_000,
 });
 
+/** Returns whether the standbys of the caller, whose host is shutting down, have taken over. It is linearizable. */
+export const nodeHandover = callMethod({
+  name: 'node.handover',
+  callers: ['manager', 'worker'],
+  channel: 'control',
+  maxConcurrent: 1,
+  request: nothing,
+  response: packed(object({ state: oneOf('done', 'moving', 'blocked'), message: displayLine })),
+  timeoutMs: 3_000,
+});
+
 const networksChange = object({ index: count, networks: list(networkId) });
 /** Identifies the state of some networks at a Raft log index. */
 export type NetworksChange = Static<typeof networksChange>;
@@ -381,6 +392,7 @@ export const clusterMethods: readonly Method[] = [
   certificateRenew,
   managerResign,
   nodeRole,
+  nodeHandover,
   nodeDuplicate,
   usageQuery,
   networksSync,

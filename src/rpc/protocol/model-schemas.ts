@@ -206,6 +206,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       HasPool: oneOf(true),
       PoolProblem: conditionMessage,
       PoolUnsupported: oneOf(true),
+      IsShuttingDown: oneOf(true),
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
       UserNamespaceObstacle: conditionMessage,

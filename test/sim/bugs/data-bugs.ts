@@ -160,8 +160,8 @@ export const dataBugs: readonly Bug[] = [
     symptom: 'while its task still runs',
   },
   {
-    ...dataBug('failover-of-live-host', 'a host with a dead daemon counts as dead', { hostProbe: () => false }),
-    plan: afterSetUp([lossOfPrimary('crash')]),
+    ...dataBug('failover-of-live-host', 'a host whose daemon hangs counts as dead', { hostProbe: () => false }),
+    plan: afterSetUp([lossOfPrimary('pause')]),
     seed: 3,
     symptom: 'while its task still runs',
   },

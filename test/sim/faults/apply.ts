@@ -71,6 +71,8 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
       return undefined;
     case 'leave':
       return leaveSwarm(world, host);
+    case 'shutdown':
+      return shutDownHost(world, host, duration);
     case 'powerLoss':
       return losePower(world, host);
     case 'powerLossInSync':
@@ -218,6 +220,18 @@ function partitionManagers(
   return () => {
     for (const revert of reverts) revert();
   };
+}
+
+function shutDownHost(world: World, host: Host, downtime: Micros): undefined {
+  const daemon = world.daemon(host);
+  if (daemon === undefined) return;
+  const switchOff = () => {
+    host.markFaultyUntil(world.timeline.now + downtime);
+    host.otherFaultsUntil = Math.max(host.otherFaultsUntil, world.timeline.now + downtime);
+    const boot = losePower(world, host);
+    if (boot !== undefined) world.timeline.after(downtime, boot);
+  };
+  void daemon.process.receive(daemon.handOver()).then(() => world.stop(host, switchOff));
 }
 
 function losePower(world: World, host: Host): (() => void) | undefined {

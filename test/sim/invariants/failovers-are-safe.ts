@@ -1,4 +1,5 @@
-import type { VolumeOperation } from '../../../src/model/index.ts';
+import { isShuttingDown, type VolumeOperation } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import { isInUse } from '../world/cluster-data.ts';
 import type { World } from '../world/world.ts';
@@ -29,8 +30,12 @@ export const failoversAreSafe: Invariant = {
       for (const { Volume } of operation.Spec.Volumes) judgeVolume(world, operation, Volume.Name, storeTimes);
     }
     return {
-      onCommit: ({ changes }) => {
-        for (const { table, after } of changes) if (table === 'volumeOperation' && after !== undefined) judge(after);
+      onCommit: ({ changes }, view) => {
+        for (const { table, before, after } of changes) {
+          if (table === 'volumeOperation' && after !== undefined) judge(after);
+          if (table === 'volumeRecord' && before && after && before.NodeID !== after.NodeID)
+            countHandover(world, view, before.NodeID);
+        }
       },
       onTick: (view) => {
         if (view === undefined || view.count('volumeRecord') === 0) return;
@@ -42,6 +47,11 @@ export const failoversAreSafe: Invariant = {
     };
   },
 };
+
+function countHandover(world: World, view: View, sourceId: string): void {
+  const source = view.get('node', sourceId);
+  if (source !== undefined && isShuttingDown(source)) world.count('branch move from a host that is shutting down');
+}
 
 function judgeVolume(
   world: World,

@@ -26,6 +26,8 @@ export const faultSchema = Type.Union([
   fault('renew', { count: Type.Integer({ minimum: 1 }) }),
   /** Runs `swarm leave` on a worker. An operator then removes its node, and the host joins again. */
   fault('leave', {}),
+  /** Shuts the host down cleanly, which lets its standbys take over, and boots it `forMs` after the power is off. */
+  fault('shutdown', { forMs }),
   /** Cuts the power and reboots the host after `forMs`. Unsynced sectors are lost or torn, and all containers stop. */
   fault('powerLoss', { forMs }),
   /** Like `powerLoss`, but immediately before or after the next sync at `point`. */

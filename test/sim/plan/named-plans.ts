@@ -161,6 +161,7 @@ export const failoverPlan: Plan = {
     { kind: 'partition', everyMs: 90_000, on: 'any', forMs: [20_000, 80_000] },
     { kind: 'powerLoss', everyMs: 90_000, on: 'workers', forMs: [20_000, 90_000] },
     { kind: 'powerLoss', everyMs: 150_000, on: 'leader', forMs: [2_000, 60_000] },
+    { kind: 'shutdown', everyMs: 120_000, on: 'any', forMs: [5_000, 60_000] },
     { kind: 'delay', everyMs: 120_000, on: 'workers', forMs: [2_000, 30_000], byMs: [20, 2_500] },
   ],
 };

@@ -4,6 +4,7 @@ import type { Plan, ScenarioEvent } from '../plan/plan.ts';
 import { deploymentWith } from './data.ts';
 
 type Fault = NonNullable<ScenarioEvent['fault']>;
+type Loss = 'powerLoss' | 'partition' | 'crash' | 'pause' | 'restart' | 'shutdown';
 
 /** By this time, the database runs on `worker1`, and its standby on `worker2` is current. */
 export const READY_MS = 100_000;
@@ -29,7 +30,7 @@ export function afterSetUp(events: readonly ScenarioEvent[], failsOver = true): 
 }
 
 export const faultAfter = (delayMs: number, fault: Fault): ScenarioEvent => ({ atMs: READY_MS + delayMs, fault });
-export const lossOfPrimary = (kind: 'powerLoss' | 'partition' | 'crash', delayMs = 0, forMs = 90_000): ScenarioEvent =>
+export const lossOfPrimary = (kind: Loss, delayMs = 0, forMs = 90_000): ScenarioEvent =>
   faultAfter(delayMs, { kind, node: 'worker1', forMs });
 
 /** Keeps the standby from accepting any pass for some time. */

@@ -20,6 +20,7 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
   #buffered: Receive[] = [];
   #isClosed = false;
   #closeReason: string | undefined;
+  #isHostAlive = false;
   #messageListener: ((message: Receive) => void) | undefined;
   #closeListener: CloseListener | undefined;
 
@@ -54,11 +55,12 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
     this.markClosed(reason);
   }
 
-  /** Marks the connection as closed by the peer or by the network. */
-  markClosed(reason: string): void {
+  /** Marks the connection as closed by the peer or by the network. `isHostAlive` is passed to the `CloseListener`. */
+  markClosed(reason: string, isHostAlive = false): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#closeReason = reason;
+    this.#isHostAlive = isHostAlive;
     this.#notifyClosed(reason);
   }
 
@@ -86,6 +88,6 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
 
   #notifyClosed(reason: string): void {
     const listener = this.#closeListener;
-    if (listener !== undefined) void this.process.nextTick().then(() => listener(reason, false));
+    if (listener !== undefined) void this.process.nextTick().then(() => listener(reason, this.#isHostAlive));
   }
 }

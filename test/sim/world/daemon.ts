@@ -4,6 +4,7 @@ import type { Manager, NewCertificate } from '../../../src/manager/index.ts';
 import { type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
 import {
   AgentTransport,
+  awaitHandover,
   CertificateRenewer,
   ConditionMonitor,
   engineCheck,
@@ -11,9 +12,10 @@ import {
   KnownManagers,
   RoleReconciler,
   type RoleReconcilerOptions,
+  readHandover,
   startsCheck,
 } from '../../../src/node/index.ts';
-import { type AgentConnection, certificateRenew, nodeRole } from '../../../src/rpc/index.ts';
+import { type AgentConnection, certificateRenew, nodeHandover, nodeRole } from '../../../src/rpc/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { createClock, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
@@ -85,6 +87,7 @@ export class Daemon {
   #desiredRole: NodeRole | undefined;
   #started: Promise<void> = Promise.resolve();
   #isStopping = false;
+  #isHostShuttingDown = false;
 
   constructor(options: DaemonOptions) {
     const { host, timeline, seams, random, log } = options;
@@ -123,6 +126,19 @@ export class Daemon {
   start(): Promise<void> {
     this.#started = this.#start();
     return this.#started;
+  }
+
+  /** Has the standbys take over, as the real daemon does before it stops on a host that is shutting down. */
+  async handOver(): Promise<void> {
+    const { host, calls, log } = this.#options;
+    await Promise.allSettled([this.#started]);
+    this.#isHostShuttingDown = true;
+    this.#agent?.checkDescription();
+    await awaitHandover({ clock: this.#clock, log }, (signal) => {
+      const [target = host.nodeId] = this.#knownManagers.rotated();
+      const read = (manager: Manager) => readHandover(manager, host.nodeId, signal);
+      return calls.call(this.#caller, target, nodeHandover, undefined, read);
+    });
   }
 
   /** Shuts down gracefully, as on SIGTERM. Like the real daemon, it first lets a start in progress finish. */
@@ -278,7 +294,10 @@ export class Daemon {
       extendDescription: () => {
         const Conditions = this.#conditions.conditions;
         const pool = host.data.pool.exists && { HasPool: true as const };
-        return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }), ...pool } };
+        const shutdown = this.#isHostShuttingDown && { IsShuttingDown: true as const };
+        return {
+          Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }), ...pool, ...shutdown },
+        };
       },
       checkVolume: (expected, signal) => process.receive(host.data.check(expected, signal)),
       files: seams.taskFiles(host.files),

@@ -80,8 +80,8 @@ export class Network {
   reset(process: Process): void {
     this.#pruneClosed();
     for (const { agent, manager } of this.#pairs) {
-      if (agent.process === process) manager.process.post(() => manager.markClosed('connection reset by peer'));
-      if (manager.process === process) agent.process.post(() => agent.markClosed('connection reset by peer'));
+      if (agent.process === process) manager.process.post(() => manager.markClosed('connection reset by peer', true));
+      if (manager.process === process) agent.process.post(() => agent.markClosed('connection reset by peer', true));
     }
   }
 

@@ -2,6 +2,7 @@
 import type { StandbyStatus } from '../../../contract/index.ts';
 import {
   type Forecast,
+  findDepartureObstacle,
   findStartObstacle,
   type Prediction,
   planDeparture,
@@ -12,7 +13,7 @@ import {
   standbyGroupsOn,
 } from '../../../control/index.ts';
 import type { Service, VolumeOperation } from '../../../model/index.ts';
-import { findDepartureObstacle, HIDDEN_REASON, type ProtectionSource, standbyStatus } from '../../../status/index.ts';
+import { HIDDEN_REASON, type ProtectionSource, standbyStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** What the standby of a group does in a scenario. */

@@ -5,6 +5,7 @@ import {
   isExclusive,
   isIgnoredMount,
   isJob,
+  isShuttingDown,
   isTerminal,
   type Node,
   nameOf,
@@ -79,6 +80,7 @@ function hasLeases(view: View, { ID, Spec }: Service, { nodeId }: StandbyGroup):
 export function findStartObstacle(view: View, group: StandbyGroup, standby: Node): string | undefined {
   const name = nameOf('node', standby);
   if (standby.Status.State !== 'ready') return `the standby ${name} is not ready`;
+  if (isShuttingDown(standby)) return `the standby ${name} is shutting down`;
   if (!fitsOnStandby(view, group, standby))
     return `the standby ${name} is not active, lacks the resources, or has other data under the name of a volume`;
   const { NodeID, StartError } = group.records[0]?.Standby ?? {};

@@ -13,9 +13,11 @@ export {
   planFailover,
   planManualFailover,
 } from './failover-plan.ts';
+export { handoverProgress } from './handover.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';
 export {
+  findDepartureObstacle,
   type MovePlan,
   planDeparture,
   planMove,

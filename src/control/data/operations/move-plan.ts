@@ -1,4 +1,4 @@
-import { formatList } from '../../../base/index.ts';
+import { formatList, RucheError } from '../../../base/index.ts';
 import {
   dataMounts,
   dataNameOf,
@@ -6,6 +6,7 @@ import {
   hasStandby,
   isHostPath,
   isJob,
+  isShuttingDown,
   type Mount,
   type Node,
   type NodeId,
@@ -315,7 +316,7 @@ function companionsOn(view: View, service: Service, node: Node): readonly Servic
 }
 
 /**
- * Plans the move with which a group leaves a drained node. It returns `undefined` if the group has no standby.
+ * Plans the move with which a group leaves a node that is drained or shutting down. It returns `undefined` if the group has no standby.
  *
  * @throws {RucheError} `volume-operation-impossible`
  */
@@ -323,6 +324,16 @@ export function planDeparture(view: View, group: StandbyGroup): MovePlan | undef
   const target = view.get('node', standbyNodeOf(group) ?? '');
   const writer = mainWriterOf(group);
   return target && writer && planMove(view, { ...writer, target });
+}
+
+/** Returns why a group cannot move to its standby now. */
+export function findDepartureObstacle(view: View, group: StandbyGroup): string | undefined {
+  try {
+    return planDeparture(view, group)?.rejection;
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'volume-operation-impossible') return error.message;
+    throw error;
+  }
 }
 
 function sourceRejection(source: Node, { replicas }: Group): string | undefined {
@@ -379,6 +390,7 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
 
 /** With the default affinity, a task that does not fit on the target would start elsewhere, without its data. */
 function placementRejection(view: View, group: Group, target: Node): string | undefined {
+  if (isShuttingDown(target)) return `${nameOf('node', target)} is shutting down`;
   const services = group.replicas.map(({ service }) => service);
   // The other members of their groups follow them afterward.
   const members = new Set([...new Set(services)].flatMap((service) => servicesRunningWith(view, service)));

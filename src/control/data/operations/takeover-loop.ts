@@ -1,7 +1,8 @@
-/** Has a standby take over when its primary is lost or drained. See docs/design/standby.md. */
+/** Has a standby take over when its primary is lost, drained or shutting down. See docs/design/standby.md. */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
+  isShuttingDown,
   locksOf,
   type Node,
   newId,
@@ -28,7 +29,7 @@ const NEXT_GROUP_MS = 50;
 /** After a move has failed or was canceled, a drain waits this long before it starts another. */
 const MOVE_RETRY_MS = 60_000;
 
-/** Creates the loop that starts a failover for each group on a node that is down, and a move for each one on a drained node. */
+/** Creates the loop that starts a failover for each group on a node that is down, and a move for each one on a node that is drained or shutting down. */
 export function takeoverLoop(): Loop {
   const keys = new Worklist<string>('takeover');
   const loop = keyedLoop({
@@ -36,7 +37,7 @@ export function takeoverLoop(): Loop {
     keys,
     start: (view) => eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID)),
     mark({ table, id, after }) {
-      if (table === 'node' && after !== undefined && isGivenUp(after)) keys.mark(id);
+      if (table === 'node' && after !== undefined && needsTakeover(after)) keys.mark(id);
       if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(after.NodeID);
     },
     decide,
@@ -44,11 +45,13 @@ export function takeoverLoop(): Loop {
   return { ...loop, dependsOn: ({ table }) => table === 'node' || table === 'volumeRecord' };
 }
 
-const isGivenUp = ({ Status, Spec }: Node) => Status.State === 'down' || Spec.Availability === 'drain';
+function needsTakeover(node: Node): boolean {
+  return node.Status.State === 'down' || node.Spec.Availability === 'drain' || isShuttingDown(node);
+}
 
 function decide(view: View, id: string, context: LoopContext): Decision {
   const node = view.get('node', id);
-  if (node === undefined || !isGivenUp(node)) return settled;
+  if (node === undefined || !needsTakeover(node)) return settled;
   const { DownSince } = node.Internal;
   const isDecided = ({ Standby }: VolumeRecord) =>
     DownSince !== undefined && Standby?.Failover?.DownSince === DownSince;
@@ -89,9 +92,7 @@ function decideFailover(view: View, group: StandbyGroup, primary: Node, context:
     for (const record of group.records) writes.update(record, { Standby: { ...record.Standby, Failover } });
     return allOf(writes.transactions());
   };
-  const Refusal = MarkedDown?.HasLostDaemon
-    ? 'only its daemon is known to have stopped, so its tasks may still run'
-    : findFailoverObstacle(view, group);
+  const Refusal = MarkedDown?.HasLostDaemon ? describeLostDaemon(primary) : findFailoverObstacle(view, group);
   const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (Refusal !== undefined || standby === undefined)
     return store({ DownSince, Refusal: Refusal ?? 'it has no standby' });
@@ -99,6 +100,12 @@ function decideFailover(view: View, group: StandbyGroup, primary: Node, context:
   const OperationID = newId(context.random);
   const creation = operationCreation(view, OperationID, planFailover(view, group, standby, DownSince), context.now);
   return allOf([creation, store({ DownSince, OperationID })]);
+}
+
+/** A host stops its containers after its daemon, so the managers never learn when the last write was. */
+function describeLostDaemon({ Description }: Node): string {
+  if (Description?.Internal?.IsShuttingDown) return 'its host has shut down before the standby had the last writes';
+  return 'only its daemon is known to have stopped, so its tasks may still run';
 }
 
 function startMove(
