@@ -5,7 +5,7 @@ import { isHostPath } from '../../model/index.ts';
 import { replaceFile, statHostPath, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
 import type { HostEngines } from './directories.ts';
 import type { MarkStorage, VolumeMark } from './marks.ts';
-import { identityOf } from './staging.ts';
+import { identityOf, identityOfOwnDirectory } from './staging.ts';
 
 /** The fingerprint of data of which only the existence can be checked. */
 const EXISTS = 'exists';
@@ -44,6 +44,8 @@ async function fingerprintOfData(
   const volume = await engine.findVolume(name, signal);
   if (volume === undefined) return undefined;
   if (volume.driver !== 'local' || !isRoot) return EXISTS;
+  // The embedded engine has its volumes in the state directory. Each pass to a standby gets here twice.
+  const identify = volumes.dataPath === undefined ? identityOf : identityOfOwnDirectory;
   // The daemon cannot see the directories of an engine that is in a container.
-  return (await identityOf(dirname(await volumes.mountPoint(name, signal)))) ?? EXISTS;
+  return (await identify(dirname(await volumes.mountPoint(name, signal)))) ?? EXISTS;
 }

@@ -386,8 +386,13 @@ async function hasData(directory: string): Promise<boolean> {
 /** Returns a text that identifies a directory even after a rename or a reboot, or `undefined` if it does not exist. */
 export async function identityOf(directory: string | undefined): Promise<string | undefined> {
   if (directory === undefined) return undefined;
-  // An administrator may have mounted a file share on the directory.
-  await requireResponsivePath(directory);
+  // An administrator may have mounted a file share on a directory outside the pool.
+  if (!(await isPooled(directory))) await requireResponsivePath(directory);
+  return await identityOfOwnDirectory(directory);
+}
+
+/** Like `identityOf`, for a directory on the daemon's own disk. It starts no program. */
+export async function identityOfOwnDirectory(directory: string): Promise<string | undefined> {
   const stats = await stat(directory, { bigint: true }).catch(undefinedIfNotFound);
   if (stats === undefined) return undefined;
   const inode = `${stats.ino}-${stats.birthtimeNs}`;
