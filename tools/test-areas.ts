@@ -53,6 +53,7 @@ export const AREAS: readonly Area[] = [
       'sim-snapshots',
       'sim-standby',
       'sim-failover',
+      'install/standby',
       'sim-single-writer',
     ],
   },

@@ -161,7 +161,10 @@ export function registerCluster(
   withConnection(node.command('rm <node>'))
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
-    .option('--move-to <node>', 'First move the services that have local volumes to this node, with their data')
+    .option(
+      '--move-to <node>',
+      'First move the services that have local volumes to this node, with their data (default: to their standbys)',
+    )
     // This is the old spelling of `ruche node replace`.
     .addOption(new Option('--restore').conflicts(['force', 'moveTo']).hideHelp())
     .option('-y, --yes', 'Do not prompt before a move')
@@ -230,11 +233,9 @@ interface RemoveFlags extends ConnectionOptions {
 async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlags): Promise<void> {
   if (flags.restore) return await replace(name, undefined, { ...flags, ...(yes && { yes }) });
   const daemon = await resolveDaemon(flags);
-  const moveData =
-    moveTo === undefined
-      ? undefined
-      : ({ ServiceID, Slot }: DataReplica) => moveReplica(daemon, { Service: ServiceID, Slot, Node: moveTo }, { yes });
-  await withSession((session) => removeNode(session, daemon, name, { force: force === true, moveData }));
+  const moveData = ({ ServiceID, Slot }: DataReplica, target: string) =>
+    moveReplica(daemon, { Service: ServiceID, Slot, Node: target }, { yes });
+  await withSession((session) => removeNode(session, daemon, name, { force: force === true, moveTo, moveData }));
 }
 
 async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {

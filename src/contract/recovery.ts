@@ -43,6 +43,12 @@ const planSchema = named('RecoveryPlan', {
       ),
     }),
   ),
+  Failovers: Type.Optional(
+    list(
+      Type.Object({ Volumes: list(text()), Target: text('The hostname of the standby.'), WritesMissingSince: time() }),
+      'For a node, the data that continues from a standby instead of a backup.',
+    ),
+  ),
   Services: Type.Optional(list(text(), 'For a node, the services that must be stable afterward.')),
   NeedNode: Type.Optional(list(text(), 'Those of them with a replica that no remaining node can take.')),
   Failing: Type.Optional(list(text(), 'The other services of their stacks, which are failing already.')),

@@ -364,6 +364,7 @@ const dataReplicasSchema = Type.Array(
       ServiceID: Type.String(),
       Slot: Type.Integer(),
       Volumes: Type.Array(Type.String()),
+      StandbyID: Type.Optional(text('The ID of the node that is the standby of these volumes.')),
     },
     { title: 'DataReplica' },
   ),

@@ -9,7 +9,13 @@ import {
   type VolumeOperationIo,
   volumeOperationJob,
 } from './data/operations/index.ts';
-import { type StandbyIo, standbyImageJob, standbyPassJob } from './data/standby/index.ts';
+import {
+  type Retirement,
+  retirementJob,
+  type StandbyIo,
+  standbyImageJob,
+  standbyPassJob,
+} from './data/standby/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
@@ -39,6 +45,7 @@ export interface VolumeIo {
   readonly takeSnapshots: TakeSnapshots;
   readonly sendHolders: SendHolders;
   readonly standby: StandbyIo;
+  readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
   readonly previews: PreviewVolumeIo;
 }
 
@@ -69,6 +76,7 @@ function volumeJobs({
   takeSnapshots,
   sendHolders,
   standby,
+  retire,
   previews,
 }: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
@@ -81,6 +89,7 @@ function volumeJobs({
     snapshotHoldJob(sendHolders),
     standbyPassJob(standby),
     standbyImageJob(standby),
+    retirementJob(retire),
     previewRemovalJob(previews),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));

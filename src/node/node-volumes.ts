@@ -195,6 +195,7 @@ export async function openNodeVolumes(
       },
       checks: transport,
       standby: runner,
+      retire: (...request) => transport.retire(...request),
       previews: transport,
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {

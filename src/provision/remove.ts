@@ -12,8 +12,10 @@ const DRAIN_TIMEOUT_MS = 10 * 60_000;
 export interface RemoveOptions {
   /** Removes the node even if its machine is unreachable or its tasks use volumes. */
   readonly force: boolean;
-  /** Moves a replica to another node with its data. Without it, a node that has data is removed only by force. */
-  readonly moveData: ((replica: DataReplica) => Promise<void>) | undefined;
+  /** The node that gets all data. Without it, data goes to its standby, and a node with other data is removed only by force. */
+  readonly moveTo: string | undefined;
+  /** Moves a replica to another node with its data. */
+  readonly moveData: (replica: DataReplica, target: string) => Promise<void>;
 }
 
 /**
@@ -23,13 +25,17 @@ export async function removeNode(
   session: SshSession,
   cluster: DaemonAddress,
   reference: string,
-  { force, moveData }: RemoveOptions,
+  { force, moveTo, moveData }: RemoveOptions,
 ): Promise<void> {
   const node = await getNode(cluster, reference);
   const name = nameOf(node);
   if ((await fetchApi<{ Swarm: Membership }>(cluster, '/info')).Swarm.NodeID === node.ID)
     throw machineError(name, 'you are connected through this manager; select another one with "ruche login" or --host');
-  if (!force && moveData === undefined) await requireNoData(cluster, node);
+  // With force, a standby that cannot take over must not prevent the removal. The drain still moves what it can.
+  const usesStandbys = !force && node.Status.State !== 'down';
+  const targetOf = ({ StandbyID }: DataReplica) => moveTo ?? (usesStandbys ? StandbyID : undefined);
+  const moving = (await dataReplicas(cluster, node)).filter((replica) => targetOf(replica) !== undefined);
+  if (!force && moveTo === undefined) await requireNoData(cluster, node, moving);
   const machine = await connectToMember(session, node).catch((error) => {
     if (!force && node.Status.State !== 'down')
       throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
@@ -37,14 +43,13 @@ export async function removeNode(
     return undefined;
   });
 
-  if (moveData !== undefined) {
-    // One move can take several replicas along, so the list is read again each time.
-    for (const { Name } of await dataReplicas(cluster, node)) {
-      const replica = (await dataReplicas(cluster, node)).find((other) => other.Name === Name);
-      if (replica !== undefined) await moveData(replica);
-    }
-    if (!force) await requireNoData(cluster, node);
+  // One move can take several replicas along, so the list is read again each time.
+  for (const { Name } of moving) {
+    const replica = (await dataReplicas(cluster, node)).find((other) => other.Name === Name);
+    const target = replica && targetOf(replica);
+    if (replica !== undefined && target !== undefined) await moveData(replica, target);
   }
+  if (!force) await requireNoData(cluster, node, []);
 
   session.report(name, 'draining');
   await updateNode(cluster, node.ID, () => ({ Availability: 'drain' }));
@@ -99,19 +104,21 @@ export async function demoteNode(cluster: DaemonAddress, reference: string): Pro
   );
 }
 
-async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> {
+/** Rejects if the node has data that would be lost, apart from that of the replicas which are about to move. */
+async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonly DataReplica[]): Promise<void> {
   const name = nameOf(node);
   const records = await recordsOn(cluster, node);
   // A node that is up can hand its data over, which keeps the number of copies.
   const isRebuilt = (volume: string) =>
     node.Status.State === 'down' && records.some(({ Name, CanRebuild }) => Name === volume && CanRebuild);
+  const survives = (volume: string) => isRebuilt(volume) || moving.some(({ Volumes }) => Volumes.includes(volume));
   const replicas = (await dataReplicas(cluster, node)).filter(
-    ({ Volumes }) => Volumes.length === 0 || !Volumes.every(isRebuilt),
+    ({ Volumes }) => Volumes.length === 0 || !Volumes.every(survives),
   );
   if (replicas.length > 0 && node.Status.State === 'down')
     throw machineError(
       name,
-      'it has the data of services, and it is down; continue from the backups with "ruche node replace", or use --force to leave the data behind',
+      'it has the data of services, and it is down; continue from its standbys and backups with "ruche node replace", or use --force to leave the data behind',
     );
   if (replicas.length > 0)
     throw machineError(
@@ -125,12 +132,14 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
   const required = records
     .filter(({ IsRequired, Replicas }) => IsRequired && !Replicas.some((replica) => replica.endsWith(`.${node.ID}`)))
     .map(({ Name }) => Name)
-    .filter((volume) => !isRebuilt(volume));
+    .filter((volume) => !survives(volume));
   if (required.length > 0)
     throw machineError(
       name,
       `it has data in ${formatList(required)} that no move covers; give it up with "ruche volume rm", or use --force to leave it behind`,
     );
+  // A move also takes along the tasks that only read, so the tasks are checked after it.
+  if (moving.length > 0) return;
   const volumes = (await liveTasks(cluster, node))
     .flatMap(({ Slot, Spec }) => (Slot ? (Spec.ContainerSpec?.Mounts ?? []) : []))
     .flatMap(({ Type, Source }) => (Type === 'volume' && Source && !isRebuilt(Source) ? [Source] : []));

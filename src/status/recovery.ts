@@ -1,6 +1,6 @@
 import { formatBytes, formatShellArgument, formatTimestamp, unreachable } from '../base/index.ts';
 import type { ClusterStatus, RecoveryProgress } from '../contract/index.ts';
-import { canRebuild, findRepository, type MissingVolume, missingVolumes } from '../control/index.ts';
+import { activeOperations, canRebuild, findRepository, type MissingVolume, missingVolumes } from '../control/index.ts';
 import { CLUSTER_RESTORE_ID, type ClusterProblem, describeVolumes, nameOf, type Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -16,8 +16,11 @@ export function describeRecoveries(view: View): Omit<RecoveryProgress, 'Services
     })),
   );
   // A recovery that misses nothing is about to release its tasks.
-  const IsWorking = recoveries.some((volumes) => volumes.length === 0 || volumes.some(({ IsBlocked }) => !IsBlocked));
-  return { IsWorking, Volumes: recoveries.flat() };
+  const isRestoring = recoveries.some((volumes) => volumes.length === 0 || volumes.some(({ IsBlocked }) => !IsBlocked));
+  const isFailingOver = activeOperations(view).some(
+    ({ Spec: { Source } }) => Source.Kind === 'standby' && view.get('node', Source.NodeID) === undefined,
+  );
+  return { IsWorking: isRestoring || isFailingOver, Volumes: recoveries.flat() };
 }
 
 function describeProgress(missing: MissingVolume): string {

@@ -6,6 +6,7 @@ import { type Clock, messageOf, type Random, RucheError, unreachable, wallTime, 
 import { MAX_COMMENT_BYTES } from '../images/tar/index.ts';
 import {
   describeVolumes,
+  type ExpectedVolume,
   LOCAL_SNAPSHOT_PREFIX,
   type ReportedSnapshot,
   type SnapshotGroup,
@@ -15,7 +16,7 @@ import {
 import { replaceFile, undefinedIfNotFound } from '../os/index.ts';
 import { failed, refused } from './errors.ts';
 import { pack } from './host/archive.ts';
-import { type HostEngines, requireDirectory } from './host/directories.ts';
+import { type HostEngines, removeEndedTasks, requireDirectory } from './host/directories.ts';
 import { measure } from './host/rsync.ts';
 import type { VolumeHost } from './host/volume-host.ts';
 import { hasChangedSince } from './pool/btrfs.ts';
@@ -65,6 +66,8 @@ export class SnapshotHost {
     switch (request.operation) {
       case 'snapshot-take':
         return (await this.take(request.group, request.reason, signal)).map(toReport);
+      case 'snapshot-retire':
+        return await this.#retire(request.current, request.snapshots, signal);
       case 'snapshot-list':
         return this.#options.engines.pool
           .listSnapshots()
@@ -117,6 +120,20 @@ export class SnapshotHost {
         throw failed(message);
       }
     });
+  }
+
+  #retire(current: ExpectedVolume, group: SnapshotGroup, signal: AbortSignal): Promise<void> {
+    const { engines, host } = this.#options;
+    const save = async () => {
+      // This fails while any container could still write to the volume.
+      await removeEndedTasks(engines, current.Name, signal);
+      await this.take(group, 'superseded', signal);
+    };
+    const remove = async () => {
+      using _history = this.#store.keepHistory(current.Name);
+      await engines.volumes.remove(current.Name);
+    };
+    return host.marks.retire(current, { save, remove }, signal);
   }
 
   async #locate(entry: SnapshotGroup['volumes'][number], signal: AbortSignal): Promise<Member> {

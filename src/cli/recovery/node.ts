@@ -2,9 +2,9 @@
 import { formatList, formatShellArgument, messageOf, plural, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type RecoveryPlan, v1 } from '../../contract/index.ts';
-import type { Node } from '../../model/index.ts';
+import { describeVolumes, type Node } from '../../model/index.ts';
 import { demoteNode, getNode, inheritedLabels, type NodeSettings, type Report } from '../../provision/index.ts';
-import { printable, printPlain } from '../output.ts';
+import { formatUtcTime, printable, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { backUpState } from '../volume/backup.ts';
 import { volumeCliError } from '../volume/errors.ts';
@@ -79,7 +79,8 @@ export class NodeReplacement {
     if (problems.length > 0) throw volumeCliError('recovery-incomplete', { problems });
 
     if (outcome.unplaced.length === 0) await warnIfDegraded(this.#daemon);
-    if (plan.Items.length > 0) printPlain('The data is restored, and the services that use it are running.');
+    const hadData = plan.Items.length > 0 || (plan.Failovers ?? []).length > 0;
+    if (hadData) printPlain('The data is restored, and the services that use it are running.');
     if (machine === undefined) printPlain(`Removed ${this.#name}. ${addAdvice}`);
     else printPlain(`Replaced ${this.#name}. If DNS records point to it, update them.`);
   }
@@ -147,11 +148,15 @@ function addCommand(settings: NodeSettings, flags: ReplaceFlags, target: string)
 }
 
 function printPlan(name: string, plan: RecoveryPlan, settings: NodeSettings, machine: NewMachine | undefined): void {
-  const { Items, NeedNode = [], Failing = [], CanBackUp } = plan;
+  const { Items, Failovers = [], NeedNode = [], Failing = [], CanBackUp } = plan;
   const labels = labelTexts(settings).join(', ');
   const hasBackups = Items.some(({ Snapshot }) => Snapshot !== undefined);
   const steps = [`Remove ${name} from the cluster.`];
   const warnings = [...plan.Warnings];
+  for (const { Volumes, Target, WritesMissingSince } of Failovers)
+    steps.push(
+      `Use the copy of ${describeVolumes(Volumes)} on the standby ${Target}, which lacks the writes after ${formatUtcTime(WritesMissingSince)}.`,
+    );
   if (hasBackups) {
     steps.push('Restore the data below on other nodes.');
     warnings.push(

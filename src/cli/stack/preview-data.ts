@@ -110,7 +110,9 @@ export function chooseSources(
   snapshots: readonly BackupSnapshot[],
 ): DataSource[] {
   const timeOf = ({ Local, Time }: BackupSnapshot) => Date.parse(Local?.UnchangedUntil ?? Time);
-  const oldestFirst = snapshots.filter(({ Stack }) => Stack === preview.parent).sort((a, b) => timeOf(a) - timeOf(b));
+  const oldestFirst = snapshots
+    .filter(({ Stack, Local }) => Stack === preview.parent && Local?.Reason !== 'superseded')
+    .sort((a, b) => timeOf(a) - timeOf(b));
   return volumes.flatMap((volume) => {
     const originals = records.filter(({ Name }) => nameInPreview(preview, Name) === volume);
     const isReplicated = originals.some(({ IsReplicated }) => IsReplicated);

@@ -130,7 +130,7 @@ export function selectLocalAt(
   at: string,
   name: string,
 ): BackupSnapshot[] {
-  const earlier = snapshots.filter(({ Time }) => Time <= at);
+  const earlier = snapshots.filter(({ Time, Local }) => Time <= at && Local?.Reason !== 'superseded');
   if (earlier.length === 0) return [];
   const instants = [...Map.groupBy(earlier, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
   const complete = instants.findLast((taken) =>

@@ -6,8 +6,11 @@ export const LOCAL_SNAPSHOT_PREFIX = 's';
 
 export const isLocalSnapshotId = (idOrPrefix: string): boolean => idOrPrefix.startsWith(LOCAL_SNAPSHOT_PREFIX);
 
-/** Only `automatic` snapshots are skipped for unchanged data, and thinned with age. */
-export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release'] as const;
+/**
+ * Only `automatic` snapshots are skipped for unchanged data, and thinned with age. A `superseded` one has what a node had when its standby
+ * took over. It was taken later, so it does not show the volume at its time, and only its ID selects it.
+ */
+export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release', 'superseded'] as const;
 export type SnapshotReason = (typeof SNAPSHOT_REASONS)[number];
 
 /** The volumes on one node whose snapshots must show the same instant. */

@@ -2,6 +2,9 @@
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
 
+/** How long a node keeps the last data of a generation that has been replaced. */
+export const REPLACED_DATA_MS = 7 * 24 * 3_600_000;
+
 /** Where the copy of a volume belongs. All records of a group have the same value, and an ordinary pass does not change it. */
 export interface StandbyAssignment {
   /** It is absent only together with an `Obstacle`. */
@@ -18,6 +21,8 @@ export interface StandbyAssignment {
   readonly PassError?: string;
   /** Why the node could not start the tasks, such as an image that it cannot pull. */
   readonly StartError?: string;
+  /** The earlier standbys that were replaced for a `StartError`, since the last one that had none. */
+  readonly RejectedNodeIDs?: readonly NodeId[];
   readonly Failover?: FailoverDecision;
 }
 

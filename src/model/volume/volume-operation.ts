@@ -187,6 +187,11 @@ export function changesNode(source: VolumeSource): source is NodeSource | Standb
   return source.Kind === 'node' || source.Kind === 'standby';
 }
 
+/** Reports whether a standby's copy becomes the data. The volumes of the former primary then expire by themselves. */
+export function isTakeover(source: VolumeSource): boolean {
+  return source.Kind === 'standby' || (source.Kind === 'node' && source.UsesStandby === true);
+}
+
 export function nodesOfOperation({ Spec: { Source, Target } }: Specified): OperationNode[] {
   return changesNode(Source) ? [Source, Target] : [Target];
 }
@@ -200,9 +205,10 @@ export function derivedVolumeName(name: string, role: 'staged' | 'before', opera
   return `${name.slice(0, 230)}-${role}-${operationId.slice(0, 8)}`;
 }
 
-/** Returns every volume with previous data that an operation has left. Only users delete them. */
+/** Returns every volume with previous data that an operation has left, and that only a user deletes. */
 export function oldCopiesOf({ Spec, Status: { KeptVolumes = [], OldCopies = [] } }: VolumeOperation): VolumeCopy[] {
-  return [...KeptVolumes.map((Name) => ({ Name, Hostname: Spec.Target.Hostname })), ...OldCopies];
+  const kept = KeptVolumes.map((Name) => ({ Name, Hostname: Spec.Target.Hostname }));
+  return isTakeover(Spec.Source) ? kept : [...kept, ...OldCopies];
 }
 
 /** Returns the command that undoes an operation after its swap, if there is one. */

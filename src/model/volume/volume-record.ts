@@ -79,6 +79,8 @@ export interface VolumeRecord extends Meta {
   readonly StartsEmpty?: true;
   /** The nodes with an earlier generation that they have not marked as superseded yet. */
   readonly OldCopies?: readonly NodeId[];
+  /** The nodes that still have the volume from before their standby took over. It is to become a snapshot, which expires. */
+  readonly FormerPrimaries?: readonly NodeId[];
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   /** The data is in the node's pool, according to the last operation or check. */
@@ -145,7 +147,7 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
 
 export const volumeRecordKind: Kind<
   VolumeRecord,
-  'volume' | 'node' | 'oldCopy' | 'standby' | 'stack' | 'service' | 'slot'
+  'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'stack' | 'service' | 'slot'
 > = {
   level: LEVEL_0_4,
   nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
@@ -153,6 +155,7 @@ export const volumeRecordKind: Kind<
     volume: ({ Name }) => Name,
     node: ({ NodeID }) => NodeID,
     oldCopy: ({ OldCopies }) => distinctKeys(OldCopies),
+    formerPrimary: ({ FormerPrimaries }) => distinctKeys(FormerPrimaries),
     standby: ({ Standby }) => Standby && distinctKeys([Standby.NodeID, Standby.FormerNodeID]),
     stack: ({ Stack }) => Stack,
     service: ({ Claims }) => distinctKeys(Claims.map(({ ServiceID }) => ServiceID)),

@@ -14,6 +14,7 @@ test('each method has the expected channel and allowed callers', () => {
     'certificate.renew control: worker manager expired',
     'manager.resign control: manager worker expired',
     'node.role control: manager worker expired',
+    'node.handover control: manager worker',
     'node.duplicate control: manager',
     'usage.query control: manager',
     'networks.sync control: manager',

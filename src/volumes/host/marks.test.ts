@@ -51,3 +51,26 @@ test('ignores a late request to supersede data that has returned, and reports it
   await marks.supersede({ ...expectedVolume, Generation: 2 }, never);
   expect(await marks.check(expectedVolume, never)).toEqual({ generation: 3 });
 });
+
+const successor = { ...expectedVolume, Generation: 2 };
+
+test('retires an earlier generation once, and does not report it as missing to an older state', async () => {
+  const { disk, marks, problem } = await markedNode();
+  const saved: unknown[] = [];
+  const steps = { save: async () => saved.push(disk.fingerprint), remove: async () => void delete disk.fingerprint };
+  await Promise.all([marks.retire(successor, steps, never), marks.retire(successor, steps, never)]);
+  expect([saved, disk.fingerprint, await problem()]).toEqual([['first'], undefined, 'superseded']);
+});
+
+test('a late request retires no data that has arrived since', async () => {
+  const { marks, problem } = await markedNode();
+  const retire = (save: () => Promise<void> = () => expect.unreachable()) =>
+    marks.retire(successor, { save, remove: () => expect.unreachable() }, never);
+  // A swap puts the data of the third generation in place while the snapshot is taken.
+  await retire(() => marks.protect('data', never));
+  await retire();
+  await marks.supersede(successor, never);
+  await retire();
+  expect(await problem({ Generation: 3, State: 'unmarked' })).toBeUndefined();
+  await retire();
+});

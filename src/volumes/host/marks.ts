@@ -9,6 +9,10 @@ export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Genera
   readonly Fingerprint: string;
   /** A later generation is on another node. */
   readonly IsSuperseded?: true;
+  /** The volume had no ID when it was superseded, so it can have other data, such as that of a move which has just arrived. */
+  readonly IsUnidentified?: true;
+  /** The superseded volume has been replaced with a snapshot. */
+  readonly IsRetired?: true;
 }
 
 /** The I/O of `VolumeMarks`. A write is durable when it resolves. */
@@ -25,6 +29,8 @@ export class VolumeMarks {
   readonly #storage: MarkStorage;
   /** Guards each read of a mark with the write that follows. Fingerprints are taken outside of it, because a host path can hang. */
   readonly #lock = new Semaphore(1);
+  /** A canceled request can still be running when it is repeated. */
+  readonly #retiring = new Semaphore(1);
 
   constructor(storage: MarkStorage) {
     this.#storage = storage;
@@ -39,7 +45,8 @@ export class VolumeMarks {
       const isMarkedVolume = mark !== undefined && mark.Fingerprint === Fingerprint;
       const isKnown = mark?.ID === expected.ID && mark.Generation >= expected.Generation;
       const hasReturned = mark?.ID === expected.ID && !isKnown;
-      if (Fingerprint === undefined) return { problem: 'missing' };
+      // Managers whose state was restored still expect a retired volume, and must not take its data for lost.
+      if (Fingerprint === undefined) return { problem: isKnown && mark.IsRetired ? 'superseded' : 'missing' };
       if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
       if (State === 'new') return {};
       if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };
@@ -59,7 +66,31 @@ export class VolumeMarks {
       // A late request must not affect data that has arrived since.
       const isNewer = mark !== undefined && mark.ID !== UNKNOWN_ID && (mark.ID !== ID || mark.Generation >= Generation);
       if (Fingerprint === undefined || isNewer) return;
-      await this.#storage.write({ ID, Name, Generation, Fingerprint, IsRequired: false, IsSuperseded: true });
+      const superseded = { ID, Name, Generation, Fingerprint, IsRequired: false, IsSuperseded: true } as const;
+      await this.#storage.write(mark?.ID === ID ? { ...mark, ...superseded } : { ...superseded, IsUnidentified: true });
+    }, signal);
+  }
+
+  /**
+   * Saves and then removes this node's volume, if it is known to have an earlier generation of `current`. A request can be late, so
+   * this is checked again under the lock, which every way of putting a volume back into use takes first.
+   */
+  retire(
+    current: ExpectedVolume,
+    steps: { save(): Promise<unknown>; remove(): Promise<void> },
+    signal: AbortSignal,
+  ): Promise<void> {
+    return this.#retiring.run(async () => {
+      if ((await this.markOf(current.Name, signal))?.ID !== current.ID) return;
+      await this.supersede(current, signal);
+      const mark = await this.markOf(current.Name, signal);
+      if (!mark?.IsSuperseded || mark.IsUnidentified || mark.Generation !== current.Generation) return;
+      await steps.save();
+      await this.#lock.run(async () => {
+        if (!equalCanonical(await this.#storage.read(current.Name), mark)) return;
+        await this.#storage.write({ ...mark, IsRetired: true });
+        await steps.remove();
+      }, signal);
     }, signal);
   }
 

@@ -48,10 +48,11 @@ export function findObsolete(snapshots: readonly LocalSnapshot[], now: number): 
 
 /**
  * Returns the next snapshots to give up for space. It takes every second one, which keeps the reach of each history. When no history has
- * more than two, it takes the oldest.
+ * more than two, it takes the oldest. The last writes of a former primary exist nowhere else, so they go last.
  */
 export function chooseForSpace(snapshots: readonly LocalSnapshot[]): LocalSnapshot[] {
-  const histories = unheldHistories(snapshots);
+  const ordinary = unheldHistories(snapshots.filter(({ reason }) => reason !== 'superseded'));
+  const histories = ordinary.length > 0 ? ordinary : unheldHistories(snapshots);
   const between = histories.flatMap((history) => history.slice(0, -1).filter((_, at) => at % 2 === 1));
   return between.length > 0 ? between.sort(byTime) : histories.flat().sort(byTime).slice(0, 1);
 }

@@ -1,5 +1,11 @@
 import { Semaphore } from '../../base/index.ts';
-import { type StandbyEntry, type StandbyInventory, type StandbyVolume, standbyHolder } from '../../model/index.ts';
+import {
+  REPLACED_DATA_MS,
+  type StandbyEntry,
+  type StandbyInventory,
+  type StandbyVolume,
+  standbyHolder,
+} from '../../model/index.ts';
 import { refused } from '../errors.ts';
 import type { VolumeMarks } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
@@ -7,8 +13,6 @@ import type { CommitRequest, CommitResponse, PassSnapshot } from '../transport/o
 
 /** The snapshot of the last pass and one of an interrupted pass are enough. The others help after an exchange of roles. */
 const MAX_OFFERED_SNAPSHOTS = 4;
-/** How long a standby keeps the last copy of a generation that has been replaced. */
-const REPLACED_COPY_MS = 7 * 24 * 3_600_000;
 
 export interface LedgerState {
   readonly sequence: number;
@@ -121,7 +125,7 @@ export class StandbyLedger {
       for (const { recordId, generation } of volumes) {
         const previous = entryOf(state, recordId);
         if (previous !== undefined && previous.generation < generation)
-          await this.#storage.keep(previous.snapshotId, REPLACED_COPY_MS);
+          await this.#storage.keep(previous.snapshotId, REPLACED_DATA_MS);
       }
       const sequence = state.sequence + 1;
       const added = volumes.map(({ recordId, snapshotId, generation }) => {

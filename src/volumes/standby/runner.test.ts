@@ -97,6 +97,7 @@ function start() {
     commitStandby: (id, request) => nodeOf(id).ledger.commit(request, never),
     measureSnapshot: async () => 1,
     cloneSnapshot: () => expect.unreachable(),
+    retire: () => expect.unreachable(),
     prepare: () => expect.unreachable(),
   };
   const manager = () => ({ view: () => expect.unreachable(), storeNow: () => clock.now() });

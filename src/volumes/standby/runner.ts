@@ -35,6 +35,7 @@ export type StandbyTransport = Pick<
   | 'measureSnapshot'
   | 'cloneSnapshot'
   | 'prepare'
+  | 'retire'
 >;
 
 export interface StandbyRunnerOptions {

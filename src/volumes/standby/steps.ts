@@ -1,7 +1,9 @@
-import { assert, withTimeout } from '../../base/index.ts';
+import { assert, RucheError, withTimeout } from '../../base/index.ts';
 import {
   chooseCopy,
+  type PassPlan,
   planPassOfMove,
+  planRetirement,
   type StepInput,
   templatesOfMove,
   type VolumeOperationIo,
@@ -49,6 +51,22 @@ export function standbySteps({
     return plan;
   }
 
+  /** The data can return before `retirementJob` has had its turn, as in a reboot of one node after another. */
+  async function retireOldVolumes({ to, volumes }: PassPlan, signal: AbortSignal): Promise<void> {
+    const deadline = { timeoutMs: CLONE_TIMEOUT_MS, what: 'taking a snapshot of the superseded volume', signal };
+    for (const { recordId } of volumes) {
+      const record = manager().view().get('volumeRecord', recordId);
+      const retirement = record && planRetirement(manager().view(), record, to);
+      if (retirement === undefined) continue;
+      try {
+        await withTimeout(clock, deadline, (inner) => transport.retire(retirement, inner));
+      } catch (error) {
+        // Old data must not prevent the move. The swap keeps it in another volume, and the user is told that name.
+        if (!(error instanceof RucheError && error.code === 'volume-node-failed')) throw error;
+      }
+    }
+  }
+
   return {
     async promote(failover, signal) {
       const { Target, Volumes } = failover.Spec;
@@ -73,7 +91,9 @@ export function standbySteps({
       await withTimeout(clock, deadline, (inner) =>
         runner.prepare(NodeID, templatesOfMove(manager().view(), move), inner),
       );
-      await runner.pass(requirePass(move), signal);
+      const plan = requirePass(move);
+      await runner.pass(plan, signal);
+      await retireOldVolumes(plan, signal);
       return undefined;
     },
     async sendLast(move, signal) {

@@ -101,6 +101,7 @@ export type VolumeRequest =
 /** The requests that a node's `SnapshotHost` serves. Version 0.4 has none of them. */
 export type SnapshotRequest =
   | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
+  | { readonly operation: 'snapshot-retire'; readonly current: ExpectedVolume; readonly snapshots: SnapshotGroup }
   | { readonly operation: 'snapshot-list' }
   | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-holders'; readonly holders: readonly SnapshotHolder[] }

@@ -15,6 +15,7 @@ import { once } from 'node:events';
 import { type Duplex, PassThrough, Readable } from 'node:stream';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
 import { volumeTransfer } from '../../contract/index.ts';
+import type { Retirement } from '../../control/index.ts';
 import {
   type ExpectedVolume,
   equalCanonical,
@@ -118,6 +119,11 @@ export class VolumeTransport {
   async supersede(nodeId: NodeId, expectedVolumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<void> {
     for (const expectedVolume of expectedVolumes)
       await resultOf(this.#call(nodeId, { operation: 'supersede', volumes: [expectedVolume] }, signal));
+  }
+
+  /** Has a former primary replace its superseded volume with a snapshot. It leaves any other data of that name alone. */
+  async retire({ nodeId, ...request }: Retirement, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'snapshot-retire', ...request }, signal));
   }
 
   /** Returns those of some host paths that a node has. */

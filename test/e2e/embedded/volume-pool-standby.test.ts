@@ -125,6 +125,20 @@ describe("the streams of a standby's pool", requiresBtrfs, () => {
     expect(await describeCopy(a, 's3')).toBe(await describeCopy(b, 's3'));
   });
 
+  test('a range that is cloned from the parent is sent back intact, or its stream is rejected and a full one works', async () => {
+    const promoted = await b.pool.createSubvolume(b.pathOf('s2'));
+    await shell('cd "$1"; cp --reflink random clone', join(promoted, 'data'));
+    await b.take('s4', promoted);
+    const stream = await b.send('s4', 's2');
+    expect(stream.length).toBeLessThan(10_000);
+    // btrfs-progs 6.2 finds the source of a clone only among received subvolumes, and this node has the original.
+    await a.receive('s4', stream, 's2').catch(async (error: unknown) => {
+      expect(String(error)).toContain('did not find source subvol');
+      await a.receive('s4', await b.send('s4'));
+    });
+    expect(await describeCopy(a, 's4')).toBe(await describeCopy(b, 's4'));
+  });
+
   describe('a crafted stream', () => {
     const start = (id: string): StreamCommand[] => [
       ['subvol', { path: id, uuid: randomBytes(16), ctransid: 1 }],
@@ -252,7 +266,7 @@ describe("the streams of a standby's pool", requiresBtrfs, () => {
           .list()
           .map(({ id }) => id)
           .sort(),
-      ).toEqual(['s2', 's3', 'scopy', 'sgood', 'sother']);
+      ).toEqual(['s2', 's3', 's4', 'scopy', 'sgood', 'sother']);
     });
   });
 });

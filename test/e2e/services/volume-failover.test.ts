@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { VolumeOperationInfo } from '../../../src/contract/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
+import type { BackupSnapshot } from '../../../src/model/index.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { injectors } from '../../support/game-day/faults.ts';
@@ -127,6 +128,11 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
   const history = async (): Promise<VolumeOperationInfo[]> => JSON.parse(await ruche('volume history --json'));
   const status = async () => (await tryRuche('status')).stdout;
 
+  async function volumesOn(host: string): Promise<string[]> {
+    const names = (await commandsOn(() => swarm.socketOf(host)).docker('volume ls -q')).split('\n');
+    return names.filter((name) => name.startsWith('shop_')).sort();
+  }
+
   /** Returns the acknowledged writes that a client's service lacks, and stops expecting them. */
   async function takeLost(client: Client): Promise<Write[]> {
     const expected = [...client.writes];
@@ -172,8 +178,9 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'ruche-e2e-failover-'));
     swarm = await LabSwarm.up('failover', { managers: 3, workers: 0 });
-    mkdirSync(join(root, 'app/www/cgi-bin'), { recursive: true });
-    writeFileSync(join(root, 'app/www/cgi-bin/app'), CGI.replace('/bin/sh', '/bin/busybox sh'), { mode: 0o755 });
+    mkdirSync(join(root, 'www/cgi-bin'), { recursive: true });
+    mkdirSync(join(root, 'app'));
+    writeFileSync(join(root, 'www/cgi-bin/app'), CGI.replace('/bin/sh', '/bin/busybox sh'), { mode: 0o755 });
     await ruche(`image pack ${root}/app --tag uploads:1 --program busybox --program sqlite3`);
     await importPostgres(swarm.socketOf(gateway), 'postgres:15');
     const deploy = (labels: object) => ({ labels, update_config: { monitor: SHORT_WAITS.monitor } });
@@ -196,7 +203,8 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
         image: 'uploads:1',
         command: ['busybox', 'sh', '-c', SERVE],
         stop_signal: 'SIGKILL',
-        volumes: ['sqlite:/db', 'uploads:/uploads'],
+        // No pass copies a read-only directory of the project, so the standby has to fetch it.
+        volumes: ['sqlite:/db', 'uploads:/uploads', './www:/www:ro'],
         ports: [`${PORTS.app}:80`],
         deploy: deploy({ 'ruche.volume.standby': '10s' }),
       },
@@ -264,10 +272,15 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
     for (const client of clients) expect(await takeLost(client)).toEqual([]);
   });
 
-  test('the former primary still has the upload that no pass has completed', async () => {
+  test('the former primary keeps the upload that no pass has completed, in a snapshot of seven days', async () => {
     const archive = join(root, 'uploads.tar');
-    const { Source } = (await history()).at(-1) ?? {};
-    await ruche(`volume export shop_uploads ${archive} --node ${Source} --yes`);
+    const { Source = '' } = (await history()).at(-1) ?? {};
+    await expect.poll(() => volumesOn(Source), { timeout: OPERATION_TIMEOUT_MS }).toEqual([]);
+    const snapshots: BackupSnapshot[] = JSON.parse(await ruche('volume snapshot ls shop_uploads --json'));
+    const { ID, Time = '', Hostname, Local } = snapshots.findLast((each) => each.Local?.Reason === 'superseded') ?? {};
+    expect(Hostname).toBe(Source);
+    expect(Date.parse(Local?.ExpiresAt ?? '') - Date.parse(Time)).toBe(7 * 24 * 3_600_000);
+    await ruche(`volume export shop_uploads ${archive} --snapshot ${ID}`);
     expect(await succeed('tar', ['-tf', archive])).toContain('bulk');
   });
 
@@ -293,6 +306,11 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
       await writeAfter(client, movedAt);
       expect(await takeLost(client)).toEqual([]);
     }
+  });
+
+  test('no old volumes have piled up', async () => {
+    const listAll = async () => (await Promise.all(swarm.hosts.map(volumesOn))).flat();
+    await expect.poll(listAll, { timeout: OPERATION_TIMEOUT_MS }).toEqual(['shop_data', 'shop_sqlite', 'shop_uploads']);
   });
 
   test('only a user promotes the copy while the host of a dead daemon is alive', async () => {

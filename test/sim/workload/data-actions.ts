@@ -109,8 +109,10 @@ function decide(
       now,
     );
   }
-  if (kind === 'recover')
-    return node && nodeRecovery(view, node, { snapshots: world.data.snapshots, isForced: false }, context);
+  if (kind === 'recover') {
+    const request = { snapshots: world.data.snapshots, inventories: inventoriesOf(world), isForced: false };
+    return node && nodeRecovery(view, node, request, context);
+  }
   const lost = [...view.find('volumeRecord', 'stack', DATA_STACK)].find(({ Problem }) => Problem === 'missing');
   if (lost === undefined) return undefined;
   const reset = volumeReset(view, lost, view.get('node', lost.NodeID), context);
@@ -190,4 +192,11 @@ async function checkOutdatedCopies(world: World): Promise<void> {
         world.fail('data-survives', `${name} would start a task on its outdated copy of ${record.Name}`);
     }
   }
+}
+
+/** Returns what each reachable node has as a standby. */
+function inventoriesOf(world: World) {
+  const reachable = [...world.hosts.values()].filter(({ nodeId }) => world.data.reach(nodeId) !== undefined);
+  const empty = { sequence: 0, entries: [], snapshotIds: [] };
+  return new Map(reachable.map(({ nodeId, data }) => [nodeId, { ...empty, ...data.ledger }]));
 }

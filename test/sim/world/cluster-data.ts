@@ -238,6 +238,7 @@ export class ClusterData {
       takeSnapshots,
       sendHolders,
       standby,
+      retire: passes.retire,
       previews,
     };
   }

@@ -56,6 +56,15 @@ export function simulatedStandbyTransport(
         await standby.noteArrival(volume, id, signal);
       });
     },
+    retire: ({ nodeId, current, snapshots }, signal) =>
+      call(nodeId, signal, (data, isInUse) => {
+        const save = async () => {
+          if (isInUse(current.Name)) throw failure('a container still uses the volume');
+          if (data.pool.isFull) throw failure('the volume pool is full');
+          data.takeSnapshots(snapshots, 'superseded');
+        };
+        return data.marks.retire(current, { save, remove: async () => data.delete(current.Name) }, signal);
+      }),
     commitStandby: (nodeId, request, signal) => call(nodeId, signal, (data) => data.standby.commit(request, signal)),
     measureSnapshot: (nodeId, _id, signal) => call(nodeId, signal, () => 1),
     prepare: (nodeId, _task, signal) => call(nodeId, signal, () => undefined),

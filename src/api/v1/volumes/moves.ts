@@ -1,8 +1,11 @@
-import { withTimeout } from '../../../base/index.ts';
+import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DataReplica, MovePlanInfo, MoveRequest } from '../../../contract/index.ts';
 import {
   chooseCopy,
+  findVolumeRecord,
+  type MovePlan,
   nameOfReplica,
+  type OperationPlan,
   operationCreation,
   planManualFailover,
   planMove,
@@ -10,7 +13,16 @@ import {
   timeOfDay,
   visibleView,
 } from '../../../control/index.ts';
-import { nameOf, newId, sourceAs, subjectOfOperation } from '../../../model/index.ts';
+import {
+  type Node,
+  nameOf,
+  newId,
+  type Service,
+  type StandbyInventory,
+  sourceAs,
+  subjectOfOperation,
+  type VolumeOperation,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorizeOperation } from '../../access/backup-rules.ts';
 import { invalid } from '../../http/errors.ts';
@@ -32,94 +44,116 @@ export function moveHandlers(ports: ApiPorts) {
     'GET /nodes/{id}/data-replicas': async (exchange) =>
       json(dataReplicas(await consistentView(swarm, exchange.signal), exchange)),
     'POST /volume-operations/move': (exchange, body) =>
-      (body.AcceptsDataLoss ? startFailover : startMove)(ports, exchange, body),
+      body.AcceptsDataLoss ? start(failover, ports, exchange, body) : start(move, ports, exchange, body),
   } satisfies Handlers;
 }
 
 function dataReplicas(view: View, exchange: Exchange): DataReplica[] {
   const node = findObject(view, 'node', exchange.param('id'));
+  const standbyOf = ([name = '']: readonly string[]) => {
+    const StandbyID = findVolumeRecord(view, node.ID, name)?.Standby?.NodeID;
+    return StandbyID && { StandbyID };
+  };
   return replicasWithDataOn(visibleView(view, exchange.identity?.permissions), node)
     .map((replica) => ({
       Name: nameOfReplica(replica),
       ServiceID: replica.service.ID,
       Slot: replica.slot ?? 0,
       Volumes: replica.volumes,
+      ...standbyOf(replica.volumes),
     }))
     .sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true }));
 }
 
-async function startMove(ports: ApiPorts, exchange: Exchange, request: MoveRequest) {
-  const { swarm } = ports;
-  const { signal } = exchange;
-  const permissions = exchange.identity?.permissions;
-  const ID = newId(ports.random);
-  const decide = (view: View, now: number) => {
-    const service = findObject(visibleView(view, permissions), 'service', request.Service);
-    const target = findObject(view, 'node', request.Node);
-    const plan = authorizeOperation(view, permissions, planMove(view, { service, slot: request.Slot, target }));
-    return { ...plan, creation: operationCreation(view, ID, plan, now) };
-  };
-
-  // A dry run fails for the same reasons as the move would.
-  const { spec, replicas, warnings } = decide(await consistentView(swarm, signal), 0);
-  exchange.subject = { id: request.DryRun ? undefined : ID, name: subjectOfOperation({ Spec: spec }) };
-  const Volumes = await volumesOnTarget(ports, spec, signal);
-  const plan: MovePlanInfo = {
-    Source: sourceAs('node', { Spec: spec }).Hostname,
-    Target: spec.Target.Hostname,
-    Volumes,
-    Replicas: replicas.map(nameOfReplica),
-    Services: [...new Set(replicas.map(({ service }) => nameOf('service', service)))],
-    ...warningFields(warnings),
-    NeedsConfirmation: replicas.length > 1 || warnings.length > 0 || Volumes.some(({ Exists }) => Exists),
-  };
-  if (request.DryRun) return json(plan);
-  if (plan.NeedsConfirmation && !request.Confirmed)
-    throw invalid('the move replaces a volume, stops other replicas or has warnings, so it must be confirmed');
-  await commit(swarm, signal, 'the move', (view, now) => decide(view, now).creation);
-  return json({ ID, ...plan });
+/** What differs between a move and a failover. */
+interface MoveKind<Plan extends OperationPlan> {
+  readonly noun: string;
+  /** Completes the sentence "the move ..., so it must be confirmed". */
+  readonly risk: string;
+  plan(view: View, request: { service: Service; slot: number | undefined; target: Node }, now: Instant): Plan;
+  describe(ports: ApiPorts, view: View, plan: Plan, signal: AbortSignal): Promise<MovePlanInfo>;
 }
 
-async function startFailover(ports: ApiPorts, exchange: Exchange, request: MoveRequest) {
+async function start<Plan extends OperationPlan>(
+  kind: MoveKind<Plan>,
+  ports: ApiPorts,
+  exchange: Exchange,
+  request: MoveRequest,
+) {
   const { swarm } = ports;
   const { signal } = exchange;
   const permissions = exchange.identity?.permissions;
   const ID = newId(ports.random);
-  const decide = (view: View, now: number) => {
+  const decide = (view: View, now: Instant) => {
     const service = findObject(visibleView(view, permissions), 'service', request.Service);
     const target = findObject(view, 'node', request.Node);
-    const planned = planManualFailover(view, { service, slot: request.Slot, target }, now);
-    const plan = authorizeOperation(view, permissions, planned);
-    return { ...plan, creation: operationCreation(view, ID, plan, now) };
+    const plan = authorizeOperation(view, permissions, kind.plan(view, { service, slot: request.Slot, target }, now));
+    return { plan, creation: operationCreation(view, ID, plan, now) };
   };
 
+  // A dry run fails for the same reasons as the operation would.
   const view = await consistentView(swarm, signal);
-  const { spec: Spec, services, warnings } = decide(view, view.storeTime);
-  exchange.subject = { id: request.DryRun ? undefined : ID, name: subjectOfOperation({ Spec }) };
-  const { NodeID, Hostname } = Spec.Target;
-  const recordIds = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
+  const { plan } = decide(view, view.storeTime);
+  exchange.subject = { id: request.DryRun ? undefined : ID, name: subjectOfOperation({ Spec: plan.spec }) };
+  const description = await kind.describe(ports, view, plan, signal);
+  if (request.DryRun) return json(description);
+  if (description.NeedsConfirmation && !request.Confirmed)
+    throw invalid(`the move ${kind.risk}, so it must be confirmed`);
+  await commit(swarm, signal, `the ${kind.noun}`, (current, now) => decide(current, now).creation);
+  return json({ ID, ...description });
+}
+
+const move: MoveKind<MovePlan> = {
+  noun: 'move',
+  risk: 'replaces a volume, stops other replicas or has warnings',
+  plan: planMove,
+  async describe(ports, _view, { spec: Spec, replicas, warnings }, signal) {
+    const Volumes = await volumesOnTarget(ports, Spec, signal);
+    return {
+      Source: sourceAs('node', { Spec }).Hostname,
+      Target: Spec.Target.Hostname,
+      Volumes,
+      Replicas: replicas.map(nameOfReplica),
+      Services: [...new Set(replicas.map(({ service }) => nameOf('service', service)))],
+      ...warningFields(warnings),
+      NeedsConfirmation: replicas.length > 1 || warnings.length > 0 || Volumes.some(({ Exists }) => Exists),
+    };
+  },
+};
+
+const failover: MoveKind<OperationPlan> = {
+  noun: 'failover',
+  risk: 'gives up the latest writes',
+  plan: planManualFailover,
+  async describe(ports, view, { spec: Spec, services, warnings }, signal) {
+    const recordIds = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
+    const inventory = await readInventory(ports, Spec.Target, recordIds, signal);
+    const copy = chooseCopy(view, { Spec }, inventory, view.storeTime);
+    if ('refusal' in copy)
+      throw invalid(
+        `${copy.refusal}; return to the volume on a former node with "ruche volume reset --to", or see: ruche volume snapshot ls`,
+      );
+    const names = new Map(services.map((service) => [service.ID, nameOf('service', service)]));
+    return {
+      Source: sourceAs('standby', { Spec }).Hostname,
+      Target: Spec.Target.Hostname,
+      Volumes: await volumesOnTarget(ports, Spec, signal),
+      WritesMissingSince: timeOfDay(view, copy.confirmedAt),
+      Replicas: Spec.MovedSlots.map(({ ServiceID, Slot }) => `${names.get(ServiceID)}.${Slot}`),
+      Services: [...names.values()],
+      ...warningFields(warnings),
+      NeedsConfirmation: true,
+    };
+  },
+};
+
+/** Asks a standby what it has of some volume records. */
+export function readInventory(
+  ports: ApiPorts,
+  { NodeID, Hostname }: VolumeOperation['Spec']['Target'],
+  recordIds: readonly string[],
+  signal: AbortSignal,
+): Promise<StandbyInventory> {
   const deadline = { timeoutMs: STANDBY_TIMEOUT_MS, what: `asking ${Hostname} for its copy`, signal };
-  const inventory = await withTimeout(ports.clock, deadline, (inner) =>
-    requireVolumes(ports).describeStandby(NodeID, recordIds, inner),
-  );
-  const copy = chooseCopy(view, { Spec }, inventory, view.storeTime);
-  if ('refusal' in copy)
-    throw invalid(
-      `${copy.refusal}; return to the volume on a former node with "ruche volume reset --to", or see: ruche volume snapshot ls`,
-    );
-  const names = new Map(services.map((service) => [service.ID, nameOf('service', service)]));
-  const plan: MovePlanInfo = {
-    Source: sourceAs('standby', { Spec }).Hostname,
-    Target: Hostname,
-    Volumes: await volumesOnTarget(ports, Spec, signal),
-    WritesMissingSince: timeOfDay(view, copy.confirmedAt),
-    Replicas: Spec.MovedSlots.map(({ ServiceID, Slot }) => `${names.get(ServiceID)}.${Slot}`),
-    Services: [...names.values()],
-    ...warningFields(warnings),
-    NeedsConfirmation: true,
-  };
-  if (request.DryRun) return json(plan);
-  if (!request.Confirmed) throw invalid('the move gives up the latest writes, so it must be confirmed');
-  await commit(swarm, signal, 'the failover', (current, now) => decide(current, now).creation);
-  return json({ ID, ...plan });
+  return withTimeout(ports.clock, deadline, (inner) => requireVolumes(ports).describeStandby(NodeID, recordIds, inner));
 }

@@ -6,12 +6,15 @@ import {
   chooseState,
   clusterRestoreStart,
   controlError,
+  copiesOfNode,
   type DataPlan,
   findRepository,
   imagesToReplicate,
   nodeRecovery,
+  type Promotion,
   planClusterRestore,
   planNodeRecovery,
+  promotionCreations,
   type RepositoryAccess,
   rejectUnstoppedWriter,
   repositoryAccess,
@@ -27,9 +30,12 @@ import {
   type ClusterRestore,
   clockOffsetMs,
   isRehearsal,
+  type Node,
+  type NodeId,
   nameOf,
   parseInstant,
   projectDirectories,
+  type StandbyInventory,
 } from '../../../model/index.ts';
 import { describeRecoveries } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -43,6 +49,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
+import { readInventory } from './moves.ts';
 import { credentialsOf, requireLocation } from './repository.ts';
 
 export function recoveryHandlers(ports: ApiPorts) {
@@ -255,24 +262,45 @@ async function recoverNode(
   const access = hasRepository && needsBackups ? repositoryAccess(initial) : undefined;
   const listing = access && (await listForRecovery(ports, access, signal));
   const snapshots = listing?.all.filter((snapshot) => snapshot.ClusterID === ClusterID) ?? [];
+  const sources = { snapshots, inventories: await readInventories(ports, initial, findLostNode(initial), signal) };
 
   const view = await consistentView(swarm, signal);
   const node = findLostNode(view);
   const plannedAt = requireManager(swarm).storeNow();
   // The removal checks this too, but by then the client has demoted the node.
   if (!isForced && node.Internal.HasLeft !== true) rejectUnstoppedWriter(view, node, plannedAt);
-  const plan = planNodeRecovery(view, node, snapshots);
+  const plan = planNodeRecovery(view, node, sources);
+  // A dry run fails for the same reasons as the failovers would.
+  promotionCreations(view, plan.promotions, { now: plannedAt, random });
   const description = {
     ClusterID,
     Items: volumeItems(view, plan),
-    ...affectedServices(view, node, plannedAt),
+    Failovers: plan.promotions.map(describePromotion),
+    ...affectedServices(view, node, plannedAt, plan.promotions),
     CanBackUp: hasRepository && !isRehearsal(view),
   };
   const warnings = [...(listing?.warnings ?? []), ...plan.warnings];
   if (!DryRun)
     await commit(swarm, signal, 'the node', (latest, now) =>
-      nodeRecovery(latest, findLostNode(latest), { snapshots, isForced }, { now, random }),
+      nodeRecovery(latest, findLostNode(latest), { ...sources, isForced }, { now, random }),
     );
   else if (access !== undefined) warnings.push(...(await projectFileWarnings(ports, view, plan, access, signal)));
   return { ...description, ...warningFields(warnings) };
+}
+
+/** It rejects if a standby that is not down fails to respond, because a backup would lose more than its copy. */
+async function readInventories(ports: ApiPorts, view: View, lost: Node, signal: AbortSignal) {
+  const inventories = new Map<NodeId, StandbyInventory>();
+  for (const [standby, copies] of Map.groupBy(copiesOfNode(view, lost.ID), ({ holder }) => holder)) {
+    if (standby.Status.State === 'down') continue;
+    const recordIds = copies.flatMap(({ group }) => group.records.map(({ ID }) => ID));
+    const target = { NodeID: standby.ID, Hostname: nameOf('node', standby) };
+    inventories.set(standby.ID, await readInventory(ports, target, recordIds, signal));
+  }
+  return inventories;
+}
+
+function describePromotion({ group, holder, copiedAt }: Promotion) {
+  const Volumes = group.records.map(({ Name }) => Name);
+  return { Volumes, Target: nameOf('node', holder), WritesMissingSince: copiedAt };
 }

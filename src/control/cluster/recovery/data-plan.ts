@@ -69,7 +69,8 @@ export function planRecoveries(
   return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => laterJobWarnings(view, recovery))] };
 }
 
-function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
+/** Returns the backups that have the data of a record, in the given order. */
+export function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
   const { ID, Name, NodeID, Claims, Replaces } = record;
   // A snapshot of data that had no record at the time has no volume IDs.
   const matchesByName = (snapshot: BackupSnapshot) => {

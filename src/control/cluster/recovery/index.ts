@@ -2,7 +2,7 @@
  * Brings back what was lost with one node or with all of them. The design is in docs/decisions/88-disaster-recovery.md.
  *
  * - `data-plan.ts` chooses the snapshots for some volume records. Commit `recoveryCreation`, and `loop.ts` restores them.
- * - `node-plan.ts` does that for one node, and removes it.
+ * - `node-plan.ts` does that for one node, and removes it. `standby-plan.ts` prefers the copies on its standbys.
  * - `cluster-plan.ts` and `restored-state.ts` turn a backup of the state into the first state of a cluster on new machines.
  */
 export { type ClusterRestorePlan, chooseState, planClusterRestore } from './cluster-plan.ts';
@@ -11,4 +11,5 @@ export { recoveryLoop } from './loop.ts';
 export { affectedServices, nodeRecovery, planNodeRecovery } from './node-plan.ts';
 export { type MissingVolume, missingVolumes, unreadyServices } from './progress.ts';
 export { clusterRestoreStart, restoredStateChanges } from './restored-state.ts';
+export { copiesOfNode, type Promotion, promotionCreations } from './standby-plan.ts';
 export { recoveryCancellation, recoveryCreation } from './writes.ts';

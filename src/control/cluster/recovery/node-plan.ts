@@ -1,6 +1,6 @@
 /** Gives up one node that is down, for `ruche node replace`. */
 import type { Instant } from '../../../base/index.ts';
-import { type BackupSnapshot, type Node, nameOf, type Service } from '../../../model/index.ts';
+import { type Node, nameOf, type Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { replicasOf } from '../../replicas/state/index.ts';
 import { type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
@@ -10,16 +10,26 @@ import { nodeRemoval } from '../members/index.ts';
 import { isOnlyGlobalCopy } from './cluster-plan.ts';
 import { type DataPlan, dependentServices, type PlannedRecovery, planRecoveries } from './data-plan.ts';
 import { unplacedReplicas } from './progress.ts';
+import { type Promotion, planPromotions, promotionCreations, type RecoverySources } from './standby-plan.ts';
 import { recoveryCreation } from './writes.ts';
 
 /** Older failed starts do not show that a service is failing now. */
 const RECENT_FAILURES_MS = 15 * 60_000;
 
-/** Chooses the snapshots for the data of a node. `snapshots` are those of this cluster, oldest first. */
-export function planNodeRecovery(view: View, node: Node, snapshots: readonly BackupSnapshot[]): DataPlan {
-  const records = [...view.find('volumeRecord', 'node', node.ID)];
-  const { recoveries, warnings } = planRecoveries(view, records, snapshots, (record) => isOnlyGlobalCopy(view, record));
-  return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => outageWarnings(view, recovery))] };
+/** Chooses the copies on standbys for the data of a node, and the snapshots for the rest. */
+export function planNodeRecovery(
+  view: View,
+  node: Node,
+  sources: RecoverySources,
+): DataPlan & { readonly promotions: readonly Promotion[] } {
+  const { promotions, warnings: standbyWarnings } = planPromotions(view, node, sources);
+  const promoted = new Set(promotions.flatMap(({ group }) => group.records.map(({ ID }) => ID)));
+  const records = [...view.find('volumeRecord', 'node', node.ID)].filter(({ ID }) => !promoted.has(ID));
+  const { recoveries, warnings } = planRecoveries(view, records, sources.snapshots, (record) =>
+    isOnlyGlobalCopy(view, record),
+  );
+  const outages = recoveries.flatMap((recovery) => outageWarnings(view, recovery));
+  return { promotions, recoveries, warnings: [...standbyWarnings, ...warnings, ...outages] };
 }
 
 /** Warns if a recovery also stops the services that have survived the node. */
@@ -34,18 +44,20 @@ function outageWarnings(view: View, recovery: PlannedRecovery): Warning[] {
 /**
  * Returns the transaction that removes a node and holds its replicas. So none starts empty, and none gets old data while the node can return.
  *
- * @throws As `nodeRemoval` does.
+ * @throws As `nodeRemoval` and `promotionCreations` do.
  */
 export function nodeRecovery(
   view: View,
   node: Node,
-  { snapshots, isForced }: { readonly snapshots: readonly BackupSnapshot[]; readonly isForced: boolean },
+  { isForced, ...sources }: RecoverySources & { readonly isForced: boolean },
   context: WriteContext,
 ): Transaction {
-  const creations = planNodeRecovery(view, node, snapshots).recoveries.map((recovery) =>
+  const { recoveries, promotions } = planNodeRecovery(view, node, sources);
+  const failovers = promotionCreations(view, promotions, context);
+  const creations = recoveries.map((recovery) =>
     recoveryCreation(view, recovery, holdsStack(view, recovery) ? 'stack' : 'replicas', context),
   );
-  return allOf([nodeRemoval(view, node, isForced, context.now), ...creations]);
+  return allOf([nodeRemoval(view, node, isForced, context.now), ...failovers, ...creations]);
 }
 
 function holdsStack(view: View, { Volumes }: PlannedRecovery): boolean {
@@ -63,13 +75,20 @@ interface AffectedServices {
 }
 
 /** Sorts the services that the loss of a node affects. The node must not have been removed yet. */
-export function affectedServices(view: View, node: Node, now: Instant): AffectedServices {
+export function affectedServices(
+  view: View,
+  node: Node,
+  now: Instant,
+  promotions: readonly Promotion[] = [],
+): AffectedServices {
   const records = [...view.find('volumeRecord', 'node', node.ID)];
   const users = new Set(records.flatMap((record) => servicesOfRecord(view, record)));
   const hosted = [...view.tasksOfNode(node.ID)].flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
   const statesOf = (service: Service) =>
     replicasOf(view, service, { since: now - RECENT_FAILURES_MS, now, version: 'any' }).replicas;
-  const needsNode = (service: Service) => unplacedReplicas(view, service, now).length > 0;
+  const promoted = promotions.flatMap(({ group }) => group.services);
+  const needsNode = (service: Service) =>
+    !promoted.includes(service) && unplacedReplicas(view, service, now).length > 0;
   const displaced = [...new Set([...users, ...hosted])].filter(needsNode);
 
   const isFailing = (service: Service) => {

@@ -158,7 +158,8 @@ class RecoveryWorld extends StackWorld {
   }
 
   replace(id: NodeId): void {
-    this.commit(nodeRecovery(this.view, this.node(id), { snapshots: this.snapshots, isForced: false }, this.context));
+    const request = { snapshots: this.snapshots, inventories: new Map(), isForced: false };
+    this.commit(nodeRecovery(this.view, this.node(id), request, this.context));
   }
 
   giveUp(name: string): void {
@@ -474,7 +475,7 @@ test.each([
   const world = new RecoveryWorld([stateful('db', ['data']), web]);
   world.save('db', kind, 'data');
   const node = world.loseNodeOf('db');
-  const { warnings } = planNodeRecovery(world.view, node, world.snapshots);
+  const { warnings } = planNodeRecovery(world.view, node, { snapshots: world.snapshots, inventories: new Map() });
   expect(warnings.map(({ message }) => message)).toEqual(messages);
 });
 

@@ -33,7 +33,7 @@ function replicasOfGroup({ services, records }: StandbyGroup) {
 }
 
 /** Returns why a group would lack some data on its standby. */
-function findMissingData(group: StandbyGroup, standby: Node): string | undefined {
+export function findMissingData(group: StandbyGroup, standby: Node): string | undefined {
   const shared = group.records.find(({ Claims }) => Claims.some(({ Slot }) => Slot === undefined));
   if (shared !== undefined) return `a global service also writes to volume ${shared.Name}, and it cannot move`;
   for (const replica of replicasOfGroup(group)) {
@@ -41,7 +41,7 @@ function findMissingData(group: StandbyGroup, standby: Node): string | undefined
     const mounts = localMountsOn(replica, standby).filter((mount) => !isIgnoredMount(service.Spec, mount));
     const missing = mounts.find(({ Source }) => !group.records.some(({ Name }) => Name === Source));
     if (missing !== undefined)
-      return `${nameOf('service', service)} would lack the data at ${missing.Target}, because the standby has no copy of volume ${missing.Source}; if it needs none, list that path in the label ruche.volume.ignore`;
+      return `${nameOf('service', service)} would lack the data at ${missing.Target}, because the standby has no copy of volume ${missing.Source}; mount it writable to give it one, or, if it needs none, list that path in the label ruche.volume.ignore`;
   }
   return undefined;
 }

@@ -90,7 +90,8 @@ export function handOver(view: View, operation: VolumeOperation, context: WriteC
   const nodes = primary === undefined ? [target] : [target, primary];
   const guard = { preconditions: nodes.map((node) => unchanged('node', node)), changes: [] };
   const relocated = Spec.Volumes.map(({ Volume: volume }, at) => ({ volume, record: group.records[at] }));
-  const relocation = dataRelocation(view, { nodeId: target.ID, relocated, slots: Spec.MovedSlots }, context);
+  const arrival = { nodeId: target.ID, relocated, slots: Spec.MovedSlots, isTakeover: true };
+  const relocation = dataRelocation(view, arrival, context);
   const kept = primary === undefined ? [] : group.records.filter(({ Problem }) => Problem !== 'missing');
   const OldCopies = kept.map(({ Name }) => ({ Name, Hostname: source.Hostname }));
   return { state: 'settled', status: { OldCopies, PromotedAt: context.now }, writes: [guard, relocation] };

@@ -8,6 +8,7 @@ export { impossible } from './errors.ts';
 export { chooseCopy } from './failover.ts';
 export {
   findFailoverObstacle,
+  findMissingData,
   findStartObstacle,
   isPrimaryLost,
   planFailover,

@@ -8,6 +8,7 @@ import { type Instant, RucheError } from '../../../base/index.ts';
 import {
   equalCanonical,
   isJob,
+  isTakeover,
   type NodeId,
   nameOf,
   nodesOfOperation,
@@ -104,7 +105,8 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
         writes.push(replaceTask(task, { ...task, Internal: { ...task.Internal, MoveTo: target.ID } }));
   }
   const relocated = arrivalsFrom(view, source.NodeID, move);
-  writes.push(dataRelocation(view, { nodeId: target.ID, relocated, slots: spec.MovedSlots }, context));
+  const arrival = { nodeId: target.ID, relocated, slots: spec.MovedSlots, isTakeover: isTakeover(source) };
+  writes.push(dataRelocation(view, arrival, context));
   const OldCopies = volumesOfOperation(move).map((Name) => ({ Name, Hostname: source.Hostname }));
   return { state: 'settled', status: { OldCopies }, writes };
 }

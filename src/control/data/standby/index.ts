@@ -15,3 +15,4 @@ export {
 export { type StandbyIo, standbyImageJob, standbyPassJob } from './jobs.ts';
 export { fitsOnStandby, standbyLoop } from './loop.ts';
 export { type StandbyReport, standbyReport } from './report.ts';
+export { planRetirement, type Retirement, retirementJob } from './retirement.ts';

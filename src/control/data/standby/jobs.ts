@@ -97,7 +97,7 @@ export function standbyImageJob(io: StandbyIo): LeaderJob<{ nodeId: NodeId; temp
     perform: ({ nodeId, templates }, signal) => io.prepare(nodeId, templates, signal),
     record(view, id, outcome, context) {
       if (outcome.kind === 'succeeded')
-        return changeAssignment(view, id, context, ({ StartError: _error, ...rest }) => rest);
+        return changeAssignment(view, id, context, ({ StartError: _error, RejectedNodeIDs: _ids, ...rest }) => rest);
       if (outcome.failures !== REPORTED_FAILURES) return undefined;
       return changeAssignment(view, id, context, (stored) => ({ ...stored, StartError: storedError(outcome.error) }));
     },

@@ -2,7 +2,6 @@
 import {
   isJob,
   type Node,
-  type NodeId,
   nameOf,
   type Service,
   type StandbyAssignment,
@@ -23,6 +22,8 @@ import { findStandbyGroup, type StandbyGroup } from './group.ts';
 const RECHECK_MS = 15_000;
 /** A new standby needs a full copy, so the old one gets the time for a reboot or an upgrade. */
 const REPLACEMENT_DELAY_MS = 5 * 60_000;
+/** If more nodes than this could not start the tasks, the cause is not the node, and further full copies would be in vain. */
+const MAX_REJECTED_NODES = 3;
 
 const NO_NODE = 'no other node could run all its services; a standby needs btrfs and the embedded engine';
 
@@ -86,12 +87,21 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
 
   const node = view.get('node', current.NodeID ?? '');
   const tasks = tasksOf(view, group);
-  if (node !== undefined && fits(view, group, tasks, node)) return current;
+  const isFit = node !== undefined && fits(view, group, tasks, node);
+  if (isFit && current.StartError === undefined) return current;
+  // A node that fits is given up only for one that has not failed in the same way.
+  const RejectedNodeIDs = isFit ? [...(current.RejectedNodeIDs ?? []), node.ID] : [];
   const isDue = node === undefined || context.now >= UnfitSince + REPLACEMENT_DELAY_MS;
-  const successor = isDue ? chooseNode(view, group, tasks, context) : undefined;
+  const isSuitable = (other: Node) => !RejectedNodeIDs.includes(other.ID) && fits(view, group, tasks, other);
+  const mayReplace = isDue && RejectedNodeIDs.length <= MAX_REJECTED_NODES;
+  const successor = mayReplace ? rankNodes(view, context).find(isSuitable)?.ID : undefined;
   if (successor === undefined) return node === undefined ? { Obstacle: NO_NODE } : { ...current, UnfitSince };
   const FormerNodeID = current.HasCopy ? current.NodeID : current.FormerNodeID;
-  return { NodeID: successor, ...(FormerNodeID !== undefined && FormerNodeID !== successor && { FormerNodeID }) };
+  return {
+    NodeID: successor,
+    ...(FormerNodeID !== undefined && FormerNodeID !== successor && { FormerNodeID }),
+    ...(isFit && { RejectedNodeIDs }),
+  };
 }
 
 /** When groups merge or a volume joins one, the node with a copy stays the standby, but that copy is no longer complete. */
@@ -142,12 +152,7 @@ function fits(view: View, { nodeId, records }: StandbyGroup, tasks: readonly Ser
 }
 
 /** Prefers the node with the fewest copies. Chance decides between equals, because groups that are decided together see the same counts. */
-function chooseNode(
-  view: View,
-  group: StandbyGroup,
-  tasks: readonly Service[],
-  { random }: LoopContext,
-): NodeId | undefined {
+function rankNodes(view: View, { random }: LoopContext): Node[] {
   const candidates = [...view.list('node')]
     .filter(({ Status, Description }) => Status.State === 'ready' && !Description?.Internal?.PoolProblem)
     .map((node) => ({
@@ -156,5 +161,5 @@ function chooseNode(
       lot: random.below(2 ** 20),
     }))
     .sort((a, b) => a.copies - b.copies || a.lot - b.lot);
-  return candidates.find(({ node }) => fits(view, group, tasks, node))?.node.ID;
+  return candidates.map(({ node }) => node);
 }

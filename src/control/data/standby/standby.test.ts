@@ -5,8 +5,21 @@ import { World } from '../../../../test/support/control/world.ts';
 import { acceptServiceSpec, LEVEL_0_5, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
 import { dataRelocation, findVolumeRecord, volumeCheckJob } from '../../volumes/records/index.ts';
-import { operationCreation, phaseCompletion, planImport, snapshotHoldJob } from '../operations/index.ts';
-import { findStandbyGroup, standbyPassJob, standbyReport, templatesOfStandby } from './index.ts';
+import {
+  handoverProgress,
+  operationCreation,
+  phaseCompletion,
+  planImport,
+  snapshotHoldJob,
+} from '../operations/index.ts';
+import {
+  findStandbyGroup,
+  retirementJob,
+  standbyImageJob,
+  standbyPassJob,
+  standbyReport,
+  templatesOfStandby,
+} from './index.ts';
 
 const STANDBY = { 'ruche.volume.standby': '10s' };
 const volume = (Source: string): Mount => ({ Type: 'volume', Source, Target: `/${Source}` });
@@ -308,4 +321,68 @@ test('a restore is complete only when the standby has its data', () => {
   finishPass();
   work(1);
   expect(operations()[0]?.Status.Phase).toBe('complete');
+});
+
+function announceShutdown(world: World, id: NodeId): void {
+  world.changeNode(id, (node) => {
+    const Internal = { ...node.Description?.Internal, IsShuttingDown: true as const };
+    return { ...node, Description: { ...node.Description, Internal } };
+  });
+}
+
+test('a host that shuts down waits until its data has moved, and the members without data have stopped', () => {
+  const follower = specOf('proxy', { 'ruche.unreachable.action': 'stop', 'ruche.placement.with': 'db' }, []);
+  const { world, primary, standby, record, work } = startProtected(undefined, follower);
+  announceShutdown(world, primary);
+  work(1);
+  for (let second = 0; second < 60 && handoverProgress(world.view, primary).state === 'moving'; second++) work(1);
+  expect([handoverProgress(world.view, primary).state, record().NodeID]).toEqual(['done', standby]);
+  world.agents.powerOff(primary);
+  world.setState(primary, 'down', { By: standby, LostCount: 1, HasLostDaemon: true });
+  work(10);
+  const running = [...world.view.list('task')].filter(({ Status }) => Status.State === 'running');
+  expect(running.map(({ NodeID }) => NodeID)).toEqual([standby, standby]);
+});
+
+test('nothing moves to a standby that is shutting down too, and no failover follows', () => {
+  const { world, primary, standby, record, operations, work } = startProtected();
+  for (const id of [standby, primary]) announceShutdown(world, id);
+  work(5);
+  const message = expect.stringContaining('is shutting down');
+  expect(handoverProgress(world.view, primary)).toEqual({ state: 'blocked', message });
+  expect(handoverProgress(world.view, standby).state).toBe('done');
+  world.setState(primary, 'down', { By: standby, LostCount: 1, HasLostDaemon: true });
+  work(40);
+  expect(operations()).toEqual([]);
+  expect(record().Standby?.Failover).toMatchObject({ Refusal: expect.stringContaining('its host has shut down') });
+});
+
+test('a former primary keeps its volume until the new generation has a copy, and then a snapshot for seven days', () => {
+  const { world, primary, context, record, finishPass, work } = startProtected();
+  const job = retirementJob(unused);
+  const next = () => job.input(world.view, record().ID);
+  world.setState(primary, 'down');
+  work(55);
+  world.setState(primary, 'ready');
+  work(5);
+  expect(next()).toBeUndefined();
+  finishPass();
+  expect(next()).toMatchObject({ nodeId: primary, snapshots: { retentionMs: 7 * 24 * 3_600_000 } });
+  world.apply([job.record(world.view, record().ID, { kind: 'succeeded', result: undefined }, context()) ?? unused()]);
+  expect(next()).toBeUndefined();
+});
+
+test('replaces a standby that cannot start the tasks, but never with one that has failed in the same way', () => {
+  const { world, standby, context, record, addNode } = startProtected();
+  const other = addNode();
+  const failToPrepare = () => {
+    const outcome = { kind: 'failed', error: new Error('no such path'), failures: 3 } as const;
+    const job = standbyImageJob({ pass: unused, prepare: unused });
+    world.apply([job.record(world.view, record().ID, outcome, context()) ?? unused()]);
+    world.run(340);
+  };
+  failToPrepare();
+  expect(record().Standby).toEqual({ NodeID: other, FormerNodeID: standby, RejectedNodeIDs: [standby] });
+  failToPrepare();
+  expect(record().Standby).toMatchObject({ NodeID: other, StartError: 'no such path' });
 });

@@ -76,3 +76,10 @@ test('the first plan on three nodes suggests the label where it would work', () 
   expect(plan(services, 3).advice).toEqual([expect.stringMatching(/^shop_db: .* ruche.volume.standby=10s$/)]);
   expect(plan(services, 2).advice).toEqual([]);
 });
+
+test('the plan names a volume that the group only reads, unless it is ignored', () => {
+  const mounts = ['files:/files:ro', 'other:/fonts:ro'];
+  const message = expect.stringContaining('volume shop_other, which is only read');
+  expect(plan({ app, reader: service(mounts) }).warnings).toMatchObject([{ subject: 'shop_reader', message }]);
+  expect(plan({ app, reader: service(mounts, { 'ruche.volume.ignore': '/fonts' }) }).warnings).toEqual([]);
+});

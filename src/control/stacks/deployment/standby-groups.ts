@@ -6,12 +6,15 @@ import {
   hasSnapshots,
   hasStandby,
   isExclusive,
+  isHostPath,
   isIgnoredMount,
   isJob,
   labelValue,
   localVolumeMounts,
   parentStackOf,
   potentialDataMounts,
+  projectDirectories,
+  recordedMounts,
   type ServiceSpec,
   standbyObstacle,
   TASK_LEASE_MS,
@@ -85,7 +88,7 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     content: { ...content, Services },
     placement: {
       notes: [...(placement?.notes ?? []), ...notes],
-      warnings: [...(placement?.warnings ?? []), ...warnings],
+      warnings: [...(placement?.warnings ?? []), ...warnings, ...readOnlyVolumeWarnings([...labeled, ...followers])],
     },
   };
 }
@@ -116,6 +119,22 @@ function uncopiedVolumeWarnings(spec: ServiceSpec) {
   if (targets.length === 0) return [];
   const message = `${spec.Name}: the standby gets no copy of ${formatList(targets)}, so its volume driver must provide that data there`;
   return [warning('data-left-behind', nameOfSpec(spec), message)];
+}
+
+/** A standby gets only the volumes that a member writes to. Every node fetches the read-only directories of a project itself. */
+function readOnlyVolumeWarnings(members: readonly ServiceSpec[]) {
+  const written = members.flatMap(potentialDataMounts).map(({ Source }) => Source);
+  return [...new Set(members)].flatMap((spec) => {
+    const fetched = projectDirectories(spec.TaskTemplate).filter(({ Kind }) => Kind === 'content');
+    const provided = [...written, ...fetched.map(({ Volume }) => Volume)];
+    // With required affinity, these include the mounts that are only read.
+    const mounts = recordedMounts(withLabel(spec, 'ruche.volume.affinity', 'require'));
+    const uncopied = mounts.filter(({ Source = '' }) => !isHostPath(Source) && !provided.includes(Source));
+    return uncopied.map(({ Source, Target }) => {
+      const message = `${spec.Name}: the standby gets no copy of volume ${Source}, which is only read, so there is no automatic failover; mount it writable, or list ${Target} in the label ruche.volume.ignore`;
+      return warning('data-left-behind', nameOfSpec(spec), message);
+    });
+  });
 }
 
 function withLabel(spec: ServiceSpec, label: string, value: string): ServiceSpec {

@@ -31,6 +31,8 @@ interface Relocation {
    * The slots that start on the node afterward. The caller must keep their tasks stopped until the transaction commits.
    */
   readonly slots: VolumeOperation['Spec']['MovedSlots'];
+  /** The node was the standby, and its copy has become the data. */
+  readonly isTakeover?: boolean;
 }
 
 /**
@@ -39,13 +41,13 @@ interface Relocation {
  */
 export function dataRelocation(
   view: View,
-  { nodeId, relocated, slots }: Relocation,
+  { nodeId, relocated, slots, isTakeover = false }: Relocation,
   context: WriteContext,
 ): Transaction {
   const node = view.get('node', nodeId);
   assert(node !== undefined, 'data arrives only on a node of the cluster', { nodeId });
   const writes = new RecordWrites(view, context);
-  for (const one of relocated) recordRelocation(writes, one, node);
+  for (const one of relocated) recordRelocation(writes, one, node, isTakeover);
   for (const { ServiceID, Slot: slot } of slots) {
     const service = view.get('service', ServiceID);
     if (service === undefined) continue;
@@ -61,7 +63,12 @@ export function dataRelocation(
   return allOf(writes.transactions());
 }
 
-function recordRelocation(writes: RecordWrites, { volume, record, formerId }: RelocatedVolume, node: Node): void {
+function recordRelocation(
+  writes: RecordWrites,
+  { volume, record, formerId }: RelocatedVolume,
+  node: Node,
+  isTakeover: boolean,
+): void {
   const arrived = {
     ...placeOf(node),
     State: 'unmarked',
@@ -73,12 +80,15 @@ function recordRelocation(writes: RecordWrites, { volume, record, formerId }: Re
     writes.create({ ...names, ...arrived, IsRequired: true, ...(isIdFree && { ID: formerId }) });
     return;
   }
-  const holders = new Set([...(record.OldCopies ?? []), record.NodeID]);
-  const OldCopies = [...holders].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
+  const otherNodes = (ids: readonly NodeId[]) =>
+    [...new Set(ids)].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
+  const OldCopies = otherNodes([...(record.OldCopies ?? []), record.NodeID]);
+  const formerPrimaries = isTakeover ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
   writes.update(record, {
     ...arrived,
     Generation: record.Generation + 1,
     OldCopies,
+    ...(formerPrimaries && { FormerPrimaries: otherNodes(formerPrimaries) }),
     Problem: undefined,
     IsPooled: volume.IsPooled,
     Standby: standbyAfter(record, node),

@@ -1,0 +1,51 @@
+import { expect, test } from 'vitest';
+import { web } from '../../../../test/support/control/specs.ts';
+import { World } from '../../../../test/support/control/world.ts';
+import { type BackupSnapshot, LEVEL_0_5 } from '../../../model/index.ts';
+import { timeOfDay } from '../../runtime/write-context.ts';
+import { nodeRecovery, planNodeRecovery } from './node-plan.ts';
+
+/** Loses a node with two independent services. Their backups are newer than their copies by `backupLeadMs`. */
+function loseNode({ backupLeadMs = -1_000, generation = 1, isStandbyDown = false } = {}) {
+  const world = new World();
+  world.setFeatureLevel(LEVEL_0_5);
+  const primary = world.addNode().ID;
+  for (const Name of ['db', 'files']) {
+    const ContainerSpec = { Image: 'web:1', Mounts: [{ Type: 'volume', Source: Name, Target: '/data' } as const] };
+    world.createService(web(1, { Name, Labels: { 'ruche.volume.standby': '10s' }, TaskTemplate: { ContainerSpec } }));
+  }
+  world.run(10);
+  const standby = world.addNode().ID;
+  world.run(20);
+  const confirmedAt = world.clock.now();
+  world.loseNode(primary);
+  world.run(60);
+
+  const records = [...world.view.list('volumeRecord')];
+  const entries = records.map(({ ID }) => ({ recordId: ID, snapshotId: 's1', generation, sequence: 1, confirmedAt }));
+  const inventories = new Map(isStandbyDown ? [] : [[standby, { sequence: 1, entries, snapshotIds: [] }]]);
+  const Time = timeOfDay(world.view, confirmedAt + backupLeadMs);
+  const backup = { Kind: 'files', Time, ClusterID: '', NodeID: primary, Hostname: '', Path: '', SizeBytes: 1 } as const;
+  const snapshots = records.map(({ ID, Name }): BackupSnapshot => ({ ...backup, ID, Volume: Name, VolumeIDs: [ID] }));
+  return { world, node: world.node(primary), standby, sources: { snapshots, inventories } };
+}
+
+test('the removal of a lost node starts a failover for each group, and restores no older backup', () => {
+  const { world, node, standby, sources } = loseNode();
+  const context = { now: world.clock.now(), random: world.random };
+  world.apply([nodeRecovery(world.view, node, { ...sources, isForced: false }, context)]);
+  const failover = { Spec: { Source: { Kind: 'standby' }, Target: { NodeID: standby } } };
+  expect([...world.view.list('volumeOperation')]).toMatchObject([failover, failover]);
+  expect([world.view.get('node', node.ID), world.view.count('recovery')]).toEqual([undefined, 0]);
+});
+
+test.each([
+  [{ backupLeadMs: 1_000 }, 'the backups are newer'],
+  [{ isStandbyDown: true }, 'is down too'],
+  [{ generation: 0 }, 'before a restore or a move'],
+])('uses the backups and says why, with %o', (options, reason) => {
+  const { world, node, sources } = loseNode(options);
+  const { promotions, recoveries, warnings } = planNodeRecovery(world.view, node, sources);
+  expect([promotions.length, recoveries.length]).toEqual([0, 2]);
+  expect(warnings[0]?.message).toContain(reason);
+});

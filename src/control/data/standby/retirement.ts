@@ -1,0 +1,81 @@
+/** Turns the volumes of former primaries into snapshots, which expire. See docs/design/standby.md. */
+import {
+  type ExpectedVolume,
+  expectedVolumeOf,
+  type NodeId,
+  REPLACED_DATA_MS,
+  type SnapshotGroup,
+  type VolumeRecord,
+  volumeLock,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import type { LeaderJob } from '../../runtime/leader-job.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
+import { findLockHolder, snapshotGroupOf } from '../../volumes/records/index.ts';
+
+/** Asks a node to replace its superseded volume with a snapshot. */
+export interface Retirement {
+  readonly nodeId: NodeId;
+  /** The data that has superseded the volume, on another node. */
+  readonly current: ExpectedVolume;
+  /** It has only that volume. */
+  readonly snapshots: SnapshotGroup;
+}
+
+/** Returns `undefined` unless the node is a former primary that still has its volume. */
+export function planRetirement(view: View, record: VolumeRecord, nodeId: NodeId): Retirement | undefined {
+  if (nodeId === record.NodeID || !record.FormerPrimaries?.includes(nodeId)) return undefined;
+  const volumes = snapshotGroupOf(view, [record]).volumes.filter(({ recordId }) => recordId === record.ID);
+  return { nodeId, current: expectedVolumeOf(record), snapshots: { volumes, retentionMs: REPLACED_DATA_MS } };
+}
+
+/** The key is the ID of a record. `retire` must be safe to repeat. */
+export function retirementJob(
+  retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>,
+): LeaderJob<Retirement> {
+  const pending = (records: Iterable<VolumeRecord>) =>
+    [...records].filter(({ FormerPrimaries = [] }) => FormerPrimaries.length > 0).map(({ ID }) => ID);
+  return {
+    name: 'standby-retirements',
+    timeoutMs: 10 * 60_000,
+    backoff: { initialMs: 2_000, maxMs: 30 * 60_000 },
+    concurrency: 4,
+    keys: (view) => pending(view.list('volumeRecord')),
+    *changedKeys({ changes }, view) {
+      for (const { table, id, before, after } of changes) {
+        if (table === 'volumeRecord' && (after ?? before)?.FormerPrimaries !== undefined) yield id;
+        if (table === 'node')
+          yield* pending([...view.find('volumeRecord', 'node', id), ...view.find('volumeRecord', 'formerPrimary', id)]);
+        if (table === 'volumeOperation' && after !== undefined)
+          yield* pending(view.find('volumeRecord', 'formerPrimary', after.Spec.Target.NodeID));
+      }
+    },
+    input: nextRetirement,
+    dueAt: () => 0,
+    perform: retire,
+    record(view, id, outcome) {
+      const record = view.get('volumeRecord', id);
+      const retired = nextRetirement(view, id);
+      if (outcome.kind === 'failed' || record === undefined || retired === undefined) return undefined;
+      const FormerPrimaries = (record.FormerPrimaries ?? []).filter((nodeId) => nodeId !== retired.nodeId);
+      return putIfUnchanged('volumeRecord', { ...record, FormerPrimaries });
+    },
+  };
+}
+
+function nextRetirement(view: View, id: string): Retirement | undefined {
+  const record = view.get('volumeRecord', id);
+  if (record === undefined || !isSafeWithoutOldVolumes(view, record)) return undefined;
+  // An operation that brings the data back to a node replaces the volume there.
+  const isUnlocked = (nodeId: NodeId) => findLockHolder(view, [volumeLock(nodeId, record.Name)]) === undefined;
+  const nodeId = record.FormerPrimaries?.find((each) => isReady(view, each) && isUnlocked(each));
+  return nodeId && planRetirement(view, record, nodeId);
+}
+
+/** Until the new generation is on two nodes, a second failure can make an old volume the best data there is. */
+function isSafeWithoutOldVolumes(view: View, { NodeID, Problem, Standby }: VolumeRecord): boolean {
+  const awaitsCopy = Standby !== undefined && Standby.HasCopy !== true;
+  return isReady(view, NodeID) && Problem === undefined && !awaitsCopy;
+}
+
+const isReady = (view: View, nodeId: NodeId) => view.get('node', nodeId)?.Status.State === 'ready';
