@@ -1,9 +1,8 @@
 import { latestRecord, listOperations } from '../../../src/control/index.ts';
-import { hasOperationEnded, type ReleaseSnapshot, type StoredStack } from '../../../src/model/index.ts';
+import { hasOperationEnded, isStandbyHolder, type StoredStack } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
-import { isStandbyHolder } from './standbys-are-sound.ts';
 
 const name = 'holds-match-needs';
 
@@ -28,7 +27,9 @@ export const holdsMatchNeeds: Invariant = {
           const { pool } = host.data;
           for (const { id, expiresAt } of pool.maintain()) {
             world.count(`branch local snapshot ${expiresAt <= host.wall() ? 'expired' : 'deleted early'}`);
-            if (needed.includes(id)) world.fail(name, `${host.name} has deleted ${id}, which a release needs`);
+            // A standby's copy has the ID of its original, which is the one that a rollback restores.
+            const isNeeded = needed.some(({ NodeID, IDs }) => NodeID === host.nodeId && IDs.includes(id));
+            if (isNeeded) world.fail(name, `${host.name} has deleted ${id}, which a release needs`);
           }
           const held = [...pool.snapshots.values()].find(({ holds }) => !holds.every(isStandbyHolder));
           if (held !== undefined && now > quietFrom + RELEASE_DEADLINE)
@@ -46,10 +47,11 @@ function mayNeedSnapshots(view: View): boolean {
 }
 
 /** Returns the snapshots that the newest release has taken, unless it has succeeded or returned. */
-function snapshotsForRollback(stack: StoredStack): readonly string[] {
+function snapshotsForRollback(stack: StoredStack) {
   if (isSettled(stack)) return [];
   const { State, Snapshots = [] } = latestRecord(stack);
   const checkpoints = State.endsWith('failed') ? [] : (stack.Deployment.Checkpoints ?? []);
-  const idsOf = (snapshot: ReleaseSnapshot) => (snapshot.State === 'taken' ? snapshot.IDs : []);
-  return [...Snapshots, ...checkpoints.map(({ Snapshot }) => Snapshot)].flatMap(idsOf);
+  return [...Snapshots, ...checkpoints.map(({ Snapshot }) => Snapshot)].filter(
+    (snapshot) => snapshot.State === 'taken',
+  );
 }

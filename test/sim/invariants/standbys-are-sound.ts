@@ -1,4 +1,4 @@
-import { type StandbyEntry, standbyHolder, type VolumeRecord } from '../../../src/model/index.ts';
+import { isStandbyHolder, type StandbyEntry, standbyHolder, type VolumeRecord } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import { generationKey } from '../world/cluster-data.ts';
@@ -93,8 +93,6 @@ export const standbysAreSound: Invariant = {
     };
   },
 };
-
-export const isStandbyHolder = (holder: string): boolean => holder.startsWith(standbyHolder(''));
 
 function hostOf(world: World, nodeId: string | undefined): Host | undefined {
   return nodeId === undefined ? undefined : [...world.hosts.values()].find((host) => host.nodeId === nodeId);
