@@ -317,6 +317,7 @@ const volumeRecordsSchema = Type.Array(
       IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
       Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
       IsReplicated: Type.Optional(flag('Whether its service keeps the same data in each replica.')),
+      StandbyID: Type.Optional(text('The ID of the node that is its standby.')),
       CanRebuild: Type.Optional(
         Type.Boolean({ description: 'Whether a ready replica on another node has the same data.' }),
       ),
@@ -364,7 +365,6 @@ const dataReplicasSchema = Type.Array(
       ServiceID: Type.String(),
       Slot: Type.Integer(),
       Volumes: Type.Array(Type.String()),
-      StandbyID: Type.Optional(text('The ID of the node that is the standby of these volumes.')),
     },
     { title: 'DataReplica' },
   ),

@@ -4,7 +4,16 @@ import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.t
 import { isTerminal, type Node } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
-import { connectToNode, getNode, isManager, listTasks, nameOf, requireSameNode, updateNode } from './nodes.ts';
+import {
+  connectToNode,
+  getNode,
+  isManager,
+  listNodes,
+  listTasks,
+  nameOf,
+  requireSameNode,
+  updateNode,
+} from './nodes.ts';
 import { waitUntilClear } from './wait.ts';
 
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
@@ -31,9 +40,12 @@ export async function removeNode(
   const name = nameOf(node);
   if ((await fetchApi<{ Swarm: Membership }>(cluster, '/info')).Swarm.NodeID === node.ID)
     throw machineError(name, 'you are connected through this manager; select another one with "ruche login" or --host');
+  if (!force) await requireNoLastCopy(cluster, node);
   // With force, a standby that cannot take over must not prevent the removal. The drain still moves what it can.
   const usesStandbys = !force && node.Status.State !== 'down';
-  const targetOf = ({ StandbyID }: DataReplica) => moveTo ?? (usesStandbys ? StandbyID : undefined);
+  const records = usesStandbys ? await recordsOn(cluster, node) : [];
+  const targetOf = ({ Volumes }: DataReplica) =>
+    moveTo ?? records.find(({ Name }) => Volumes.includes(Name))?.StandbyID;
   const moving = (await dataReplicas(cluster, node)).filter((replica) => targetOf(replica) !== undefined);
   if (!force && moveTo === undefined) await requireNoData(cluster, node, moving);
   const machine = await connectToMember(session, node).catch((error) => {
@@ -101,6 +113,21 @@ export async function demoteNode(cluster: DaemonAddress, reference: string): Pro
   const wait = { failure: `${nameOf(node)} was not demoted`, advice: 'check the cluster with: ruche status' };
   await waitUntilClear(wait, async () =>
     (await getNode(cluster, node.ID)).ManagerStatus ? 'it is still a manager' : undefined,
+  );
+}
+
+/** Rejects if the node is the standby of a volume that is lost or unreachable. Any other volume gets a new standby. */
+async function requireNoLastCopy(cluster: DaemonAddress, node: Node): Promise<void> {
+  const records = await fetchApi(cluster, v1('GET /volume-records'));
+  const readyIds: string[] = (await listNodes(cluster))
+    .filter(({ Status }) => Status.State === 'ready')
+    .map(({ ID }) => ID);
+  const copied = records.filter(({ StandbyID }) => StandbyID === node.ID);
+  const lost = copied.find(({ NodeID, Problem }) => Problem !== undefined || !readyIds.includes(NodeID));
+  if (lost === undefined) return;
+  throw machineError(
+    nameOf(node),
+    `it is the standby of volume ${lost.Name}, which is not available on ${lost.Hostname}, so it may have the last copy; see "ruche status", or use --force to give that copy up`,
   );
 }
 

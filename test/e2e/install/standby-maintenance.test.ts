@@ -102,8 +102,10 @@ describe('maintenance of the servers of a service with a standby', { ...requires
   }
 
   /** Selects a manager that the test is not about to take away. */
-  const logInBeside = (server: number) =>
-    shell(`ruche login ${address(1 + (server % SERVERS.length))} -u admin --password-file ${path('password')}`);
+  async function logInBeside(...servers: number[]): Promise<void> {
+    const other = SERVERS.find((server) => !servers.includes(server)) ?? expect.unreachable();
+    await shell(`ruche login ${address(other)} -u admin --password-file ${path('password')}`);
+  }
 
   beforeAll(async () => {
     machines = await Machines.start(SERVERS.length);
@@ -178,6 +180,9 @@ describe('maintenance of the servers of a service with a standby', { ...requires
     await machines.destroy(`server${primary}`);
     const replace = `ruche node replace server${primary} --force`;
     await expect.poll(() => shell(`${replace} --dry-run`), patient).toContain('on the standby');
+    const [, standby] = /on the standby server(\d)/.exec(await shell(`${replace} --dry-run`)) ?? [];
+    await logInBeside(primary, Number(standby));
+    expect(await shell(`! ruche node rm server${standby} 2>&1`)).toContain('it may have the last copy');
     expect(await shell(`${replace} --yes`)).toContain('the services that use it are running');
     expect((await history()).at(-1)).toMatchObject({ Kind: 'standby', Source: `server${primary}` });
     await expectWrites(copied);

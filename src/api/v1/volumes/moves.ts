@@ -2,7 +2,6 @@ import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DataReplica, MovePlanInfo, MoveRequest } from '../../../contract/index.ts';
 import {
   chooseCopy,
-  findVolumeRecord,
   type MovePlan,
   nameOfReplica,
   type OperationPlan,
@@ -50,17 +49,12 @@ export function moveHandlers(ports: ApiPorts) {
 
 function dataReplicas(view: View, exchange: Exchange): DataReplica[] {
   const node = findObject(view, 'node', exchange.param('id'));
-  const standbyOf = ([name = '']: readonly string[]) => {
-    const StandbyID = findVolumeRecord(view, node.ID, name)?.Standby?.NodeID;
-    return StandbyID && { StandbyID };
-  };
   return replicasWithDataOn(visibleView(view, exchange.identity?.permissions), node)
     .map((replica) => ({
       Name: nameOfReplica(replica),
       ServiceID: replica.service.ID,
       Slot: replica.slot ?? 0,
       Volumes: replica.volumes,
-      ...standbyOf(replica.volumes),
     }))
     .sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true }));
 }

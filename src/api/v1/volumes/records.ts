@@ -78,6 +78,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
       IsRequired,
       Replicas,
       ...(replicatingService(view, record) && { IsReplicated: true }),
+      ...(record.Standby?.NodeID && { StandbyID: record.Standby.NodeID }),
       ...(canRebuild(view, record) && { CanRebuild: true }),
       ...(Problem && { Problem }),
       ...(LastBackup && { LastBackup }),
