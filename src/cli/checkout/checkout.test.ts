@@ -57,6 +57,7 @@ const openImage: OpenImage = async (id) => {
 const volumes: Partial<VolumesPort> = {
   readManifest: (files, signal) => openFileSet(files, openImage, signal),
   listVolumes: async () => [],
+  readStandbys: async () => new Map(),
   compareFiles: async (_node, { protectsFiles }) => ({
     written: 1,
     deleted: 1,
