@@ -1,5 +1,5 @@
-# The workflows add this file to keep the build cache. List each service that has the key "build".
-# Give each build its own directory. Services with the same build must have the same entries, so that they still share it.
+# The workflows add this file to keep the build cache. Give each build its own directory.
+# If several services have the same build, list only one of them.
 services:
   web:
     build:

@@ -20,12 +20,12 @@ import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { refersTo, withBaseImages } from './base-images.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
-import { readDockerfile } from './context.ts';
+import { readDockerfile, selectFiles } from './context.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
 import { BuildPlanner, type Decision, type InputFlags, type Inputs, recordOf } from './inputs.ts';
 import { BuildLog } from './log.ts';
-import { summarizeContext } from './summary.ts';
+import { readFilter, summarizeContext } from './summary.ts';
 import { replaceTag, taggedImageOf, tagOf, withTag } from './tags.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
 
@@ -86,6 +86,7 @@ export async function buildStack(
   const needed = await neededBuilds(decisions);
   for (const decision of decisions) explain(checkout, decision);
   if (needed.length > 0) await checkBuilds(cluster, builder, needed);
+  for (const decision of needed) await checkSubmodules(checkout, decision);
 
   // An interrupt must not leave an exported image behind.
   const interrupted = new AbortController();
@@ -166,6 +167,18 @@ async function checkBuilds(cluster: DaemonAddress, builder: Builder, decisions: 
   if (builder.kind === 'buildkit' && builder.rucheVersion !== undefined)
     report(
       "Warning: BuildKit accepts no memory limit, so this build can use all of the node's memory. For a limit, set DOCKER_BUILDKIT=0.",
+    );
+}
+
+/** A clone has empty directories in the place of its submodules, and a builder copies those without an error. */
+async function checkSubmodules({ repository, risks }: Checkout, { target, inputs }: Decision): Promise<void> {
+  if (repository === undefined || isRemote(target.build.context)) return;
+  const empty = repository.emptySubmodulesIn(target.build.context);
+  if (empty.length === 0) return;
+  const read = empty.filter(readFilter(await selectFiles(target.build), inputs?.sources));
+  if (read.length > 0)
+    risks.add(
+      `the image of ${keysOf(target)} lacks the files of ${formatList(read)}; run "git submodule update --init --recursive", or add what it does not need to .dockerignore`,
     );
 }
 

@@ -14,6 +14,7 @@ import { type ProjectFlags, readStack } from '../deploy-project.ts';
 import { type BuildFlags, buildStack } from './build-stack.ts';
 import { withNormalContext } from './context.ts';
 import { summarizeContext } from './summary.ts';
+import { type ListedNode, targetsOf } from './targets.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -264,4 +265,29 @@ test.each([
   'COPY --from=$A / /',
 ])('cannot know the source of %s', (line) => {
   expect(() => sourceImages(`FROM a\n${line}`, {})).toThrow('its source');
+});
+
+test('an image that reads a submodule that is not checked out needs confirmation', async () => {
+  const { path, write, git, deploy } = await setUp({ 'app/Dockerfile': 'FROM base\nCOPY src /src' });
+  for (const submodule of ['app/src/theme', 'app/unread']) {
+    await git('update-index', '--add', '--cacheinfo', `160000,${await git('rev-parse', 'HEAD')},${submodule}`);
+    fs.mkdirSync(path(submodule));
+  }
+  const risks = async () => [...(await deploy({ build: true })).checkout.risks];
+  expect(await risks()).toEqual([expect.stringContaining('lacks the files of src/theme; run "git submodule update')]);
+
+  write('app/.dockerignore', 'src/theme');
+  expect(await risks()).toEqual([]);
+  write('app/.dockerignore', '');
+  await git('clone', '.', 'app/src/theme');
+  expect(await risks()).toEqual([]);
+});
+
+test('services share a build although only one of them names a cache', async () => {
+  const { path, write } = await setUp();
+  const caches = { cache_from: ['type=gha'], cache_to: ['type=gha,mode=max'] };
+  write('compose.yaml', composeFile({}, { worker: { build: { context: 'app', ...caches } } }));
+  const { stack } = await readStack({ file: [path('compose.yaml')] }, []);
+  const node = { Spec: {}, Description: { Platform: { Architecture: 'x86_64' } } } as ListedNode;
+  expect(targetsOf(stack, [node])).toMatchObject([{ build: caches, services: [{ key: 'web' }, { key: 'worker' }] }]);
 });

@@ -14,7 +14,7 @@ import { deployBuildError } from './errors.ts';
 /** A node as `GET /nodes` returns it. */
 export type ListedNode = Omit<Node, 'Internal'>;
 
-/** One build. Services whose builds differ only in their names share it. */
+/** One build. Services whose builds differ only in their names and caches share it. */
 export interface Target {
   /** The key of the first service that has this build. */
   readonly key: string;
@@ -41,15 +41,16 @@ const KERNEL_ARCHITECTURES = new Map([
  */
 export function targetsOf(stack: Stack, nodes: readonly ListedNode[]): Target[] {
   const builds = stack.services.flatMap(({ key, build }) => (build === undefined ? [] : [{ key, build }]));
-  const groups = Map.groupBy(builds, ({ build }) =>
-    JSON.stringify({ ...build, image: undefined, tags: undefined, location: undefined }),
+  const groups = Map.groupBy(builds, ({ build: { image, tags, location, cache_from, cache_to, ...inputs } }) =>
+    JSON.stringify(inputs),
   );
   const owners = new Map<string, string>();
   const targets: Target[] = [];
   for (const group of groups.values()) {
     const [first] = group;
     if (first === undefined) continue;
-    const { key, build } = first;
+    const { key } = first;
+    const build = { ...first.build, ...combineCaches(group.map((each) => each.build)) };
     const names = [...new Set(group.flatMap((each) => [each.build.image, ...(each.build.tags ?? [])]))];
     const normalNames = new Set(names.map(normalImageTag));
     for (const name of normalNames) {
@@ -67,6 +68,13 @@ export function targetsOf(stack: Stack, nodes: readonly ListedNode[]): Target[] 
     targets.push({ key, build, names, services, platforms: [...new Set(platforms)].sort() });
   }
   return targets;
+}
+
+/** A shared build reads and writes the caches of all its services. */
+function combineCaches(builds: readonly StackBuild[]): Pick<StackBuild, 'cache_from' | 'cache_to'> {
+  const cache_from = [...new Set(builds.flatMap((build) => build.cache_from ?? []))];
+  const cache_to = [...new Set(builds.flatMap((build) => build.cache_to ?? []))];
+  return { ...(cache_from.length > 0 && { cache_from }), ...(cache_to.length > 0 && { cache_to }) };
 }
 
 /** Returns the CPU architecture of a platform such as `linux/arm/v7`. */

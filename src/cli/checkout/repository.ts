@@ -53,6 +53,12 @@ export class Repository {
     return this.#emptySubmodules.some((submodule) => path.startsWith(submodule + sep));
   }
 
+  /** Lists the submodules below a directory that have not been checked out, by their paths from there. */
+  emptySubmodulesIn(directory: string): string[] {
+    const root = resolveLinks(directory);
+    return this.#emptySubmodules.filter((path) => path.startsWith(root + sep)).map((path) => relative(root, path));
+  }
+
   /** Windows has no executable bit, so only the index has it there. */
   isExecutable(path: string, modeOnDisk: number): boolean {
     return process.platform === 'win32' ? this.#modes.get(path) === EXECUTABLE_MODE : (modeOnDisk & 0o100) !== 0;
