@@ -50,6 +50,7 @@ export interface Warning {
     | 'no-rollback'
     | 'outage'
     | 'placement'
+    | 'preview-access'
     | 'regrouped'
     | 'rotation-kept'
     | 'route'

@@ -229,3 +229,14 @@ test('keeps the settings across deployments of the stack, and disables previews 
   await api.root('DELETE', `${STACKS}/shop`);
   expect((await plan(ci, web())).body.message).toContain('not enabled');
 });
+
+test('a plan warns when a stack with previews starts to publish a port', async () => {
+  await api.root('POST', `${STACKS}/blog/deploy`, withKey('blog', btoa('key')));
+  await finish('blog');
+  const Spec = { ...web({}, {}, 'blog'), EndpointSpec: { Ports: [{ TargetPort: 5_432, PublishedPort: 5_432 }] } };
+  const warnings = async () =>
+    (await api.root('POST', `${STACKS}/blog/deploy?dry-run=true`, { Services: [{ Spec }] })).Warnings.join();
+  expect(await warnings()).not.toContain('previews');
+  await api.root('POST', `${STACKS}/blog/previews`, { Enabled: true });
+  expect(await warnings()).toContain('previews of blog have its passwords');
+});

@@ -54,6 +54,17 @@ export function checkPreviewExists(view: View, spec: ServiceSpec): void {
   throw controlError('preview-refused', { reason });
 }
 
+/** Warns if a stack with previews publishes another port. `ruche stack previews enable` has named the earlier ones. */
+export function previewPortWarnings(view: View, spec: ServiceSpec, before: ServiceSpec | undefined): string[] {
+  const stack = spec.Labels?.[STACK_LABEL];
+  if (stack === undefined || !view.get('stack', stackId(stack))?.Previews?.Enabled) return [];
+  const portsOf = (each: ServiceSpec | undefined) => new Set(each?.EndpointSpec?.Ports?.map((port) => port.TargetPort));
+  if (portsOf(spec).isSubsetOf(portsOf(before))) return [];
+  return [
+    `previews of ${stack} have its passwords, and can connect to the ports that this service publishes; to keep them from its data, use "ruche port-forward" instead`,
+  ];
+}
+
 /** The removal of a preview deletes all volumes with its label, so no other service may keep data in one. */
 function* mountsOfPreviewVolumes(view: View, spec: ServiceSpec): Generator<string> {
   const canBePreview = (stack: string | undefined) => {

@@ -57,7 +57,7 @@ import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { markClaims } from './claims.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
-import { checkPreviewExists, checkPreviewIsolation } from './preview-isolation.ts';
+import { checkPreviewExists, checkPreviewIsolation, previewPortWarnings } from './preview-isolation.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
 import {
@@ -297,6 +297,7 @@ function clusterWarnings(view: View, id: ServiceId, spec: ServiceSpec, before?: 
     'user-namespace': userNamespaceWarnings(view, spec, before),
     'addresses-scarce': serviceAddressWarnings(view, spec, before),
     'ingress-disabled': disabledIngressWarnings(view, spec),
+    'preview-access': previewPortWarnings(view, spec, before),
     route: routeWarnings(view, spec),
     'affinity-unmatched': affinityWarnings(view, spec),
     certificate: certificateWarnings(view, spec, id),
