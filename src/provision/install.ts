@@ -18,9 +18,19 @@ const LOCK = '/run/ruche-install.lock';
 /** An installation continues after its connection is lost. */
 const WAIT_FOR_INSTALLATION = `[ ! -e ${LOCK} ] || flock ${LOCK} true`;
 
-/** Optional package sources often fail to update. If that matters, the installation reports the missing package. */
+/**
+ * A new server updates its package lists during its first minutes, and apt has no option to wait for that lock. This waits for ten minutes.
+ * Optional package sources often fail to update. If that matters, the installation reports the missing package.
+ */
+export const UPDATE_PACKAGE_LISTS = `for attempt in $(seq 120); do
+  LC_ALL=C apt-get -q update >update.log 2>&1 || true
+  grep -q 'Could not get lock' update.log || break
+  sleep 5
+done
+cat update.log`;
 const INSTALL_DEB = `export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-dpkg --configure -a; apt-get -q update
+dpkg --configure -a
+${UPDATE_PACKAGE_LISTS}
 apt-get -qy --no-remove --reinstall -o DPkg::Lock::Timeout=600 install ./ruche.deb`;
 const INSTALL_TARBALL = 'tar -xzf ruche.tar.gz && sh ruche/install.sh';
 
