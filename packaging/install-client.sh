@@ -68,6 +68,16 @@ choose_bin_directory() {
   printf '%s\n' "$HOME/.local/bin"
 }
 
+# Other users run a command in a directory such as /usr/local/bin too, and they cannot read root's home directory.
+choose_data_directory() {
+  shared=${bin%/bin}/share
+  if [ -n "${RUCHE_BIN_DIR-}" ] && [ -d "$shared" ] && [ -w "$shared" ]; then
+    printf '%s\n' "$shared/ruche"
+  else
+    printf '%s\n' "${XDG_DATA_HOME:-$HOME/.local/share}/ruche"
+  fi
+}
+
 download() {
   if has curl; then
     curl --fail --silent --show-error --location --proto-redir =https --connect-timeout 30 --speed-time 60 \
@@ -144,7 +154,7 @@ main() {
   fi
 
   # The new files get their own directory, so the installed version works until its command is replaced.
-  root=${XDG_DATA_HOME:-$HOME/.local/share}/ruche
+  root=$(choose_data_directory)
   mkdir -p "$root"
   directory=$(mktemp -d "$root/client.XXXXXX")
   trap 'rm -rf "$directory"' EXIT

@@ -158,6 +158,15 @@ describe('the installer of the client', skipUnless(missing.length === 0, `${miss
     expect(fs.readFileSync(join(bin, 'ruche'), 'utf8')).toBe('mine');
   });
 
+  test("a command for all users does not need the installing user's home directory", async () => {
+    const { publish, install, path } = await setUp();
+    publish('1.0.0');
+    fs.mkdirSync(path('local/share'), { recursive: true });
+    await install('1.0.0', { HOME: path('root'), RUCHE_BIN_DIR: path('local/bin') });
+    fs.rmSync(path('root'), { recursive: true, force: true });
+    expect(execFileSync(path('local/bin/ruche'), { encoding: 'utf8' })).toContain('1.0.0');
+  });
+
   test.each<[string, Workstation, object]>([
     ['but not FreeBSD', { uname: ['FreeBSD', 'amd64'] }, {}],
     ['but not armv7l', { uname: ['Linux', 'armv7l'] }, {}],
