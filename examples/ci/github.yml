@@ -61,8 +61,9 @@ jobs:
 
       - uses: actions/checkout@v5
         if: steps.pull.outputs.state == 'open'
-        with: { persist-credentials: false }
+        with: { persist-credentials: false, submodules: recursive, lfs: true }
       - uses: docker/setup-buildx-action@v3
+        id: buildx
         if: steps.pull.outputs.state == 'open'
       - uses: actions/cache@v4
         if: steps.pull.outputs.state == 'open'
@@ -73,6 +74,9 @@ jobs:
 
       - name: Deploy the preview
         if: steps.pull.outputs.state == 'open'
+        # Without this variable, Docker uses its default builder, which may be unable to export a cache.
+        env: &builder
+          BUILDX_BUILDER: ${{ steps.buildx.outputs.name }}
         run: |
           ruche deploy -p "$STAGING_STACK" -f compose.yaml -f staging.yaml -f cache.yaml \
             --preview "pr-$NUMBER" --yes --json > "$RUNNER_TEMP/plan.json"
@@ -99,8 +103,9 @@ jobs:
       # With the whole history, Ruche refuses a commit that is older than the running one.
       - &checkout
         uses: actions/checkout@v5
-        with: { persist-credentials: false, fetch-depth: 0 }
+        with: { persist-credentials: false, submodules: recursive, lfs: true, fetch-depth: 0 }
       - uses: docker/setup-buildx-action@v3
+        id: buildx
       - uses: actions/cache@v4
         with: *cache
       # BuildKit never deletes the old layers in a cache directory.
@@ -109,6 +114,7 @@ jobs:
           mkdir -p "$BUILD_CACHE"
           if [ "$(du -sm "$BUILD_CACHE" | cut -f1)" -gt 2000 ]; then rm -rf "$BUILD_CACHE"; fi
       - name: Deploy to staging
+        env: *builder
         run: ruche deploy -p "$STAGING_STACK" -f compose.yaml -f staging.yaml -f cache.yaml
 
   production:
@@ -134,7 +140,9 @@ jobs:
       - *install
       - *checkout
       - uses: docker/setup-buildx-action@v3
+        id: buildx
       - uses: actions/cache/restore@v4
         with: *cache
       - name: Deploy to production
+        env: *builder
         run: ruche deploy -p "$PRODUCTION_STACK" -f compose.yaml -f cache.yaml

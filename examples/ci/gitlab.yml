@@ -33,6 +33,7 @@ variables:
     DOCKER_CERT_PATH: /certs/client
     # With the whole history, Ruche refuses a commit that is older than the running one.
     GIT_DEPTH: '0'
+    GIT_SUBMODULE_STRATEGY: recursive
   # GitLab keeps the caches of protected branches apart, so a merge request cannot change what production gets.
   cache:
     key: build

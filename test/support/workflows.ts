@@ -15,6 +15,7 @@ interface Step {
   readonly id?: string;
   readonly if?: string;
   readonly env?: Variables;
+  readonly uses?: string;
   readonly run?: string;
 }
 
@@ -25,6 +26,8 @@ interface Job {
   readonly steps: readonly Step[];
 }
 
+/** The name that the action for buildx reports. The test must create this builder. */
+export const GITHUB_BUILDER = 'builder-of-the-job';
 export const GITHUB_WORKFLOW = 'examples/ci/github.yml';
 export const githubWorkflow: { env: Variables; jobs: Record<string, Job> } = parse(
   readFileSync(GITHUB_WORKFLOW, 'utf8'),
@@ -79,6 +82,8 @@ export async function runGithubJob(name: string, context: object, directory: str
   const steps: Record<string, { outputs: Variables }> = {};
   let output = '';
   for (const step of job.steps) {
+    if (step.id !== undefined && step.uses?.startsWith('docker/setup-buildx-action@'))
+      steps[step.id] = { outputs: { name: GITHUB_BUILDER } };
     if (step.run === undefined || !holds(step.if, { ...context, steps })) continue;
     writeFileSync(files.GITHUB_OUTPUT, '');
     const declared = expand({ ...githubWorkflow.env, ...job.env, ...step.env }, { ...context, steps });

@@ -5,7 +5,9 @@ set -eu
 
 git init --quiet --initial-branch "$BRANCH" /state/checkout
 cd /state/checkout
-git fetch --quiet -- "$(cat /run/secrets/repository)" "refs/heads/$BRANCH"
+# Git LFS and submodules with relative addresses need the remote.
+git config remote.origin.url "$(cat /run/secrets/repository)"
+git fetch --quiet --no-recurse-submodules origin "refs/heads/$BRANCH"
 commit=$(git rev-parse FETCH_HEAD)
 if [ "${1-}" = again ]; then rm -f /state/result; fi
 
@@ -21,6 +23,10 @@ case $(cat /state/result 2>/dev/null) in
 esac
 
 git reset --quiet --hard "$commit"
+git submodule --quiet sync --recursive
+git submodule --quiet update --init --recursive --force
+# A reset keeps the files of a removed submodule.
+git clean --quiet -ffdx
 RUCHE_TOKEN=$(cat /run/secrets/token)
 export RUCHE_TOKEN
 # An expired token or an unavailable cluster does not use up the attempt.

@@ -21,6 +21,7 @@ import {
 import { withShortMonitor } from '../../support/short-waits.ts';
 import { firstBlock } from '../../support/tutorial.ts';
 import {
+  GITHUB_BUILDER,
   GITHUB_WORKFLOW,
   type GithubApi,
   githubWorkflow,
@@ -58,6 +59,8 @@ describe('deployments from Git', requiresReferenceDocker, () => {
   let root: string;
   let swarm: LabSwarm;
   let docker: ReferenceDocker;
+  let githubDocker: ReferenceDocker;
+  let builderRelay: ChildProcess;
   let ci: CiSystem;
   let api: GithubApi;
   let site: Awaited<ReturnType<typeof startClientSite>>;
@@ -101,6 +104,7 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     const context = { vars, github: { ...claims, event, repository: 'acme/shop', token: api.token } };
     return runGithubJob(job, context, path('checkout'), {
       ...machine(),
+      ...githubDocker.env,
       ...ci.startJob({ ...GITHUB_CLAIMS, ...claims, ...(environment && { environment }) }),
       GITHUB_API_URL: api.url,
       GITHUB_REPOSITORY: 'acme/shop',
@@ -144,6 +148,18 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     return { server, process: spawn('setpriv', ['--pdeathsig', 'KILL', ...socat], { stdio: 'ignore' }) };
   }
 
+  /** This engine cannot export a build cache. As after the action for buildx, it has a separate builder, which is the other engine's BuildKit. */
+  async function startGithubDocker(): Promise<void> {
+    githubDocker = await startReferenceDocker('runner');
+    const socat = ['socat', `UNIX-LISTEN:${path('buildkit.sock')},fork`, 'EXEC:docker buildx dial-stdio'];
+    builderRelay = spawn('setpriv', ['--pdeathsig', 'KILL', ...socat], { env: docker.env, stdio: 'ignore' });
+    await ok(
+      '.',
+      `docker buildx create --use --name ${GITHUB_BUILDER} --driver remote unix://${path('buildkit.sock')}`,
+      githubDocker.env,
+    );
+  }
+
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'ruche-e2e-ci-'));
     for (const directory of ['shop', 'tmp', 'bin']) mkdirSync(path(directory));
@@ -160,6 +176,7 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     await docker.dockerd.shutDown();
     writeFileSync(join(docker.dockerd.directory, 'daemon.json'), '{"features": {"containerd-snapshotter": true}}');
     await docker.dockerd.restart();
+    await startGithubDocker();
 
     const files = {
       'compose.yaml': JSON.stringify({ name: 'shop', services: { web }, volumes: { uploads: {} } }),
@@ -183,6 +200,8 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     relay?.process.kill();
     relay?.server.close();
     for (const server of [ci, api, site]) server?.stop();
+    builderRelay?.kill();
+    await githubDocker?.dockerd.stop();
     await docker?.dockerd.stop();
     await swarm?.down();
     rmSync(root, { recursive: true, force: true });
@@ -317,7 +336,7 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     expect([await get('staging.example.com'), await get('shop.example.com')]).toEqual(['page-3', 'page-3']);
   });
 
-  test('a scheduled job deploys each new commit once', async () => {
+  test('a scheduled job deploys each new commit once, with its submodules', async () => {
     cpSync('examples/ci/pull', path('pull'), { recursive: true });
     // The Dockerfile needs a registry, so the job borrows Git and the client from this machine.
     const borrowed = ['/usr', '/lib', '/lib64', path('shop'), path('bin'), resolve('.'), process.execPath];
@@ -325,12 +344,17 @@ describe('deployments from Git', requiresReferenceDocker, () => {
   pull:
     build: !reset null
     image: busybox
-    environment: {PATH: '${path('bin')}:/bin:/usr/bin'}
+    environment: {PATH: '${path('bin')}:/bin:/usr/bin', GIT_ALLOW_PROTOCOL: file}
     volumes: ${JSON.stringify(borrowed.map((source) => `${source}:${source}:ro`))}
     deploy: {labels: {ruche.cron.suspend: 'true'}}
 `;
     writeFileSync(path('pull/compose.override.yaml'), override);
-    await commitPage('main', 'page-4');
+    await commitPage('theme', 'page-4');
+    await ok(
+      'shop',
+      `git -c protocol.file.allow=always submodule add -b theme ../shop theme
+      sed -i 's|COPY page|COPY theme/page|' Dockerfile; git commit -qam 'Take the page from a submodule'`,
+    );
     const commands = firstBlock(readFileSync('docs/guides/pull.md', 'utf8'), 'sh')
       .replace('--allow', '--allow images --allow')
       .replace('https://git.example.com/acme/shop.git', path('shop'))
