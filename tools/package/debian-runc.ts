@@ -30,6 +30,8 @@ export async function fetchDebianRunc(cache: string): Promise<{ program: Buffer;
   const options = ['--quiet', '--variant=extract', '--architectures=arm64', `--include=runc=${packageVersion}`];
   // The index of a snapshot has expired. That is harmless, because the checksum is pinned.
   options.push('--aptopt=Acquire::Check-Valid-Until "false"');
+  // The other modes for ordinary users need further programs, or give the files to another user. Extraction runs no package script.
+  if (process.getuid?.() !== 0) options.push('--mode=chrootless');
   const mirror = process.env.DEBIAN_MIRROR ? [process.env.DEBIAN_MIRROR] : [];
   mkdirSync(cache, { recursive: true });
   await execOutput('flock', [`${root}.lock`, 'sh', '-c', script, root, ...options, suite, root, ...mirror], {
