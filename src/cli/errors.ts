@@ -399,6 +399,11 @@ export const cliError = defineErrors({
       `nothing was changed, because the input is empty; for an empty value, write ${name}=`,
   },
   'env-file-empty': { kind: 'invalid', message: () => 'nothing was changed, because the input has no variables' },
+  'stack-ingress-failed': {
+    kind: 'unavailable',
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `${reason}\nThe stack ${name} was not deployed. Fix the cause, and run this command again.`,
+  },
   'stack-plan-refused': {
     kind: 'invalid',
     message: ({ obstacle }: { obstacle: string }) => `nothing was changed, because ${obstacle}`,

@@ -43,3 +43,8 @@ test('does not repeat the loss of the quorum for each service', () => {
   const text = problemsWith({ nodes: nodesOf('manager'), resilience: risksOf('quorum', 'down', 'data') });
   expect(text.match(/If server1 fails.*/g)).toEqual(['If server1 fails, data.']);
 });
+
+test.each(['server1', '$(reboot)'])('recommends a command with the ID of a worker that calls itself %s', (Hostname) => {
+  const worker = { ID: 'abc', Spec: { Role: 'worker' }, Description: { Hostname } } as Node;
+  expect(problemsWith({ nodes: [...nodesOf('manager', 'worker'), worker] })).toContain('--role manager server2 abc');
+});

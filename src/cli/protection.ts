@@ -59,8 +59,15 @@ function managerGaps({ nodes }: ClusterSetup): Gap[] {
   if (nodes.length === 1)
     return [{ problem, fix: 'To grow to three servers, run: ruche node add USER@HOST USER@HOST' }];
   if (workers.length < missing) return [{ problem, fix: 'Add a third server with: ruche node add USER@HOST' }];
-  const names = workers.slice(0, missing).map(({ ID, Description }) => Description?.Hostname ?? ID);
+  const names = workers.slice(0, missing).map((worker) => argumentFor(worker, nodes));
   return [{ problem, fix: `To have three, run: ruche node update --role manager ${names.join(' ')}` }];
+}
+
+/** Names a node in a command. A node chooses its own host name, and servers from one image often have the same. */
+function argumentFor({ ID, Description }: Node, nodes: readonly Node[]): string {
+  const name = Description?.Hostname ?? '';
+  const namesakes = nodes.filter((node) => node.Description?.Hostname === name);
+  return namesakes.length === 1 && /^\w[\w.-]*$/.test(name) ? name : ID;
 }
 
 /** Without a quorum, every service is at risk for that one reason, so only data is listed then. */

@@ -35,7 +35,8 @@ async function submit(plan: Plan, flags: SubmitFlags = {}): Promise<string[]> {
   const queries: string[] = [];
   const server = createServer(({ url = '' }, response) => {
     queries.push(url.replace(/.*\?/, ''));
-    response.end(JSON.stringify(plan));
+    if (url.endsWith('/ingress')) response.writeHead(500).end('{"message": "no proxy"}');
+    else response.end(JSON.stringify(plan));
   }).listen(join(directory, 'api.sock'));
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   onTestFinished(async () => {
@@ -67,6 +68,11 @@ test('a script needs --yes for a plan that enables the ingress', async () => {
   const plan = { ...routine, WarningDetails: [{ Code: 'ingress-enabled', Subject: 'cluster', Message: '' }] };
   await expect(submit(plan)).rejects.toThrow('this plan enables the ingress; to apply it, add --yes');
   expect(await submit(plan, { dryRun: true })).toHaveLength(1);
+});
+
+test('says that nothing was deployed if the ingress does not start', async () => {
+  const plan = { ...routine, WarningDetails: [{ Code: 'ingress-enabled', Subject: 'cluster', Message: '' }] };
+  await expect(submit(plan, { yes: true })).rejects.toThrow(/no proxy.*The stack shop was not deployed/s);
 });
 
 test('--yes does not apply a plan with a service that every node would reject', async () => {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { RucheError } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
 import {
   type Plan,
@@ -97,7 +97,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions, ...ingressSteps]);
   if (enablesIngress(plan)) {
     print('', 'Enabling the ingress.');
-    await startIngress(daemon);
+    await startIngress(daemon).catch((cause: unknown) => {
+      throw cliError('stack-ingress-failed', { name, reason: messageOf(cause) });
+    });
   }
   await request.beforeApply?.(plan);
   await apply(daemon, request, plan);
