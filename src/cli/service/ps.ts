@@ -1,5 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import type { ServiceSummary, TaskSummary } from '../../contract/index.ts';
+import type { TaskSpec } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { type Inventory, pickServices, readInventory, warnIfStale } from '../inventory.ts';
 import { type ListFlags, quietOption } from '../options.ts';
@@ -26,9 +28,22 @@ interface ListedTask extends TaskSummary {
 type ListedService = ServiceSummary & { readonly Tasks: readonly ListedTask[] };
 
 /** The fields of a task in `--format`. Those that Compose has too have its names. */
-const FORMAT_FIELDS = ['ID', 'Name', 'Service', 'Project', 'Node', 'State', 'Status', 'Ports', 'Error'] as const;
+const FORMAT_FIELDS = [
+  'ID',
+  'Name',
+  'Image',
+  'Service',
+  'Project',
+  'Node',
+  'State',
+  'Status',
+  'Ports',
+  'Error',
+] as const;
 type FormatFields = Record<(typeof FORMAT_FIELDS)[number], string>;
 
+/** More IDs would make the URL too long. */
+const MAX_FILTERED_SERVICES = 100;
 const MAX_LISTED_PORTS = 3;
 /** A task that has run for this long is taken to have recovered from the failure of its predecessor. */
 const RECOVERY_MS = 10 * 60_000;
@@ -45,12 +60,13 @@ export function registerPs(program: Command): void {
     .addOption(quietOption('IDs'))
     .action(async (names: readonly string[], flags: PsFlags) => {
       const stack = names.length > 0 || flags.allStacks ? undefined : await selectedStack(flags.stack);
-      const inventory = await readInventory(await resolveDaemon(flags), ['node', 'service', 'task']);
+      const daemon = await resolveDaemon(flags);
+      const inventory = await readInventory(daemon, ['node', 'service', 'task']);
       const services = withTasks(inventory, pickServices(inventory, names, stack), flags);
       if (flags.json) printJson(services);
       else if (flags.quiet) for (const { Tasks } of services) printPlain(...Tasks.map(({ ID }) => ID));
       else if (flags.format !== undefined && flags.format !== 'table')
-        print(...formatRows(flags.format, FORMAT_FIELDS, services.flatMap(formatFieldsOf)));
+        await printFormatted(daemon, flags.format, services);
       else printTable(['NAME', 'NODE', 'STATE', 'SINCE', 'PORTS', 'ERROR'], services.flatMap(rowsOf));
       warnIfStale(inventory);
     });
@@ -113,12 +129,32 @@ function rowsOf(service: ListedService): string[][] {
   });
 }
 
-function formatFieldsOf(service: ListedService): FormatFields[] {
+async function printFormatted(
+  daemon: DaemonAddress,
+  format: string,
+  services: readonly ListedService[],
+): Promise<void> {
+  const showsImages = /json|Image/.test(format) && services.length > 0;
+  const images = showsImages ? await readImages(daemon, services) : new Map<string, string>();
+  const rows = services.flatMap((service) => formatFieldsOf(service, images));
+  print(...formatRows(format, FORMAT_FIELDS, rows));
+}
+
+/** Returns the image of each task by the task's ID. The inventory has only that of the service, which differs during an update. */
+async function readImages(daemon: DaemonAddress, services: readonly ListedService[]): Promise<Map<string, string>> {
+  const filters = services.length > MAX_FILTERED_SERVICES ? {} : { service: services.map(({ ID }) => ID) };
+  const query = new URLSearchParams({ filters: JSON.stringify(filters) });
+  const tasks = await fetchApi<Array<{ ID: string; Spec: TaskSpec }>>(daemon, `/tasks?${query}`);
+  return new Map(tasks.map(({ ID, Spec }) => [ID, Spec.ContainerSpec?.Image ?? '']));
+}
+
+function formatFieldsOf(service: ListedService, images: ReadonlyMap<string, string>): FormatFields[] {
   const { Name, Stack = '' } = service;
   const nameInProject = Stack !== '' && Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name;
   return service.Tasks.map((task) => ({
     ID: task.ID,
     Name: task.Name,
+    Image: images.get(task.ID) ?? '',
     Service: nameInProject,
     Project: Stack,
     Node: task.Node,
