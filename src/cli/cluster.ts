@@ -5,6 +5,7 @@ import {
   addNodes,
   checkNewMachine,
   createCluster,
+  type NodeSettings,
   planReboot,
   prepareMachines,
   type Report,
@@ -13,7 +14,7 @@ import {
   upgradeCluster,
   upgradeRisks,
 } from '../provision/index.ts';
-import { addEndpointNames, type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
+import { announceManagers, type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type OfflineRestoreFlags, offlineRestoreOptions } from './backup.ts';
 import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
@@ -190,7 +191,11 @@ async function add(targets: string[], flags: AddFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const options = { ...flags, packages: await openPackages(flags, daemon), labels: flags.label ?? {} };
   await withSession(async (session) => {
-    await addEndpointNames(daemon, await addNodes(session, daemon, targets, options));
+    const managers = await addNodes(session, daemon, targets, options);
+    await announceManagers(
+      daemon,
+      managers.map(({ target }) => target),
+    );
     await printProtection(daemon);
     printPlain('', 'Running tasks stay on their nodes. To spread them, run: ruche rebalance');
   });
@@ -207,7 +212,14 @@ async function replace(name: string, target: string | undefined, flags: InstallF
   }
   const options = { ...flags, packages: await openPackages(flags, daemon) };
   await withSession(async (session) => {
-    await replacement.run({ target, check: () => checkNewMachine(session, daemon, target, options) });
+    const check = async () => {
+      const addMachine = await checkNewMachine(session, daemon, target, options);
+      return async (settings: NodeSettings) => {
+        await addMachine(settings);
+        if (settings.role === 'manager') await announceManagers(daemon, [target]);
+      };
+    };
+    await replacement.run({ target, check });
   }, advice);
 }
 

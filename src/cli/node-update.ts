@@ -3,7 +3,8 @@ import { messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import { type Node, nameOf } from '../model/index.ts';
-import { getNode, updateNode } from '../provision/index.ts';
+import { getNode, SSH_LABEL, updateNode } from '../provision/index.ts';
+import { announceManagers } from './access/first-login.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { readInventory } from './inventory.ts';
@@ -57,6 +58,10 @@ async function update(names: readonly string[], flags: UpdateFlags): Promise<voi
       throw cliError('node-update-failed', { name, reason: messageOf(cause) });
     });
     printPlain(`Updated the node ${name}.`);
+  }
+  if (flags.role === 'manager') {
+    const sshTargets = [...nodes.values()].flatMap(({ Spec }) => Spec.Labels?.[SSH_LABEL] ?? []);
+    await announceManagers(daemon, sshTargets);
   }
   if (flags.availability === 'drain')
     printPlain('Tasks take a while to leave a drained node. To see where they are, run: ruche ps --all-stacks');

@@ -101,8 +101,8 @@ export class Machine {
   }
 
   /** Returns the DNS name or address behind the target, which can be an alias in the SSH configuration. */
-  async hostName(): Promise<string> {
-    return /^hostname (.+)$/m.exec(await execOutput('ssh', ['-G', ...this.#arguments]))?.[1] ?? this.target;
+  hostName(): Promise<string> {
+    return sshHostName(this.target);
   }
 
   error(reason: string): Error {
@@ -112,6 +112,11 @@ export class Machine {
   #command(script: string): string[] {
     return [...this.#arguments, ['sh', '-c', AS_ROOT, `${PREAMBLE}; ${script}`].map(formatShellArgument).join(' ')];
   }
+}
+
+/** Looks up the host of `[USER@]HOST[:PORT]` in the SSH configuration, without connecting. */
+export async function sshHostName(target: string): Promise<string> {
+  return /^hostname (.+)$/m.exec(await execOutput('ssh', ['-G', ...targetArguments(target)]))?.[1] ?? target;
 }
 
 /** Converts a target to arguments of `ssh`. Targets also come from node labels, so anything unusual is rejected. */

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { CERTIFICATE_MS } from '../../api/index.ts';
+import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type LoginRequest, v1 } from '../../contract/index.ts';
-import { type Machine, waitUntilClear } from '../../provision/index.ts';
+import { type Machine, sshHostName, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
-import { writeOutput } from '../output.ts';
+import { printNote, writeOutput } from '../output.ts';
 import { readSecret } from '../prompt.ts';
 import { saveLogin } from './login.ts';
 
@@ -59,12 +60,23 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
   return { checkContext, logIn };
 }
 
-/** Lets clients fail over to new managers at the addresses that SSH uses, which differ from the advertised ones behind a NAT. */
-export async function addEndpointNames(daemon: DaemonAddress, managers: readonly Machine[]): Promise<void> {
-  if (managers.length === 0) return;
+/**
+ * Lets clients fail over to new managers at the addresses that SSH uses, which differ from the advertised ones behind a NAT.
+ * An error is only a warning, because the nodes already have their role.
+ */
+export async function announceManagers(daemon: DaemonAddress, sshTargets: readonly string[]): Promise<void> {
+  if (sshTargets.length === 0) return;
+  await addEndpointNames(daemon, sshTargets).catch((error: unknown) =>
+    printNote(
+      `Warning: clients may not find the new managers behind a NAT (${messageOf(error)}); check the names in: ruche endpoint status`,
+    ),
+  );
+}
+
+async function addEndpointNames(daemon: DaemonAddress, sshTargets: readonly string[]): Promise<void> {
   const { Version, Enabled, Names } = await fetchApi(daemon, v1('GET /endpoint'));
   if (!Enabled) return;
-  const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
+  const hosts = await Promise.all(sshTargets.map(sshHostName));
   await fetchApi(
     daemon,
     v1('POST /endpoint', { body: { Version, Enabled, Names: [...new Set([...Names, ...hosts])] } }),

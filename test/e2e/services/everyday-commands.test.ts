@@ -72,10 +72,19 @@ test("commands know the stack in the project's directory, and only there", async
 test('ps and logs accept the options of Compose', async () => {
   expect(await ruche('ps --format {{.Service}}:{{.State}}')).toBe('db:running\nmigrate:complete\nweb:running\n');
   expect(JSON.parse(await ruche('ps --format json web'))).toMatchObject({ Name: 'shop_web.1', Project: 'shop' });
+  expect(await ruche('ps --format {{.Image}} web')).toMatch(/^busybox\S*\n$/);
   expect(await failure('ps --format yaml')).toContain('Use table, json or a template');
   const withColors = async (line: string) => (await tryRuche(line, directory, { FORCE_COLOR: '1' })).stdout;
   expect(await withColors('logs --tail 1 web')).toContain('\x1b[2m');
   expect(await withColors('logs --tail all --no-color web')).toMatch(/^\d.* \| web started\n$/);
+});
+
+test("a promotion gives clients the node's SSH address, which is the public one behind a NAT", async () => {
+  await ruche('endpoint enable');
+  await ruche('node update --label-add ruche.ssh=root@203.0.113.7:2222 node1');
+  await ruche('node update --role manager node1');
+  expect(JSON.parse(await ruche('endpoint status --json')).Names).toEqual(['203.0.113.7']);
+  await ruche('node update --label-rm ruche.ssh node1');
 });
 
 test('a node is updated only if all names exist, and a harmful drain needs confirmation', async () => {
