@@ -10,3 +10,8 @@ test.each([
 ])('explains the alert %j', (alert, message) => {
   expect(failureOf('start', `[ALERT]    (7) : ${alert}\n`, '/root/run/proxy').message).toContain(message);
 });
+
+test('reads all lines of the first alert', () => {
+  const log = `[ALERT]    (7) : in section 'frontend' : \n  unable to load 'a.pem'.\n[ALERT]    (7) : Fatal errors.\n`;
+  expect(failureOf('start', log, '/run/proxy').message).toMatch(/'frontend' : unable to load 'a.pem'\.$/);
+});

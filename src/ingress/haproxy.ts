@@ -189,7 +189,7 @@ export class Haproxy {
       files.set(paths.configuration, renderCertificateCheck([...files.keys()])),
     );
     // The alert starts with the line of the configuration, and it names the file. Users know neither.
-    return reason?.replace(/^.*' : /, '').replace(/ (from file )?'[^']*\.pem'/, '');
+    return reason?.replace(/^.*' : /, '').replace(/ (from file )?'[^' ]*\.pem'/g, '');
   }
 
   /** Returns the reason if HAProxy rejects these configuration files, or takes too long for them. It loads no certificate of a route. */
@@ -303,7 +303,8 @@ async function requireFreePorts(ports: readonly number[]): Promise<void> {
 
 /** Returns the first error in HAProxy's output. Its process ID is removed, so that the same error has the same text. */
 function firstAlert(output: string): string {
-  const alert = /^\[ALERT\][^:]*: (.*)$/m.exec(output)?.[1];
+  // HAProxy 3 continues some alerts on indented lines, and only those name the certificate that it cannot load.
+  const alert = /^\[ALERT\][^:]*: (.*(?:\n +.*)*)/m.exec(output)?.[1]?.replace(/ *\n +/g, ' ');
   return alert ?? (output.trim().split('\n').at(-1) || 'it gave no reason');
 }
 

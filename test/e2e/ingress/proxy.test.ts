@@ -27,6 +27,9 @@ import { openWebSocket, send, startLoad, statusOf, type Target } from '../../sup
 import { freePorts } from '../../support/ingress/ports.ts';
 import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
 
+/** HAProxy 3 rejects a malformed host name itself. With HAProxy 2.6, it matches no route. */
+const MALFORMED_HOST = expect.toBeOneOf([400, 404]);
+
 let ca: KeyedCertificate;
 let parent: string;
 let directory: string;
@@ -149,11 +152,11 @@ test('routes by host name, wildcard and the longest path prefix', async () => {
     'api.test/': 404,
     'a.b.shop.test/': 404,
     'other.test/': 404,
-    'other.test, shop.test/': 404,
-    'shop.test:@other.test/': 404,
-    'shop.test:80@other.test/': 404,
-    'user@www.shop.test/': 404,
-    '2130706433#.shop.test/': 404,
+    'other.test, shop.test/': MALFORMED_HOST,
+    'shop.test:@other.test/': MALFORMED_HOST,
+    'shop.test:80@other.test/': MALFORMED_HOST,
+    'user@www.shop.test/': MALFORMED_HOST,
+    '2130706433#.shop.test/': MALFORMED_HOST,
     '%77ww.shop.test/': 404,
     '.shop.test/': 404,
     'shop.test/API': 't1',
@@ -189,7 +192,7 @@ describe('route options', () => {
     ]);
     for (const [target, origin] of origins)
       expect(await send({ ...target, path })).toMatchObject({ status: 308, headers: { location: origin + path } });
-    expect(await statusOf(plain('www.b.test:@evil.test'))).toBe(404);
+    expect(await statusOf(plain('www.b.test:@evil.test'))).toEqual(MALFORMED_HOST);
     expect([await serverOf(plain('bank.test')), await serverOf(secure('alias.test'))]).toEqual(['t1', 't2']);
   });
 
@@ -471,7 +474,13 @@ test('no spelling of a path evades its allowlist', async () => {
   expect(await serverOf(plain('a.test', { path: '/Admin', localAddress: '127.0.0.9' }))).toBe('t2');
 });
 
-test.each(['h2c', 'other, H2C', 'TLS/1.0'])('an upgrade to %s cannot open a tunnel for requests', async (upgrade) => {
+// HAProxy 3 removes h2c from a list before any rule sees it, so the list has another name of that protocol.
+test.each([
+  'h2c',
+  'H2C',
+  'other, HTTP/2.0',
+  'TLS/1.0',
+])('an upgrade to %s cannot open a tunnel for requests', async (upgrade) => {
   records.putService('web', { host: 'a.test', port, tls: 'off' });
   await startTask('web', 1);
   await apply();
