@@ -3,6 +3,7 @@ import { QueryClientProvider, useQuery } from '@tanstack/react-query';
 import { lazy, useEffect } from 'react';
 import { createRoot } from 'react-dom/client';
 import { Route, Router, Switch, useLocation } from 'wouter';
+import { DialogHost } from './components/action.tsx';
 import { Boundary, Empty, Loading, NotFound, Notice, Page } from './components/basics.tsx';
 import { LabNotices } from './components/lab.tsx';
 import { queries, RETRY_MS, SESSION_KEY } from './data/api.ts';
@@ -113,7 +114,19 @@ function Shell({ user }: { user: UserInfo }) {
           <Notice tone="warn">The manager has no leader. This data may be stale, and changes are not possible.</Notice>
         )}
         <LabNotices />
-        {hasRole ? <Boundary>{isLoaded ? <Pages user={user} /> : <Loading />}</Boundary> : <Account user={user} />}
+        {hasRole ? (
+          <Boundary>
+            {isLoaded ? (
+              <DialogHost>
+                <Pages user={user} />
+              </DialogHost>
+            ) : (
+              <Loading />
+            )}
+          </Boundary>
+        ) : (
+          <Account user={user} />
+        )}
       </main>
     </div>
   );

@@ -5,7 +5,13 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { formatList, formatTimestamp } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
-import { type RequestOf, v1 } from '../contract/index.ts';
+import {
+  describeVariableUpdate,
+  GENERATED_PASSWORD_BYTES,
+  type RequestOf,
+  VARIABLE_STATES,
+  v1,
+} from '../contract/index.ts';
 import { locatesProject } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -13,16 +19,6 @@ import { type ListFlags, quietOption } from './options.ts';
 import { alignColumns, printNote, printPlain, printResult } from './output.ts';
 import { requireStack, type StackFlag } from './project.ts';
 import { prompt, readSecret } from './prompt.ts';
-
-/** A generated password is in hexadecimal, which needs no escaping in a URL or a shell. */
-const PASSWORD_BYTES = 32;
-
-const STATES = {
-  changed: 'not deployed',
-  removed: 'removal not deployed',
-  deployed: 'deployed',
-  unused: 'unused',
-} as const;
 
 type EnvFlags = ConnectionOptions & StackFlag;
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
@@ -81,7 +77,7 @@ async function list(flags: EnvFlags & ListFlags & { readonly showValues?: true }
   const variables = listed.map((variable) => ({ ...variable, Value: values.get(variable.Name) }));
   const rows = variables.map(({ Name, State, UpdatedAt, Value = '' }) => [
     Name,
-    STATES[State],
+    VARIABLE_STATES[State],
     formatTimestamp(UpdatedAt),
     Value,
   ]);
@@ -95,7 +91,7 @@ async function list(flags: EnvFlags & ListFlags & { readonly showValues?: true }
 /** A script can repeat this without locking an application out of its database. */
 function generate(names: readonly string[]): Update {
   if (names.some(hasValue)) throw cliError('env-value-unexpected');
-  const Variables = names.map((Name) => ({ Name, Value: randomBytes(PASSWORD_BYTES).toString('hex') }));
+  const Variables = names.map((Name) => ({ Name, Value: randomBytes(GENERATED_PASSWORD_BYTES).toString('hex') }));
   return { Variables, KeepExisting: true };
 }
 
@@ -138,14 +134,7 @@ async function readVariableFile(file: string): Promise<Update> {
 
 async function update(name: string, body: Update, flags: EnvFlags): Promise<void> {
   const request = v1('POST /stacks/{name}/variables', { name, body });
-  const { Changed, Imported, Warnings } = await fetchApi(await resolveDaemon(flags), request);
-  const unchanged = body.Variables.map(({ Name }) => Name).filter((each) => !Changed.includes(each));
-  const verb = body.Variables.some(({ Value }) => Value === null) ? 'Removed' : 'Set';
-  if (Imported.length > 0) printPlain(`Imported from the deployed .env: ${formatList(Imported)}`);
-  if (unchanged.length > 0) printPlain(`Already set, and not changed: ${formatList(unchanged)}`);
-  if (Changed.length > 0)
-    printPlain(
-      `${verb} ${formatList(Changed)} in stack ${name}. The change takes effect with the next "ruche deploy".`,
-    );
-  for (const warning of Warnings) printNote(`Warning: ${warning}`);
+  const result = await fetchApi(await resolveDaemon(flags), request);
+  printPlain(...describeVariableUpdate(name, body, result));
+  for (const warning of result.Warnings) printNote(`Warning: ${warning}`);
 }

@@ -169,7 +169,11 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
       `${describeCertificateSource(status)}\n`,
   );
   for (const warning of settingWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
-  if (status.FloatingAddress !== undefined) await waitForHolder(daemon);
+  if (status.FloatingAddress === undefined) return;
+  await waitForHolder(daemon);
+  const { FloatingURL } = await fetchApi(daemon, v1('GET /endpoint'));
+  if (FloatingURL !== undefined)
+    writeOutput(`This link to the dashboard survives the failure of a manager: ${FloatingURL}/ui/\n`);
 }
 
 async function readErrorPage(file: string): Promise<string> {

@@ -143,6 +143,12 @@ const endpointSchema = response('Endpoint', {
   Port: Type.Integer(),
   Names: list(text()),
   URLs: Type.Array(text()),
+  FloatingURL: optional(
+    Type.String({
+      description:
+        'The URL at the floating address, if only managers can hold it and the cluster issues the certificate.',
+    }),
+  ),
   CACertificate: loginOptionsSchema.properties.CACertificate,
   Rotation: optional(
     response('EndpointRotation', {

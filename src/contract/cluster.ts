@@ -596,7 +596,10 @@ const trafficSample = named('TrafficSample', {
 });
 const trafficSchema = named('Traffic', {
   StepSeconds: step,
-  Samples: list(trafficSample, 'The sum over all proxies, oldest first.'),
+  Samples: list(
+    trafficSample,
+    'The sum over all proxies, oldest first. A sum of zero is left out if a missing node may have had requests.',
+  ),
   Missing: missingNodes,
 });
 export type Traffic = Type.Static<typeof trafficSchema>;

@@ -163,3 +163,4 @@ export {
   progressRow,
   shortenDigests,
 } from './wording/stacks.ts';
+export { describeVariableUpdate, GENERATED_PASSWORD_BYTES, VARIABLE_STATES } from './wording/variables.ts';

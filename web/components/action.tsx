@@ -3,6 +3,7 @@ import { createContext, type ReactNode, use, useEffect, useId, useRef, useState 
 import { createPortal } from 'react-dom';
 import { sentence } from '../data/format.ts';
 import { Command, Failure, Notice } from './basics.tsx';
+import { Field } from './fields.tsx';
 import { Icon, type IconName } from './icon.tsx';
 
 export const CloseContext = createContext<(() => void) | undefined>(undefined);
@@ -37,6 +38,37 @@ export function Dialog({
   );
 }
 
+interface DialogContent {
+  readonly title: string;
+  readonly children: ReactNode;
+}
+const OpenContext = createContext<((content: DialogContent) => void) | undefined>(undefined);
+
+/** Shows the dialogs that outlive their buttons. */
+export function DialogHost({ children }: { children: ReactNode }) {
+  const [content, setContent] = useState<DialogContent>();
+  return (
+    <OpenContext value={setContent}>
+      {children}
+      {content && <Dialog {...content} onClose={() => setContent(undefined)} />}
+    </OpenContext>
+  );
+}
+
+const focus = (element: HTMLElement | null) => element?.focus();
+
+/** Ends a dialog that shows a result. It takes the focus, because the form that had it is gone. */
+export function Dismiss({ label = 'Done', children }: { label?: string; children?: ReactNode }) {
+  return (
+    <footer className="row">
+      {children}
+      <button type="button" ref={focus} onClick={use(CloseContext)}>
+        {label}
+      </button>
+    </footer>
+  );
+}
+
 let requested: { title: string; path: string } | undefined;
 
 /** Presses the button of the `Action` with this title, as soon as the current page shows it. */
@@ -53,16 +85,20 @@ interface ActionProps {
   /** The reason why the action is disabled. */
   denied: string | undefined;
   icon?: IconName;
-  kind?: 'primary' | 'quiet';
+  kind?: 'primary' | 'quiet' | undefined;
+  /** Keeps the dialog open when its action removes the button. The dialog keeps the properties with which it was opened. */
+  outlivesButton?: boolean;
   children: ReactNode;
 }
 
 /** A button that opens a dialog. A disabled button can still be focused, so that its reason can be read. */
-export function Action({ label, subject, denied, icon, kind, children }: ActionProps) {
+export function Action({ label, subject, denied, icon, kind, outlivesButton, children }: ActionProps) {
   const [isOpen, setOpen] = useState(false);
   const button = useRef<HTMLButtonElement>(null);
   const id = useId();
   const title = `${label} ${subject}`.trim();
+  const openInHost = use(OpenContext);
+  const open = () => (outlivesButton ? openInHost?.({ title, children }) : setOpen(true));
   useEffect(() => {
     const press = () => {
       if (requested?.title !== title || requested.path !== location.pathname) return;
@@ -83,7 +119,7 @@ export function Action({ label, subject, denied, icon, kind, children }: ActionP
         aria-label={title}
         aria-disabled={denied !== undefined}
         aria-describedby={denied && id}
-        onClick={() => setOpen(denied === undefined)}
+        onClick={denied === undefined ? open : undefined}
       >
         {icon && <Icon name={icon} />}
         {label}
@@ -110,6 +146,8 @@ interface ConfirmProps<Result> {
   /** Replaces the form after a success. */
   result?: (result: Result) => ReactNode;
   isDestructive?: boolean;
+  /** The name that the user must type, because the action discards data. */
+  typedName?: string | undefined;
   isDisabled?: boolean;
   children: ReactNode;
 }
@@ -120,11 +158,14 @@ export function Confirm<Result>({
   command,
   run,
   result,
-  isDestructive,
+  typedName,
+  isDestructive = typedName !== undefined,
   isDisabled,
   children,
 }: ConfirmProps<Result>) {
   const close = use(CloseContext);
+  const [typed, setTyped] = useState('');
+  const isConfirmed = typedName === undefined || typed.trim() === typedName;
   const warningsOf = (response: unknown) => (response as { Warnings?: string[] | null } | undefined)?.Warnings ?? [];
   const { mutate, data, error, isPending } = useMutation({
     mutationFn: run,
@@ -154,6 +195,7 @@ export function Confirm<Result>({
       }}
     >
       {children}
+      {typedName !== undefined && <Field label={`Type ${typedName} to confirm`} value={typed} onChange={setTyped} />}
       <div className="field">
         <small>Equivalent command</small>
         <Command text={command} />
@@ -163,7 +205,11 @@ export function Confirm<Result>({
         <button type="button" onClick={close}>
           {isPending ? 'Hide' : 'Cancel'}
         </button>
-        <button type="submit" className={isDestructive ? 'danger' : 'primary'} disabled={isPending || isDisabled}>
+        <button
+          type="submit"
+          className={isDestructive ? 'danger' : 'primary'}
+          disabled={isPending || isDisabled || !isConfirmed}
+        >
           {isPending && <Icon name="busy" />}
           {verb}
         </button>

@@ -10,6 +10,7 @@ const paths = {
   stack: 'M4 14h7v7H4zM13 14h7v7h-7zM8.5 4h7v7h-7z',
   nodes: 'M3 4h18v6H3zM3 14h18v6H3zM7 7h.1M7 17h.1',
   leader: 'M5 19 3 7l5.5 4L12 5l3.5 6L21 7l-2 12z',
+  primary: 'm12 3 2.7 6 6.3.7-4.7 4.3 1.3 6.5L12 17.2l-5.6 3.3L7.7 14 3 9.7 9.3 9z',
   power: 'M12 3v9M7 6a8 8 0 1 0 10 0',
   isolate: 'M9 7H7a5 5 0 0 0 0 10h1M16 7h1a5 5 0 0 1 0 10h-2M14 3l-4 18',
   theme: 'M20 14A8.5 8.5 0 1 1 10 4a7 7 0 0 0 10 10z',

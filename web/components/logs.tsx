@@ -119,6 +119,7 @@ export default function Logs({ scope, name, command }: { scope: SearchScope; nam
   ].join(' ');
   const box = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
+  const lastScrollTop = useRef(0);
   const rows = useVirtualizer({
     count: shown.length,
     getScrollElement: () => box.current,
@@ -126,9 +127,11 @@ export default function Logs({ scope, name, command }: { scope: SearchScope; nam
     overscan: 20,
   });
   const last = shown.at(-1);
+  // The height also grows when a line turns out to wrap.
+  const height = rows.getTotalSize();
   useEffect(() => {
-    if (last && isAtEnd.current) box.current?.scrollTo({ top: (shown.length + 1) * LINE_PIXELS });
-  }, [last, shown.length]);
+    if (last && isAtEnd.current) box.current?.scrollTo({ top: height });
+  }, [last, height]);
   const download = () => {
     const href = URL.createObjectURL(new Blob(shown.map((line) => `${line.time} ${nameOf(line)} ${line.text}\n`)));
     Object.assign(document.createElement('a'), { href, download: `${name}.log` }).click();
@@ -162,16 +165,19 @@ export default function Logs({ scope, name, command }: { scope: SearchScope; nam
         // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll the log
         tabIndex={0}
         onScroll={({ currentTarget: { scrollHeight, scrollTop, clientHeight } }) => {
-          isAtEnd.current = scrollHeight - scrollTop - clientHeight < 2 * LINE_PIXELS;
+          // Wrapping can move the end away, so only scrolling up stops the log from following.
+          if (scrollHeight - scrollTop - clientHeight < 2 * LINE_PIXELS) isAtEnd.current = true;
+          else if (scrollTop < lastScrollTop.current) isAtEnd.current = false;
+          lastScrollTop.current = scrollTop;
         }}
       >
         {shown.length === 0 && <p className="empty">{emptyText}</p>}
-        <div style={{ height: rows.getTotalSize(), position: 'relative' }}>
+        <div style={{ height, position: 'relative' }}>
           {rows.getVirtualItems().map(({ key, index, start }) => {
             const line = shown[index];
             return (
               line && (
-                <div key={key} className="log-line" style={{ top: start }}>
+                <div key={key} ref={rows.measureElement} data-index={index} className="log-line" style={{ top: start }}>
                   <time className="muted" title={line.time}>
                     {search !== undefined && `${day.format(new Date(line.time))} `}
                     {clock(line.time)}

@@ -62,6 +62,18 @@ export function NodeLink({ id }: { id: string | undefined }) {
   );
 }
 
+const roleTexts = {
+  primary: "It gets the service's traffic.",
+  standby: 'It gets no traffic until it becomes the primary.',
+};
+
+function describeTask(task: TaskSummary): string {
+  if (task.Error !== undefined || !isActive(task)) return task.Error ?? task.Message;
+  // A healthy standby fails the primary probe on purpose, so that result would look like an error.
+  if (task.Role !== undefined) return roleTexts[task.Role];
+  return task.Probes?.join('; ') ?? task.Message;
+}
+
 export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
   const cluster = useCluster();
   const [history, setHistory] = useParam('history');
@@ -97,11 +109,7 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
           State: (task) => <Badge {...taskState(cluster, task)} />,
           Node: ({ NodeID }) => <NodeLink id={NodeID} />,
           Since: ({ Since }) => <Ago time={Since} />,
-          Message: (task) => (
-            <span className="muted">
-              {task.Error ?? (isActive(task) ? task.Probes?.join('; ') : undefined) ?? task.Message}
-            </span>
-          ),
+          Message: (task) => <span className="muted">{describeTask(task)}</span>,
           Open: (task) => (
             <span className="links">
               <Link href={`/tasks/${task.ID}/logs`}>Logs</Link>

@@ -1,9 +1,9 @@
 import { lazy } from 'react';
 import { USAGE_MS, useApi, v1 } from '../data/api.ts';
-import { count, milliseconds, perSecond } from '../data/format.ts';
+import { milliseconds, perSecond } from '../data/format.ts';
 import type { IngressStatus, ServiceSummary } from '../data/types.ts';
 import { Badge, Boundary, Card, Loading } from './basics.tsx';
-import { RangeChoice, useDeployments, useRange } from './usage.tsx';
+import { MissingNodes, RangeChoice, useDeployments, useRange } from './usage.tsx';
 
 const Chart = lazy(() => import('./chart.tsx'));
 
@@ -67,7 +67,7 @@ function Charts({ subject }: { subject: Subject }) {
                 <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
               )}
             </Boundary>
-            {Missing.length > 0 && <small>{count(Missing.length, 'node')} did not report.</small>}
+            <MissingNodes missing={Missing} />
           </Card>
         ))}
       </div>

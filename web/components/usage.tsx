@@ -1,6 +1,8 @@
 import { lazy, useMemo } from 'react';
+import { formatList } from '../../src/base/index.ts';
 import { USAGE_MS, useApi, v1 } from '../data/api.ts';
-import { bytes, cores, count } from '../data/format.ts';
+import { useCluster } from '../data/cluster.ts';
+import { bytes, cores } from '../data/format.ts';
 import { Boundary, Card, Loading, useNow, useParam } from './basics.tsx';
 import type { Mark } from './chart.tsx';
 
@@ -100,6 +102,13 @@ export function useDeployments(
   return { marks, note: `Vertical lines mark ${subject}.${isComplete ? '' : ' Some may be missing.'}` };
 }
 
+/** Each node keeps its own samples, so a chart also lacks the past of a node that is down. */
+export function MissingNodes({ missing }: { missing: readonly { ID: string }[] }) {
+  const { nodeById } = useCluster();
+  const names = missing.map(({ ID }) => nodeById.get(ID)?.Name ?? ID);
+  return names.length > 0 && <small>This lacks all samples of {formatList(names)}, which did not report.</small>;
+}
+
 function Charts({ kind, id, range, marks, replicasAt }: UsageProps & { range: Range; marks?: readonly Mark[] }) {
   const { name, seconds, everyMs } = range;
   const { data, error } = useApi(v1(`GET /${kind}s/{id}/usage`, { id, query: { window: seconds } }), { everyMs });
@@ -117,7 +126,7 @@ function Charts({ kind, id, range, marks, replicasAt }: UsageProps & { range: Ra
           <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
         )}
         {replicasAt && hasChart && <small>The dashed line shows the replicas, on the right axis.</small>}
-        {Missing.length > 0 && <small>{count(Missing.length, 'node')} did not report.</small>}
+        <MissingNodes missing={Missing} />
       </Boundary>
     );
   };

@@ -35,7 +35,7 @@ interface Display {
 }
 
 export function ClusterMap() {
-  const { nodes, services, tasksByNode } = useCluster();
+  const { nodes, services, tasks: allTasks, tasksByNode } = useCluster();
   const [group, setGroup] = useParam('group');
   const [color, setColor] = useParam('color');
   const [focusName, setFocus] = useParam('service');
@@ -164,6 +164,12 @@ export function ClusterMap() {
             : 'Each cell is a task. Open one for its logs and a terminal.'}
         </small>
         <span className="row">
+          {!isDense && allTasks.some(({ Role }) => Role === 'primary') && (
+            <small className="key">
+              <Icon name="primary" />
+              Primary
+            </small>
+          )}
           {(isDense ? nodeTones : tones).slice(isDense || display.byState ? 0 : 1).map(([tone, label]) => (
             <small key={tone} className={`key ${tone}`}>
               <Icon name={tone} />
@@ -298,7 +304,14 @@ function TaskCell({ task, display: { byState, focus, positions } }: { task: Task
       style={hasServiceColor ? { background: serviceColor(cluster, task.ServiceID) } : undefined}
     >
       {short.slice(0, 5)}
-      {tone === 'good' ? task.Slot > 0 && <span>{task.Slot}</span> : <Icon name={tone} />}
+      {tone === 'good' ? (
+        <span>
+          {task.Role === 'primary' && <Icon name="primary" />}
+          {task.Slot > 0 && task.Slot}
+        </span>
+      ) : (
+        <Icon name={tone} />
+      )}
     </Link>
   );
 }

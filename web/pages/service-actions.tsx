@@ -26,7 +26,6 @@ export function ServiceActions({ service }: { service: ServiceSummary }) {
     <>
       <Action
         label="Scale"
-        kind="primary"
         subject={Name}
         denied={denied ?? (Mode === 'replicated' ? undefined : 'This is not a replicated service.')}
       >
@@ -137,7 +136,7 @@ function Update({ service }: FormProps) {
       )}
       <div className="field">
         Environment
-        <Entries noun="variable" entries={entries} onChange={setEntries} />
+        <Entries noun="variable" entries={entries} hidesValues onChange={setEntries} />
       </div>
       <Diff before={Spec} after={next} />
     </Confirm>
@@ -152,7 +151,8 @@ function Restart({ service }: FormProps) {
       command={`ruche restart ${Spec.Name}`}
       run={() => send(v1('POST /services/{id}/restart', { id: ID, query: { version: Version.Index } }))}
     >
-      All tasks are replaced, in the order and at the pace of the service's update settings.
+      All tasks are replaced, in the order and at the pace of the service's update settings. They keep their image, even
+      if its tag has moved.
     </Confirm>
   );
 }

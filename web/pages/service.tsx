@@ -4,6 +4,7 @@ import { AutoscaledUsage } from '../components/autoscale.tsx';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { CanaryCard } from '../components/canary.tsx';
 import { Diff } from '../components/diff.tsx';
+import { Checkbox } from '../components/fields.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks } from '../components/objects.tsx';
 import { RebalanceNotice } from '../components/rebalance.tsx';
@@ -13,6 +14,7 @@ import { TaskUsage, Usage } from '../components/usage.tsx';
 import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, shortImage } from '../data/format.ts';
+import { maskSpec } from '../data/masking.ts';
 import { denial } from '../data/session.ts';
 import { acceptsTerminal, isActive, serviceState, taskName, taskState } from '../data/states.ts';
 import type { Service, ServiceSummary } from '../data/types.ts';
@@ -93,6 +95,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
 
 function Spec({ service: { ID, Version } }: { service: ServiceSummary }) {
   const { data, error } = useApi<Service>(`/services/${ID}`, { version: Version });
+  const [showsValues, setShowsValues] = useState(false);
   if (data === undefined) return <Loading error={error} />;
   return (
     <>
@@ -101,8 +104,11 @@ function Spec({ service: { ID, Version } }: { service: ServiceSummary }) {
           <Diff before={data.PreviousSpec} after={data.Spec} />
         </Card>
       )}
-      <Card title="Current spec">
-        <pre>{JSON.stringify(data.Spec, null, 2)}</pre>
+      <Card
+        title="Current spec"
+        aside={<Checkbox label="Show the values of variables" checked={showsValues} onChange={setShowsValues} />}
+      >
+        <pre>{JSON.stringify(showsValues ? data.Spec : maskSpec(data.Spec), null, 2)}</pre>
       </Card>
     </>
   );

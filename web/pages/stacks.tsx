@@ -1,4 +1,5 @@
 import { Link } from 'wouter';
+import { parentStackOf } from '../../src/model/stack/preview-name.ts';
 import { Ago, Badge, Blank, Card, Loading, NotFound, Page, Table, Tabs } from '../components/basics.tsx';
 import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
@@ -10,6 +11,7 @@ import { count, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { revisionState, stackHref, useStacks } from '../data/stacks.ts';
 import { ServiceTable } from './services.tsx';
+import { Variables } from './variables.tsx';
 
 export function Stacks() {
   const { data, error } = useStacks();
@@ -91,6 +93,8 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
             </>
           ),
           deployments: summaries === undefined ? <Loading error={error} /> : deployments,
+          // A preview gets the variables of its stack.
+          ...(parentStackOf(stack) === undefined && { variables: <Variables stack={stack} /> }),
           history: <Timeline filter={{ stack }} args={['--stack', stack]} />,
           tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,
           logs: (

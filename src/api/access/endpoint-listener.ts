@@ -5,7 +5,7 @@ import type { TlsOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { type Instant, messageOf, Semaphore } from '../../base/index.ts';
 import { newSigningRequest, signEndpointCertificate } from '../../ca/index.ts';
-import type { HttpsEndpoint } from '../../model/index.ts';
+import { type HttpsEndpoint, proxySettings } from '../../model/index.ts';
 import type { ApiPorts } from '../ports.ts';
 import { endpointOf, wallTime } from './identity.ts';
 
@@ -106,12 +106,13 @@ function desiredSettings(ports: ApiPorts) {
   const { nodeId = '', nodeAddr = '' } =
     membership.kind === 'active' || membership.kind === 'pending' ? membership : {};
   const hostname = view.get('node', nodeId)?.Description?.Hostname ?? '';
+  const floatingAddress = proxySettings(view.cluster()?.Spec)?.FloatingAddress ?? '';
   return {
     port: Spec.Port,
     issuer: { certificate: Internal.CACert, privateKey: Internal.CAKey },
     crossCertificates: crossCertificatesOf(endpoint, wallTime(ports)),
     supplied: Internal.Tls,
-    hosts: [...Spec.Names, nodeAddr, hostname, 'localhost', '127.0.0.1'].filter(isHostName),
+    hosts: [...Spec.Names, nodeAddr, floatingAddress, hostname, 'localhost', '127.0.0.1'].filter(isHostName),
     renewalPeriod: Math.floor(wallTime(ports) / RENEWAL_MS),
   };
 }

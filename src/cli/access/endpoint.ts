@@ -120,9 +120,10 @@ async function update(flags: CommonFlags, change: (current: EndpointInfo) => End
 }
 
 function show(flags: CommonFlags, info: EndpointInfo): void {
-  const { Enabled, URLs, CACertificate, Rotation, Sso, GroupGrants } = info;
+  const { Enabled, URLs, FloatingURL, CACertificate, Rotation, Sso, GroupGrants } = info;
   const rows = [
     ['Endpoint:', Enabled ? URLs.join(', ') : 'disabled'],
+    ...(Enabled ? [['Dashboard:', `${FloatingURL ?? URLs[0]}/ui/`]] : []),
     ...(Rotation ? [['CA rotated:', formatUtcTime(Rotation.At)]] : []),
     ...(Rotation?.GraceUntil ? [['Grace period ends:', formatUtcTime(Rotation.GraceUntil)]] : []),
     ['Single sign-on:', Sso?.Issuer ?? 'disabled'],

@@ -18,7 +18,7 @@ import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 const WAIT_MS = 90_000;
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const PASSWORD = 'correct horse battery staple';
-const SCRIPT = `test -z "$BROKEN" || exit 3; echo '${HOSTILE}'; while :; do echo tick $((i+=1)); sleep 1; done`;
+const SCRIPT = `test -z "$BROKEN" || exit 3; echo '${HOSTILE}'; while :; do echo tick $((i+=1)) ${'x'.repeat(400)}; sleep 1; done`;
 
 let swarm: LabSwarm;
 let browser: Browser;
@@ -134,6 +134,13 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await see(/tick \d+/);
     const newest = () => page.locator('.log-line').last().textContent();
     await expect.poll(newest, { timeout: WAIT_MS }).not.toBe(await newest());
+    // The long lines wrap, and the log still follows its end.
+    const overflow = () =>
+      page.getByRole('log').evaluate((log) => ({
+        right: log.scrollWidth - log.clientWidth,
+        isAtEnd: log.scrollTop > 0 && log.scrollHeight - log.scrollTop - log.clientHeight < 2,
+      }));
+    await expect.poll(overflow, { timeout: WAIT_MS }).toEqual({ right: 0, isAtEnd: true });
     await button('Pause').click();
     const searched = page.waitForResponse(/\/ruche\/v1\/logs\?.*\bgrep=onerror/);
     await page.getByRole('searchbox').fill('onerror');
@@ -152,6 +159,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Update web').click();
     await button('Add a variable').click();
     await page.getByPlaceholder('KEY=VALUE').fill('BROKEN=1');
+    await page.getByLabel('Show the changed values').check();
     await see('+ TaskTemplate.ContainerSpec.Env: "BROKEN=1"');
     await expectAccessible(page);
     await submit();

@@ -4,6 +4,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
 import type { EndpointInfo } from '../../../src/contract/index.ts';
+import type { Service } from '../../../src/model/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
 import { launchBrowser, load } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
@@ -183,6 +184,54 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await see(/shop_site: the HTTP routes of this service are not served/i);
   });
 
+  test('edit variables, and hide their values until they are requested', async () => {
+    const values = () => ruche('env', 'ls', '--show-values', '-p', 'shop', '--socket', swarm.socketOf('node1'));
+    const submitAndDismiss = async (verb: string, result: string) => {
+      await button(verb).click();
+      await see(result);
+      await button('Done').click();
+    };
+    await load(page, `${endpoint}/ui/stacks/shop/variables`);
+    await see('Changes apply at the next deployment');
+    await button('Edit GREETING').click();
+    expect(await button('Save').isDisabled()).toBe(true);
+    await page.getByLabel('New value').fill('swordfish');
+    await expectAccessible(page);
+    await submitAndDismiss('Save', 'Set GREETING in stack shop');
+    for (const [name, result] of Object.entries({ GREETING: 'Already set', TOKEN: 'Set TOKEN' })) {
+      await button('Add a variable').click();
+      await page.getByLabel('Name').fill(name);
+      await page.getByLabel('Generate a random password').check();
+      await submitAndDismiss('Add', result);
+    }
+    await see('Deploy the stack to apply the changes to GREETING');
+    expect(await values()).toMatch(/GREETING .* swordfish\nTOKEN .* [0-9a-f]{64}/);
+    expect(await page.content()).not.toContain('swordfish');
+    await button('Show GREETING').click();
+    await see('swordfish');
+    await expectAccessible(page);
+    await button('Remove TOKEN').click();
+    await submitAndDismiss('Remove', 'Removed TOKEN');
+    expect(await values()).not.toMatch(/[0-9a-f]{64}/);
+  });
+
+  test('hide the values in the spec and the dialogs of a service, and keep them in an update', async () => {
+    const greeting = await inside('echo $GREETING');
+    await load(page, `${endpoint}/ui/services/shop_web/spec`);
+    await see('GREETING=••••••••');
+    await button('Update shop_web').click();
+    await button('Edit variable 2').waitFor();
+    expect(await page.content()).not.toMatch(/(GREETING|VERSION)=[^•]/);
+    await button('Edit variable 2').click();
+    const field = page.getByRole('textbox', { name: 'variable 2' });
+    expect(await field.inputValue()).toBe('VERSION=1');
+    await field.fill('VERSION=8');
+    await expectAccessible(page);
+    await submitDialog();
+    const { Spec } = await fetchApi<Service>(swarm.socketOf('node1'), '/services/shop_web');
+    expect(Spec.TaskTemplate?.ContainerSpec?.Env).toEqual([`GREETING=${greeting}`, 'VERSION=8']);
+  });
+
   test('let a viewer read the history, but neither see values nor deploy', async () => {
     const viewer = await logInAs('vera', 'viewer');
     await link('shop', viewer).click();
@@ -191,6 +240,10 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Changes of revision 3', viewer).click();
     await see('~ environment.VERSION: (hidden)', viewer);
     expect(await viewer.getByText(/Show the values|Deploy a new revision/).count()).toBe(0);
+    await load(viewer, `${endpoint}/ui/stacks/shop/variables`);
+    for (const name of ['Add a variable', 'Edit GREETING', 'Remove GREETING'])
+      expect(await button(name, viewer).isDisabled()).toBe(true);
+    expect(await button('Show GREETING', viewer).count()).toBe(0);
   });
 
   test('show the failed migration and its log in the timeline', async () => {

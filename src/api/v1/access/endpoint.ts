@@ -4,7 +4,14 @@ import { createSecureContext } from 'node:tls';
 import { type Instant, messageOf } from '../../../base/index.ts';
 import { createRoot, crossSign } from '../../../ca/index.ts';
 import type { Encodable, EndpointInfo, EndpointUpdate } from '../../../contract/index.ts';
-import { DEFAULT_HTTPS_PORT, HTTPS_ENDPOINT_ID, type HttpsEndpoint, timestamp } from '../../../model/index.ts';
+import {
+  candidateNodes,
+  DEFAULT_HTTPS_PORT,
+  HTTPS_ENDPOINT_ID,
+  type HttpsEndpoint,
+  proxySettings,
+  timestamp,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { crossCertificatesOf, type EndpointListener, isHostName } from '../../access/endpoint-listener.ts';
 import { endpointOf, wallTime } from '../../access/identity.ts';
@@ -52,6 +59,18 @@ export function endpointUrls(view: View): string[] {
   return Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [];
 }
 
+/** Returns the URL of the endpoint at the floating address, if that works on every node that can hold the address. */
+function floatingUrl(view: View): string | undefined {
+  const { Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
+  const clusterSpec = view.cluster()?.Spec;
+  const address = proxySettings(clusterSpec)?.FloatingAddress;
+  // A supplied certificate is for a name, which its owner can point to the address.
+  if (address === undefined || !Spec.Enabled || Internal?.Tls) return undefined;
+  const candidates = candidateNodes(clusterSpec, view.list('node'));
+  const staysOnManagers = candidates.length > 0 && candidates.every(({ ManagerStatus }) => ManagerStatus !== undefined);
+  return staysOnManagers ? `https://${address}:${Spec.Port}` : undefined;
+}
+
 function describeEndpoint(view: View, now: Instant): Encodable<EndpointInfo> {
   const { Version, Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
   const Sso = Internal?.Sso && { ...Internal.Sso, ClientSecret: undefined };
@@ -60,6 +79,7 @@ function describeEndpoint(view: View, now: Instant): Encodable<EndpointInfo> {
     Version: Version?.Index ?? 0,
     ...Spec,
     URLs: endpointUrls(view),
+    FloatingURL: floatingUrl(view),
     CACertificate: Internal?.Tls ? undefined : Internal?.CACert,
     Rotation: rotation && {
       At: timestamp(rotation.At),

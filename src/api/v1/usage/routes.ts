@@ -9,6 +9,8 @@ import {
 import { describeResponseTimes, describeTraffic, histogramSeries, trafficSeries } from '../../../history/index.ts';
 import {
   addUsage,
+  clockOffsetMs,
+  isIngressNode,
   MAX_USAGE_SAMPLES,
   meanUsage,
   type NodeId,
@@ -163,7 +165,20 @@ async function collectTraffic(ports: ApiPorts, view: View, query: UsageQuery): P
   }));
   const failures = [rates, ...histogram].flatMap(({ missing }) => missing);
   const Missing = [...new Map(failures.map((failure) => [failure.ID, failure])).values()];
-  return { StepSeconds: stepOf(query) / 1_000, Samples, Missing };
+  // A proxy that has not reported may have had all requests, as the holder of a floating address does. A sum of zero is then unknown.
+  const incompleteUntil = Math.max(0, ...rates.missing.map(({ ID }) => mayHaveServedUntil(view, ID)));
+  const known = Samples.filter(({ Time, RequestRate }) => RequestRate > 0 || Date.parse(Time) > incompleteUntil);
+  return { StepSeconds: stepOf(query) / 1_000, Samples: known, Missing };
+}
+
+/** Returns the time of day, in milliseconds, after which a node has served no requests. */
+function mayHaveServedUntil(view: View, id: NodeId): number {
+  const node = view.get('node', id);
+  if (node === undefined || !isIngressNode(view.cluster()?.Spec, node)) return 0;
+  const { DownSince, MarkedDown } = node.Internal;
+  // A proxy outlives its daemon.
+  if (DownSince === undefined || MarkedDown?.HasLostDaemon) return Number.POSITIVE_INFINITY;
+  return DownSince + clockOffsetMs(view);
 }
 
 /** Adds up one series of some nodes. `sources` are the nodes that have any of its points. */
