@@ -30,6 +30,7 @@ import { Services } from './pages/services.tsx';
 import { StackPage, Stacks } from './pages/stacks.tsx';
 import { Tokens } from './pages/tokens.tsx';
 import { Account, UserPage, Users } from './pages/users.tsx';
+import { VolumePage } from './pages/volume.tsx';
 import { Volumes } from './pages/volumes.tsx';
 
 // The Compose loader is as large as all other pages together.
@@ -65,6 +66,7 @@ function Pages({ user }: { user: UserInfo }) {
       <Route path="/configs">{() => <Payloads kind="config" />}</Route>
       <Route path="/configs/:name">{({ name }) => <PayloadPage kind="config" name={name} />}</Route>
       <Route path="/volumes" component={Volumes} />
+      <Route path="/volumes/:id">{({ id }) => <VolumePage id={id} />}</Route>
       <Route path="/users" component={Users} />
       <Route path="/users/:name">{({ name }) => <UserPage name={name} />}</Route>
       <Route path="/tokens" component={Tokens} />
@@ -114,19 +116,7 @@ function Shell({ user }: { user: UserInfo }) {
           <Notice tone="warn">The manager has no leader. This data may be stale, and changes are not possible.</Notice>
         )}
         <LabNotices />
-        {hasRole ? (
-          <Boundary>
-            {isLoaded ? (
-              <DialogHost>
-                <Pages user={user} />
-              </DialogHost>
-            ) : (
-              <Loading />
-            )}
-          </Boundary>
-        ) : (
-          <Account user={user} />
-        )}
+        {hasRole ? <Boundary>{isLoaded ? <Pages user={user} /> : <Loading />}</Boundary> : <Account user={user} />}
       </main>
     </div>
   );
@@ -144,7 +134,13 @@ function App({ loginError }: { loginError: Error | undefined }) {
         <Loading error={error} />
       </main>
     );
-  return data === null ? <Login error={loginError} /> : <Shell user={data.User} />;
+  return data === null ? (
+    <Login error={loginError} />
+  ) : (
+    <DialogHost>
+      <Shell user={data.User} />
+    </DialogHost>
+  );
 }
 
 function render(loginError?: Error): void {

@@ -19,6 +19,7 @@ import {
 import { flag, integer, JSON_LINES, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { standbySummarySchema } from './protection.ts';
+import { remediesSchema } from './remedies.ts';
 
 const optional = Type.Optional;
 
@@ -57,6 +58,7 @@ const nodeSummary = named('NodeSummary', {
   DiskPressure: flag(),
   Conditions: list(nodeCondition, 'What the node cannot do although it is ready.'),
   RuntimeWarning: optional(runtimeWarning),
+  Remedies: remediesSchema,
   Reachability: optional(oneOf('unknown', 'unreachable', 'reachable')),
 });
 export type NodeSummary = Type.Static<typeof nodeSummary>;
@@ -509,7 +511,7 @@ export const statusSchema = named('ClusterStatus', {
   Services: Type.Object({
     Total: integer(),
     RunningTasks: integer(),
-    Unconverged: list(Type.Object({ Service: serviceSummary, Problem: optional(problem) })),
+    Unconverged: list(Type.Object({ Service: serviceSummary, Problem: optional(problem), Remedies: remediesSchema })),
   }),
   Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
   Standbys: optional(list(standbySummarySchema)),
@@ -522,6 +524,7 @@ export const statusSchema = named('ClusterStatus', {
       Key: optional(
         text('Present if the warning makes the cluster degraded. It stays the same while the cause lasts.'),
       ),
+      Remedies: remediesSchema,
     }),
   ),
 });

@@ -110,6 +110,7 @@ export type {
   VolumeProtection,
 } from './protection.ts';
 export type { ClusterRestoreInfo, ClusterRestoreRequest, RecoveryPlan, RecoveryProgress } from './recovery.ts';
+export type { Remedy } from './remedies.ts';
 export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
@@ -147,6 +148,8 @@ export type { WarningDetail } from './warnings.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
 export { describeDataLoss, describeStandby, formatCopyAge } from './wording/protection.ts';
+export { describeReplacement, nodeAddCommand } from './wording/recovery.ts';
+export { commandOf } from './wording/remedies.ts';
 export { describeSplitRisk } from './wording/services.ts';
 export {
   changedServices,
@@ -164,3 +167,13 @@ export {
   shortenDigests,
 } from './wording/stacks.ts';
 export { describeVariableUpdate, GENERATED_PASSWORD_BYTES, VARIABLE_STATES } from './wording/variables.ts';
+export {
+  describeMovePlan,
+  describeMoveResult,
+  describeOperationStep,
+  describeRestorePlan,
+  describeSavedSnapshots,
+  describeSnapshot,
+  parseReplica,
+  usersOf,
+} from './wording/volumes.ts';

@@ -421,6 +421,7 @@ export {
   genericResourceEnv,
   parseGenericResources,
 } from './node/generic-resources.ts';
+export { inheritedLabels, REBOOT_LABEL, SSH_LABEL } from './node/machine-labels.ts';
 export {
   type CdiAlias,
   type DataPath,
@@ -595,11 +596,9 @@ export {
   couldUseStandby,
   dataMounts,
   dataNameOf,
-  describeVolumes,
   hasRequiredData,
   hasSnapshots,
   hasStandby,
-  isHostPath,
   isIgnoredMount,
   isNodeLocal,
   isOverlappingData,
@@ -907,7 +906,6 @@ export {
   locksOf,
   nameOfOperation,
   nodesOfOperation,
-  OPERATION_NOUNS,
   OPERATION_PHASES,
   type OperationPhase,
   oldCopiesOf,
@@ -933,3 +931,4 @@ export {
   volumeRecordName,
 } from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';
+export { describeVolumes, isHostPath, OPERATION_NOUNS } from './wording/index.ts';

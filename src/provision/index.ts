@@ -13,7 +13,7 @@ export {
 } from './join.ts';
 export { type JoinTokens, readJoinTokens } from './join-tokens.ts';
 export { type Machine, type Membership, type Report, SshSession, sshHostName } from './machine.ts';
-export { getNode, inheritedLabels, listNodes, SSH_LABEL, updateNode } from './nodes.ts';
+export { getNode, listNodes, updateNode } from './nodes.ts';
 export { isOlder, latestVersion, Packages } from './packages.ts';
 export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';

@@ -9,6 +9,7 @@ import {
   isClusterEncrypted,
   isLoopbackAddress,
   type Node,
+  SSH_LABEL,
   type SwarmSpec,
 } from '../model/index.ts';
 import { type DataPathSettings, type Peer, verifyDataPath } from './data-path.ts';
@@ -17,7 +18,7 @@ import { provisionError } from './errors.ts';
 import { type CheckedMachine, checkMachine, install, runningVersion, startDaemon } from './install.ts';
 import { readJoinTokens } from './join-tokens.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
-import { connectToNode, getNode, healthProblem, isManager, listNodes, nameOf, SSH_LABEL, updateNode } from './nodes.ts';
+import { connectToNode, getNode, healthProblem, isManager, listNodes, nameOf, updateNode } from './nodes.ts';
 import type { Packages } from './packages.ts';
 import { mapAll, waitUntilClear } from './wait.ts';
 

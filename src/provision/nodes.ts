@@ -1,18 +1,7 @@
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { Node, Task, TaskSpec } from '../model/index.ts';
+import { type Node, SSH_LABEL, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, SshSession } from './machine.ts';
-
-/** The node label that records how to reach a node, as `[USER@]HOST[:PORT]`. */
-export const SSH_LABEL = 'ruche.ssh';
-/** A node has this label while it is drained for a reboot. It holds the earlier availability, so that another run can restore it. */
-export const REBOOT_LABEL = 'ruche.reboot';
-
-/** Returns the labels that a node passes on to the machine that replaces it. */
-export function inheritedLabels({ Spec }: Node): Record<string, string> {
-  const { [SSH_LABEL]: _address, [REBOOT_LABEL]: _availability, ...labels } = Spec.Labels ?? {};
-  return labels;
-}
 
 export const nameOf = (node: Node): string => node.Description?.Hostname || node.ID;
 export const isManager = (node: Node): boolean => node.Spec.Role === 'manager';

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { formatList, messageOf, plural, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type ResponseOf, v1, type WhatIf } from '../contract/index.ts';
-import type { Node } from '../model/index.ts';
+import { type Node, REBOOT_LABEL } from '../model/index.ts';
 import { undefinedIfNotFound } from '../os/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, SshSession } from './machine.ts';
@@ -16,7 +16,6 @@ import {
   listNodes,
   listTasks,
   nameOf,
-  REBOOT_LABEL,
   requireSameNode,
   updateNode,
 } from './nodes.ts';

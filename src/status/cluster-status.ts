@@ -41,6 +41,7 @@ import { describeNoLeader } from './no-leader.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
 import { registryProblems } from './registries.ts';
+import { remediesOfProblem, remediesOfService } from './remedies.ts';
 import { requirementWarnings } from './requirement-warnings.ts';
 import { runtimeWarnings } from './runtime-warnings.ts';
 import { budgetProblems } from './services/budget.ts';
@@ -145,7 +146,7 @@ export function* assessCluster(
       ...withCode('upload-ignored', accessWarnings),
       ...withCode('isolation', runtimeWarnings(view, permissions)),
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
-    ]),
+    ]).map((warning) => withRemedies(view, warning)),
   };
   const problems = statusProblems(view, report);
   // The diagnosis quotes a problem, so it must not use the warnings that the API withholds from this user.
@@ -172,6 +173,11 @@ function withCode(code: string, warnings: Readonly<ClusterStatus['Warnings']>): 
     Subject: warning.Stack ?? 'cluster',
     ...warning,
   }));
+}
+
+function withRemedies(view: View, warning: ClusterStatus['Warnings'][number]): typeof warning {
+  const Remedies = warning.Key === undefined ? [] : remediesOfProblem(view, warning.Key);
+  return Remedies.length === 0 ? warning : { Remedies, ...warning };
 }
 
 /** Moves the warnings about previews to the end, and removes the key and the code that would mark them as problems. */
@@ -240,7 +246,8 @@ function* serviceStatuses(
     const summary = summarizeService(view, service);
     Services.Total++;
     Services.RunningTasks += summary.RunningTasks;
-    Services.Unconverged.push(...unconverged(view, service, summary, manager.storeNow()));
+    for (const entry of unconverged(view, service, summary, manager.storeNow()))
+      Services.Unconverged.push({ ...entry, Remedies: remediesOfService(view, ID) });
     if (summary.Rollout?.UpdatedTasks !== undefined) Rollouts.push(summary);
   }
   const isOrdinary = ({ Stack }: ServiceSummary) => !isPreview(manager.view(), Stack);

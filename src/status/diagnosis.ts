@@ -1,5 +1,5 @@
-import { formatShellArgument, trueFirst } from '../base/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { trueFirst } from '../base/index.ts';
+import { type ClusterStatus, commandOf } from '../contract/index.ts';
 import { isPreview } from '../control/index.ts';
 import {
   type ClusterProblem,
@@ -14,6 +14,7 @@ import {
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { describeAuthOutage, hasLostOnlyDaemon } from './outages.ts';
+import { remediesOfProblem } from './remedies.ts';
 import { serviceProblem } from './status-problems.ts';
 
 type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
@@ -72,26 +73,22 @@ function diagnoseLostNode(view: View, node: Node): Diagnosis {
   return { Cause: `node ${name} does not respond`, Remedy: `check the power and the network of ${name}` };
 }
 
-/** The commands that help with the problems of a service, by the first part of their key. */
-const SERVICE_COMMANDS: Readonly<Record<string, string>> = {
-  service: 'ruche explain',
-  rollout: 'ruche explain',
-  outage: 'ruche logs',
-  canary: 'ruche rollout cancel',
-};
+/** The first parts of the keys whose messages have no advice of their own. */
+const SERVICE_PROBLEMS = ['service', 'rollout', 'outage', 'canary'];
 
 function diagnoseProblem(view: View, { Key, Message: Cause }: ClusterProblem): Diagnosis {
-  if (Key === 'outage/ingress') return { Cause, Remedy: 'run: ruche ingress status' };
+  const [remedy] = remediesOfProblem(view, Key);
+  const withCommand = { Cause, ...(remedy && { Remedy: `run: ${commandOf(remedy)}` }) };
+  if (Key === 'outage/ingress') return withCommand;
   const [kind = '', id = ''] = Key.split('/');
   const node = kind === 'node' ? view.get('node', id) : undefined;
   if (node?.Status.State === 'down') return diagnoseLostNode(view, node);
   const [condition] = node === undefined ? [] : conditionsOf(node);
   if (condition !== undefined) return { Cause, Remedy: conditionTraits[condition.Type].fix };
-  const command = SERVICE_COMMANDS[kind];
   const service = view.get('service', id);
-  if (command === undefined || service === undefined) return { Cause };
+  if (!SERVICE_PROBLEMS.includes(kind) || service === undefined) return { Cause };
   // The service itself works, and the cause includes the advice.
   const isAuthDown = httpRoutes(service.Spec.Labels).some((route) => describeAuthOutage(view, service, route));
   if (kind === 'outage' && isAuthDown) return { Cause };
-  return { Cause, Remedy: `run: ${command} ${formatShellArgument(nameOf('service', service))}` };
+  return withCommand;
 }

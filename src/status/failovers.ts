@@ -1,6 +1,7 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
 import { formatList, formatMs, type Instant } from '../base/index.ts';
 import type { Problem } from '../contract/index.ts';
+import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import {
   findDepartureObstacle,
   findFailoverObstacle,
@@ -29,8 +30,9 @@ import {
   volumesOfOperation,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { remedyOfVolume } from './remedies.ts';
 
-type Finding = Omit<ClusterProblem, 'Key'> & { readonly Key?: string };
+type Finding = ClusterStatus['Warnings'][number];
 
 /** Describes the failovers of the last day, and the groups that are down because their standby has not taken over. Only the latter have a key. */
 export function failoverFindings(view: View, now: Instant, permissions: Permissions | undefined): Finding[] {
@@ -89,12 +91,15 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
     return { ...subject, Message: `the failover of ${names} from ${host} is waiting: ${state.reason}` };
   const { NodeID, FormerNodeID } = record.Standby ?? {};
   const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
-  const remedy =
-    holder === undefined
-      ? 'restore a backup'
-      : `run: ruche volume move ${nameOf('service', service)}.${slot} ${nameOf('node', holder)} --accept-data-loss`;
-  const Message = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else ${remedy}`;
-  return { ...subject, Message };
+  const refusal = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else`;
+  if (holder === undefined)
+    return { ...subject, Message: `${refusal} restore a backup`, Remedies: [remedyOfVolume('list-snapshots', record)] };
+  const remedy: Remedy = {
+    Kind: 'switch-to-standby',
+    Replica: `${nameOf('service', service)}.${slot}`,
+    Node: nameOf('node', holder),
+  };
+  return { ...subject, Message: `${refusal} run: ${commandOf(remedy)}`, Remedies: [remedy] };
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */

@@ -59,6 +59,21 @@ test('a stopped daemon is no outage, unless its host is gone too', () => {
   });
 });
 
+test('problems have typed remedies, and the one that loses nothing comes first', () => {
+  const site = new Site();
+  const [lost, other] = [site.nodeOf('app'), site.nodeOf('db')];
+  site.setState(lost, 'down', { By: other, LostCount: 1, HasLostDaemon: true });
+  const { Nodes, Services, Warnings } = site.assess();
+  const [node] = Nodes.Attention;
+  expect(node?.Remedies).toEqual([
+    { Kind: 'command', Command: 'systemctl start ruche', Node: node?.Name },
+    { Kind: 'replace-node', NodeID: lost },
+  ]);
+  const explain = [{ Kind: 'explain', Service: 'shop_app' }];
+  expect(Services.Unconverged[0]?.Remedies).toEqual(explain);
+  expect(Warnings.find(({ Code }) => Code === 'route')?.Remedies).toEqual(explain);
+});
+
 test("a route with errors is an outage, which the loss of the database's node explains", () => {
   const site = new Site();
   site.report(site.nodeOf('app'), {

@@ -36,6 +36,7 @@ import {
   unsharedData,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { remediesOfNode } from './remedies.ts';
 import { summarizeBudget } from './services/budget.ts';
 import { serviceStatus } from './services/task-counts.ts';
 
@@ -62,6 +63,7 @@ export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | 
 export function summarizeNode(node: Node): NodeSummary {
   const { NanoCPUs = 0, MemoryBytes = 0 } = node.Description?.Resources ?? {};
   const RuntimeWarning = runcWarning(node.Description?.Internal?.Runc);
+  const Remedies = remediesOfNode(node);
   return {
     Kind: 'node',
     ID: node.ID,
@@ -79,6 +81,7 @@ export function summarizeNode(node: Node): NodeSummary {
       const { label, fix } = conditionTraits[Type];
       return { Type, Label: label, Message, Fix: fix };
     }),
+    ...(Remedies.length > 0 && { Remedies }),
     ...(RuntimeWarning && { RuntimeWarning }),
     ...(node.ManagerStatus && { Reachability: node.ManagerStatus.Reachability }),
   };

@@ -4,6 +4,7 @@ const paths = {
   warn: 'M12 3 2 20h20zM12 10v4M12 17v.1',
   bad: 'M6 6l12 12M18 6 6 18',
   idle: 'M9 6v12M15 6v12',
+  info: 'M3 12a9 9 0 1 0 18 0 9 9 0 1 0-18 0M12 11v5M12 8v.1',
   overview: 'M3 12h4l3-8 4 16 3-8h4',
   map: 'm12 2 9 5v10l-9 5-9-5V7zM12 8l3.5 2v4L12 16l-3.5-2v-4z',
   services: 'm12 3 9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',

@@ -1,19 +1,19 @@
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
+import { describeMovePlan, describeOperationStep } from '../../src/contract/wording/volumes.ts';
+import { OPERATION_NOUNS } from '../../src/model/wording/index.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { bytes, quote, sentence } from '../data/format.ts';
+import { quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { State } from '../data/states.ts';
-import type { DataReplica, MovePlanInfo, MoveRequest, NodeSummary, VolumeOperationInfo } from '../data/types.ts';
+import type { DataReplica, MoveRequest, NodeSummary, VolumeOperationInfo } from '../data/types.ts';
+import { hasEnded, isCancelable, OPERATIONS, PROGRESS_MS, VOLUMES_MS } from '../data/volumes.ts';
 import { Ago, Badge, Card, Command, Failure, Notice, Table } from './basics.tsx';
 import { Select } from './fields.tsx';
+import { PlanSteps } from './planned-action.tsx';
 
-const OPERATIONS = v1('GET /volume-operations');
-const ACTIVE_REFRESH_MS = 1_000;
-const REFRESH_MS = 5_000;
-
-const phases: Readonly<Record<VolumeOperationInfo['Phase'], State>> = {
+export const phases: Readonly<Record<VolumeOperationInfo['Phase'], State>> = {
   staging: { tone: 'busy', label: 'Copying' },
   stopping: { tone: 'busy', label: 'Stopping' },
   finishing: { tone: 'busy', label: 'Verifying' },
@@ -28,56 +28,44 @@ const phases: Readonly<Record<VolumeOperationInfo['Phase'], State>> = {
   failed: { tone: 'bad', label: 'Failed' },
 };
 
-const nouns = {
-  node: 'move',
-  standby: 'failover',
-  snapshot: 'restore',
-  'local-snapshot': 'restore',
-  dump: 'restore',
-  upload: 'import',
-  conversion: 'conversion',
-};
-
-const hasEnded = ({ Phase }: VolumeOperationInfo) => Phase === 'complete' || Phase === 'failed';
-const isCancelable = (move: VolumeOperationInfo) => !hasEnded(move) && move.Phase !== 'starting';
-
-function OperationTable({ operations }: { operations: VolumeOperationInfo[] }) {
+export function CancelOperation({ operation }: { operation: VolumeOperationInfo }) {
   const cancel = useMutation({
-    mutationFn: (id: string) => send(v1('POST /volume-operations/{id}/cancel', { id })),
+    mutationFn: () => send(v1('POST /volume-operations/{id}/cancel', { id: operation.ID })),
     onSuccess: refresh(OPERATIONS),
   });
-  const detailsOf = ({ Error: problem, ProgressBytes, TotalBytes }: VolumeOperationInfo) => {
-    if (problem !== undefined) return sentence(problem);
-    return ProgressBytes > 0 ? `Sent ${bytes(ProgressBytes)} of about ${bytes(TotalBytes)}.` : '';
-  };
+  if (!isCancelable(operation) || denial.operate(operation.Stack)) return null;
   return (
     <>
-      <Table
-        rows={operations.toReversed()}
-        empty="No data was moved, restored or imported."
-        columns={{
-          Operation: ({ Kind, Replica, Volumes }) => `${nouns[Kind]} of ${Replica ?? Volumes.join(', ')}`,
-          Data: ({ Source, Target }) => `${Source} to ${Target}`,
-          Started: ({ CreatedAt }) => <Ago time={CreatedAt} />,
-          State: ({ Phase }) => <Badge {...phases[Phase]} />,
-          Details: (operation) => <span className="muted">{detailsOf(operation)}</span>,
-          Actions: (operation) =>
-            isCancelable(operation) &&
-            denial.operate(operation.Stack) === undefined && (
-              <button type="button" className="quiet" onClick={() => cancel.mutate(operation.ID)}>
-                Cancel the {nouns[operation.Kind]}
-              </button>
-            ),
-        }}
-      />
       <Failure error={cancel.error} />
+      <button type="button" className="quiet" onClick={() => cancel.mutate()}>
+        Cancel the {OPERATION_NOUNS[operation.Kind]}
+      </button>
     </>
+  );
+}
+
+function OperationTable({ operations }: { operations: VolumeOperationInfo[] }) {
+  return (
+    <Table
+      rows={operations.toReversed()}
+      empty="No data was moved, restored or imported."
+      columns={{
+        Operation: ({ Kind, Replica, Volumes }) => `${OPERATION_NOUNS[Kind]} of ${Replica ?? Volumes.join(', ')}`,
+        Data: ({ Source, Target }) => `${Source} to ${Target}`,
+        Started: ({ CreatedAt }) => <Ago time={CreatedAt} />,
+        State: ({ Phase }) => <Badge {...phases[Phase]} />,
+        Details: (operation) => (
+          <span className="muted">{describeOperationStep(operation) ?? sentence(operation.Error ?? '')}</span>
+        ),
+        Actions: (operation) => <CancelOperation operation={operation} />,
+      }}
+    />
   );
 }
 
 /** The moves, restores and imports of the last day. It renders nothing if there are none. */
 export function VolumeOperations() {
-  const { data = [] } = useApi(OPERATIONS, { everyMs: REFRESH_MS });
+  const { data = [] } = useApi(OPERATIONS, { everyMs: VOLUMES_MS });
   if (data.length === 0) return null;
   return (
     <Card title="Moves, restores and imports">
@@ -88,7 +76,7 @@ export function VolumeOperations() {
 
 /** Offers to move the data that a drain would leave behind. */
 export function MoveOffer({ node }: { node: NodeSummary }) {
-  const { data: all } = useApi(OPERATIONS, { everyMs: ACTIVE_REFRESH_MS });
+  const { data: all } = useApi(OPERATIONS, { everyMs: PROGRESS_MS });
   // The moves that had ended before the dialog was opened are on the page of the volumes.
   const [earlier, setEarlier] = useState<readonly string[]>();
   if (all !== undefined && earlier === undefined) setEarlier(all.filter(hasEnded).map(({ ID }) => ID));
@@ -96,7 +84,7 @@ export function MoveOffer({ node }: { node: NodeSummary }) {
     ({ ID, Kind, Source }) => Kind === 'node' && Source === node.Name && !earlier?.includes(ID),
   );
   const { data: replicas = [], error } = useApi(v1('GET /nodes/{id}/data-replicas', { id: node.ID }), {
-    everyMs: REFRESH_MS,
+    everyMs: VOLUMES_MS,
     version: moves.map(({ Phase }) => Phase).join(),
   });
   const isMoving = ({ Name }: DataReplica) => moves.some((move) => move.Replica === Name && isCancelable(move));
@@ -149,7 +137,7 @@ function MoveForm({ source, replicas }: { source: NodeSummary; replicas: readonl
           onChange={setTargetId}
         />
       </div>
-      {plan && <Plan plan={plan} />}
+      {plan && <PlanSteps steps={describeMovePlan(plan)} warnings={plan.Warnings} />}
       <Command text={`ruche volume move ${quote(replica.Name)} ${quote(target.Name)}`} />
       <div className="row">
         <button
@@ -162,25 +150,6 @@ function MoveForm({ source, replicas }: { source: NodeSummary; replicas: readonl
         </button>
         <Failure error={start.error} />
       </div>
-    </>
-  );
-}
-
-function Plan({ plan: { Volumes, Replicas, Target, Warnings } }: { plan: MovePlanInfo }) {
-  const replaced = Volumes.filter(({ Exists }) => Exists).map(
-    ({ Name }) => `${Target} already has a volume ${Name}, whose data is kept under another name`,
-  );
-  return (
-    <>
-      <p>
-        This copies {Volumes.map(({ Name }) => Name).join(', ')} to {Target}, stops {Replicas.join(', ')} for the last
-        changes, and starts the tasks there.
-      </p>
-      {[...replaced, ...Warnings].map((text) => (
-        <Notice key={text} tone="warn">
-          Note that {text}.
-        </Notice>
-      ))}
     </>
   );
 }

@@ -2,7 +2,7 @@
 import { lazy } from 'react';
 import { Link } from 'wouter';
 import { useApi, v1 } from '../data/api.ts';
-import { useCluster } from '../data/cluster.ts';
+import { type Cluster, useCluster } from '../data/cluster.ts';
 import { compare, count, sentence } from '../data/format.ts';
 import { acceptsTerminal, isActive, rolloutStates, serviceColor, taskName, taskState } from '../data/states.ts';
 import type { ClusterStatus, ServiceSummary, TaskSummary } from '../data/types.ts';
@@ -67,8 +67,9 @@ const roleTexts = {
   standby: 'It gets no traffic until it becomes the primary.',
 };
 
-function describeTask(task: TaskSummary): string {
+function describeTask({ nodeById }: Cluster, task: TaskSummary): string {
   if (task.Error !== undefined || !isActive(task)) return task.Error ?? task.Message;
+  if (nodeById.get(task.NodeID)?.State === 'down') return 'Its node is down.';
   // A healthy standby fails the primary probe on purpose, so that result would look like an error.
   if (task.Role !== undefined) return roleTexts[task.Role];
   return task.Probes?.join('; ') ?? task.Message;
@@ -109,7 +110,7 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
           State: (task) => <Badge {...taskState(cluster, task)} />,
           Node: ({ NodeID }) => <NodeLink id={NodeID} />,
           Since: ({ Since }) => <Ago time={Since} />,
-          Message: (task) => <span className="muted">{describeTask(task)}</span>,
+          Message: (task) => <span className="muted">{describeTask(cluster, task)}</span>,
           Open: (task) => (
             <span className="links">
               <Link href={`/tasks/${task.ID}/logs`}>Logs</Link>

@@ -64,7 +64,11 @@ function Charts({ subject }: { subject: Subject }) {
               {Samples.length > 0 ? (
                 <Chart {...{ samples: Samples, stepSeconds: StepSeconds, range, field, marks }} />
               ) : (
-                <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
+                <p className="empty chart">
+                  {Missing.length > 0
+                    ? 'No samples are available.'
+                    : 'No samples yet. Nodes take one every 10 seconds.'}
+                </p>
               )}
             </Boundary>
             <MissingNodes missing={Missing} />

@@ -123,7 +123,9 @@ function Charts({ kind, id, range, marks, replicasAt }: UsageProps & { range: Ra
         {hasChart ? (
           <Chart {...{ samples: Samples, stepSeconds: StepSeconds, range, field, marks, replicasAt }} />
         ) : (
-          <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
+          <p className="empty chart">
+            {Missing.length > 0 ? 'No samples are available.' : 'No samples yet. Nodes take one every 10 seconds.'}
+          </p>
         )}
         {replicasAt && hasChart && <small>The dashed line shows the replicas, on the right axis.</small>}
         <MissingNodes missing={Missing} />

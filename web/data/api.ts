@@ -1,4 +1,4 @@
-import { QueryClient, useQuery } from '@tanstack/react-query';
+import { QueryClient, type QueryFilters, useQuery } from '@tanstack/react-query';
 import type { StreamTransport } from '../../src/client/live/transport.ts';
 import { type V1Request, v1 } from '../../src/contract/request.ts';
 
@@ -70,11 +70,23 @@ const pathOf = (source: Source<unknown>) => (typeof source === 'string' ? source
 export const refresh = (source: Source<unknown>) => () =>
   void queries.invalidateQueries({ queryKey: [pathOf(source)] });
 
+/** Reads all documents again. A request to a manager that has lost its power would otherwise wait for minutes. */
+export async function restartReads(): Promise<void> {
+  // The other keys are those of plans and forms, which must not change while they are shown.
+  const documents: QueryFilters = { predicate: ({ queryKey }) => String(queryKey[0]).startsWith('/') };
+  await queries.cancelQueries(documents);
+  await queries.invalidateQueries(documents);
+}
+
 /** Reads a document. It is read again every `everyMs`, after a failure, and whenever `version` changes. */
-export function useApi<T>(source: Source<T>, { everyMs, version }: { everyMs?: number; version?: unknown } = {}) {
+export function useApi<T>(
+  source: Source<T>,
+  { everyMs, version, enabled = true }: { everyMs?: number; version?: unknown; enabled?: boolean } = {},
+) {
   const path = pathOf(source);
   return useQuery<T>({
     queryKey: [path, version],
+    enabled,
     queryFn: ({ signal }) => get<T>(path, signal),
     refetchInterval: ({ state }) => (state.error ? 2 * RETRY_MS : (everyMs ?? false)),
     placeholderData: (previous, query) => (query?.queryKey[0] === path ? previous : undefined),

@@ -1,7 +1,7 @@
 // The browser's copy of the cluster, which follows the feed. See docs/reference/api.md.
 import { useSyncExternalStore } from 'react';
 import { followFeed } from '../../src/client/live/feed.ts';
-import { messageOf, queries, streams, useApi, v1 } from './api.ts';
+import { messageOf, queries, restartReads, streams, useApi, v1 } from './api.ts';
 import { byName } from './format.ts';
 import type { FeedMessage, FeedObject, NamedSummary, NodeSummary, ServiceSummary, TaskSummary } from './types.ts';
 
@@ -68,6 +68,7 @@ export function followCluster(signal: AbortSignal): Promise<void> {
     signal,
     onSync: ({ objects: current, leader, hasChanged }) => {
       objects = current;
+      if (cluster.outage) void restartReads();
       if (hasChanged || cluster.outage || cluster.leader !== leader)
         publish({ ...(hasChanged && index()), isLoaded: true, leader, outage: undefined });
     },

@@ -6,7 +6,9 @@ export const sum = <T>(items: readonly T[], amountOf: (item: T) => number | unde
 export const { format: number } = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 export const count = (amount: number, noun: string) => `${number(amount)} ${noun}${amount === 1 ? '' : 's'}`;
 export const cores = (nano: number) => `${nano < 1e9 ? Number((nano / 1e9).toFixed(3)) : number(nano / 1e9)} CPU`;
-export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+/** Capitalizes a text, unless it starts with what looks like a name, such as `shop_web` or `node1`. */
+export const sentence = (text: string) =>
+  /^[a-z-]+(\d|[_.]\w)/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
 /** Returns the name and tag of an image, without its registry, path and digest. */
 export const shortImage = (image: string) => image.replace(/^.*\/|@sha256:.*/g, '');
 export const clock = (time: string | number | Date) => new Date(time).toLocaleTimeString('en-GB');

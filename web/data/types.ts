@@ -7,8 +7,11 @@ export type { HistoryEntry, HistoryReport } from '../../src/contract/history.ts'
 export type * from '../../src/contract/images.ts';
 export type * from '../../src/contract/notifications.ts';
 export type { Encodable, RequestOf } from '../../src/contract/operations.ts';
+export type * from '../../src/contract/protection.ts';
+export type * from '../../src/contract/recovery.ts';
+export type { Remedy } from '../../src/contract/remedies.ts';
 export type { QueryOf } from '../../src/contract/request.ts';
 export type * from '../../src/contract/stacks.ts';
 export type * from '../../src/contract/volumes.ts';
 export type * from '../../src/lab/dashboard/lab-info.ts';
-export type { Config, Node, Service, ServiceSpec, Task } from '../../src/model/index.ts';
+export type { BackupSnapshot, Config, Node, Service, ServiceSpec, Task } from '../../src/model/index.ts';

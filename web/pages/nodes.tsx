@@ -3,10 +3,13 @@ import { Badge, Bar, Card, NotFound, Notice, Page, Search, Stat, Table, useMatch
 import { Timeline } from '../components/history.tsx';
 import { HostControls } from '../components/lab.tsx';
 import { Managers, NodeLink, Tasks } from '../components/objects.tsx';
+import { DataCard } from '../components/protection.tsx';
 import { RebalanceAction } from '../components/rebalance.tsx';
+import { Findings } from '../components/remedies.tsx';
 import { Usage } from '../components/usage.tsx';
 import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
+import { findingOfNode } from '../data/findings.ts';
 import { bytes, cores, count, sentence, sum } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { isActive, nodeState, roleOf } from '../data/states.ts';
@@ -105,12 +108,7 @@ export function NodePage({ id }: { id: string }) {
         </>
       }
     >
-      {node.State !== 'ready' && node.Message && <Notice tone="warn">{sentence(node.Message)}</Notice>}
-      {node.Conditions.map(({ Type, Label, Message, Fix }) => (
-        <Notice key={Type} tone="warn">
-          {`${sentence(Label)}: ${Message}. ${Fix}`}
-        </Notice>
-      ))}
+      {(node.State !== 'ready' || node.Conditions.length > 0) && <Findings findings={[findingOfNode(node)]} />}
       {node.RuntimeWarning && (
         <Notice tone="warn">{`${node.RuntimeWarning.Message}. ${sentence(node.RuntimeWarning.Fix)}.`}</Notice>
       )}
@@ -119,6 +117,7 @@ export function NodePage({ id }: { id: string }) {
         <Stat label="CPU reserved" value={reserved('NanoCPUs', cores)} />
         <Stat label="Memory reserved" value={reserved('MemoryBytes', bytes)} />
       </div>
+      <DataCard includes={({ NodeID }) => NodeID === node.ID} />
       <Usage kind="node" id={node.ID} />
       <Tasks tasks={tasks} />
       <Timeline filter={{ node: node.ID }} args={['--node', node.Name]} />

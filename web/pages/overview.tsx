@@ -1,14 +1,20 @@
 import { Link } from 'wouter';
-import { Ago, Badge, Card, Loading, Meter, Notice, Page, Stat, Table } from '../components/basics.tsx';
+import { Applications } from '../components/applications.tsx';
+import { Ago, Card, Failure, Loading, Meter, Notice, Page, Stat, Table } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
-import { Managers, NodeLink, RolloutProgress, ServiceLink, TaskLink, tolerance } from '../components/objects.tsx';
+import { Managers, NodeLink, RolloutProgress, TaskLink, tolerance } from '../components/objects.tsx';
+import { Findings } from '../components/remedies.tsx';
 import { ResilienceCard } from '../components/what-if.tsx';
 import { isLab, USAGE_MS, useApi, v1 } from '../data/api.ts';
+import { applicationsOf, otherFindings } from '../data/applications.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
+import { findingsOf } from '../data/findings.ts';
 import { bytes, cores, count, sentence, sum } from '../data/format.ts';
-import { hasFailed, isActive, nodeState, serviceState } from '../data/states.ts';
+import { useStacks } from '../data/stacks.ts';
+import { hasFailed, isActive } from '../data/states.ts';
 import { NoServices } from './services.tsx';
 
+const ROUTES_MS = 5_000;
 const RECENT_ITEMS = 5;
 const verdicts = {
   healthy: ['good', 'The cluster is healthy', 'The managers have a quorum, and no service is missing tasks.'],
@@ -20,31 +26,20 @@ const verdicts = {
 export function Overview() {
   const { nodes, services, tasks } = useCluster();
   const { data: status, error } = useStatus();
-  if (status === undefined)
+  // The routes are read again when the health changes, so that a card does not contradict the verdict.
+  const ingress = useApi(v1('GET /ingress'), { everyMs: ROUTES_MS, version: status?.Health });
+  const stacks = useStacks();
+  if (status === undefined || (status.Quorum.Available && ingress.isPending && ingress.errorUpdateCount === 0))
     return (
       <Page title="Overview">
         <Loading error={error} />
       </Page>
     );
-  const { Quorum, Nodes, Services, Warnings, Diagnosis } = status;
+  const { Quorum, Nodes, Diagnosis } = status;
   const [tone, verdict, meaning] = verdicts[status.Health];
-  const attention = [
-    ...Nodes.Attention.map((node) => ({
-      ID: node.ID,
-      link: <NodeLink id={node.ID} />,
-      state: nodeState(node),
-      reason:
-        node.Conditions.map(({ Message, Fix }) => `${sentence(Message)}. ${Fix}`).join(' ') ||
-        node.Message ||
-        (node.Availability === 'active' ? '' : 'It accepts no tasks until it is activated.'),
-    })),
-    ...Services.Unconverged.map(({ Service, Problem }) => ({
-      ID: Service.ID,
-      link: <ServiceLink service={Service} />,
-      state: serviceState(Service),
-      reason: Problem?.Message ?? '',
-    })),
-  ];
+  const findings = findingsOf(status);
+  const applications = applicationsOf({ status, findings, services, ingress: ingress.data, stacks: stacks.data ?? [] });
+  const ofCluster = otherFindings(findings, applications);
   const failures = tasks
     .filter(hasFailed)
     .sort((a, b) => b.Since.localeCompare(a.Since))
@@ -66,11 +61,15 @@ export function Overview() {
         </Link>
       </section>
       {Quorum.Problem && <Notice tone="warn">{Quorum.Problem}</Notice>}
-      {Warnings.map(({ Code, Message }) => (
-        <Notice key={Message} tone={Code === 'outage' ? 'bad' : 'warn'}>
-          {sentence(Message)}
-        </Notice>
-      ))}
+      {Quorum.Available && <Failure error={error ?? ingress.error ?? stacks.error} />}
+      <h2 className="section">Applications</h2>
+      {services.length === 0 ? <NoServices /> : <Applications applications={applications} ingress={ingress.data} />}
+      <h2 className="section">Cluster</h2>
+      {ofCluster.length > 0 && (
+        <Card title="Needs attention">
+          <Findings findings={ofCluster} />
+        </Card>
+      )}
       <div className="stats">
         <Stat label="Nodes ready" value={Nodes.Ready} of={Nodes.Total}>
           {count(nodes.filter(({ Role }) => Role === 'worker').length, 'worker')}
@@ -93,19 +92,6 @@ export function Overview() {
           {count(rollouts.length, 'rollout')} in progress
         </Stat>
       </div>
-      {attention.length > 0 && (
-        <Card title="Needs attention">
-          <Table
-            rows={attention}
-            empty=""
-            columns={{
-              Name: ({ link }) => link,
-              State: ({ state }) => <Badge {...state} />,
-              Reason: ({ reason }) => sentence(reason),
-            }}
-          />
-        </Card>
-      )}
       {rollouts.length > 0 && (
         <Card title="Rollouts">
           {rollouts.map((service) => (
@@ -118,9 +104,7 @@ export function Overview() {
         <Managers quorum={Quorum} />
       </div>
       {Quorum.Available && <ResilienceCard />}
-      {services.length === 0 ? (
-        <NoServices />
-      ) : (
+      {services.length > 0 && (
         <Card title="Recent failures">
           <Table
             rows={failures}

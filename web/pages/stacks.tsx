@@ -5,8 +5,11 @@ import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Logs, Tasks } from '../components/objects.tsx';
+import { DataCard } from '../components/protection.tsx';
+import { Findings } from '../components/remedies.tsx';
 import { Traffic } from '../components/traffic.tsx';
-import { useCluster } from '../data/cluster.ts';
+import { useCluster, useStatus } from '../data/cluster.ts';
+import { findingsOf } from '../data/findings.ts';
 import { count, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { revisionState, stackHref, useStacks } from '../data/stacks.ts';
@@ -88,7 +91,9 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
         views={{
           services: (
             <>
+              <StackFindings stack={stack} />
               <ServiceTable services={services} />
+              <DataCard includes={({ Stack }) => Stack === stack} />
               <Traffic subject={{ stack }} services={services} />
             </>
           ),
@@ -108,4 +113,9 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
       />
     </Page>
   );
+}
+
+function StackFindings({ stack }: { stack: string }) {
+  const { data: status } = useStatus();
+  return status && <Findings findings={findingsOf(status).filter((finding) => finding.stack === stack)} />;
 }

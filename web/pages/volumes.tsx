@@ -5,6 +5,7 @@ import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, use
 import { Icon } from '../components/icon.tsx';
 import { VolumeOperations } from '../components/moves.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
+import { VolumeLink } from '../components/protection.tsx';
 import { get, messageOf, refresh, remove, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { byName, count, quote, sentence } from '../data/format.ts';
@@ -12,6 +13,7 @@ import { denial } from '../data/session.ts';
 import { useSpecs } from '../data/specs.ts';
 import { isActive } from '../data/states.ts';
 import type { NodeSummary, Service, TaskSummary, VolumeRecordInfo } from '../data/types.ts';
+import { RECORDS } from '../data/volumes.ts';
 
 /** Each node lists its own volumes, so a larger cluster is shown one node at a time. */
 const MAX_NODES = 48;
@@ -19,7 +21,6 @@ const MAX_NODES = 48;
 const PARALLELISM = 3;
 const NODE_TIMEOUT_MS = 10_000;
 const REFRESH_MS = 15_000;
-const RECORDS = v1('GET /volume-records');
 const ANONYMOUS = /^([0-9a-f]{12})[0-9a-f]{52}$/;
 
 interface Volume {
@@ -132,7 +133,7 @@ export function Volumes() {
   return (
     <Page
       title="Volumes"
-      about="A local volume keeps its data on one node."
+      about="A local volume keeps its data on one node. Open one to back it up or to restore it."
       actions={
         <>
           <Search label="Filter volumes" />
@@ -178,12 +179,15 @@ export function Volumes() {
             rows={rows}
             empty="No volumes match."
             columns={{
-              Name: ({ Name }) => (
-                <span className="name" title={Name}>
-                  <Icon name="volume" />
-                  {Name.replace(ANONYMOUS, '$1…')}
-                </span>
-              ),
+              Name: ({ Name, record }) =>
+                record ? (
+                  <VolumeLink volume={record} />
+                ) : (
+                  <span className="name" title={Name}>
+                    <Icon name="volume" />
+                    {Name.replace(ANONYMOUS, '$1…')}
+                  </span>
+                ),
               Node: ({ node }) => (nodeById.has(node.ID) ? <NodeLink id={node.ID} /> : `${node.Name} (removed)`),
               'Used by': (volume) => (
                 <UsedBy
@@ -234,7 +238,7 @@ function ConfirmRemoval({ record: { ID, Name, NodeID, Hostname } }: { record: Vo
   return (
     <Confirm
       verb="Remove"
-      isDestructive
+      typedName={Name}
       command={`ruche volume rm ${quote(Name)} --node ${quote(Hostname)}`}
       run={() => submit(plan.Fingerprint).then(refresh('/volumes')).then(refresh(RECORDS))}
     >
@@ -253,7 +257,7 @@ function RemoveVolume({ volume: { Name, node, isAttached } }: { volume: Row }) {
     >
       <Confirm
         verb="Remove"
-        isDestructive
+        typedName={Name.replace(ANONYMOUS, '$1')}
         command={`docker volume rm ${quote(Name)}`}
         run={() => remove(`/volumes/${encodeURIComponent(Name)}?node=${node.ID}`).then(refresh('/volumes'))}
       >

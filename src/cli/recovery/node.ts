@@ -1,10 +1,10 @@
 /** `ruche node replace`. The cluster restores the data by itself, and this command adds the new machine meanwhile. */
-import { formatList, formatShellArgument, messageOf, plural, RucheError } from '../../base/index.ts';
+import { messageOf, plural, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type RecoveryPlan, v1 } from '../../contract/index.ts';
-import { describeVolumes, type Node } from '../../model/index.ts';
-import { demoteNode, getNode, inheritedLabels, type NodeSettings, type Report } from '../../provision/index.ts';
-import { formatUtcTime, printable, printPlain } from '../output.ts';
+import { describeReplacement, nodeAddCommand, type RecoveryPlan, v1 } from '../../contract/index.ts';
+import { inheritedLabels, type Node } from '../../model/index.ts';
+import { demoteNode, getNode, type NodeSettings, type Report } from '../../provision/index.ts';
+import { printable, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { backUpState } from '../volume/backup.ts';
 import { volumeCliError } from '../volume/errors.ts';
@@ -50,7 +50,7 @@ export class NodeReplacement {
   async run(machine: NewMachine | undefined): Promise<void> {
     const node = await this.#findNode();
     const add = await machine?.check();
-    const settings = { role: this.#flags.role ?? node.Spec.Role ?? 'worker', labels: inheritedLabels(node) };
+    const settings = { role: this.#flags.role ?? node.Spec.Role ?? 'worker', labels: inheritedLabels(node.Spec) };
     printPlan(this.#name, await this.#submit(node.ID, { DryRun: true }), settings, machine);
     if (this.#flags.dryRun) return;
     if (!this.#flags.yes) await confirm(`Give up ${this.#name}, with all data that exists only there?`);
@@ -136,42 +136,14 @@ export class NodeReplacement {
   }
 }
 
-const labelTexts = ({ labels }: NodeSettings) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-
 function addCommand(settings: NodeSettings, flags: ReplaceFlags, target: string): string {
   const values = { '--packages': flags.packages, '--packages-key': flags.packagesKey, '--advertise': flags.advertise };
   const options = Object.entries(values).flatMap(([option, value]) => (value === undefined ? [] : [option, value]));
-  const labels = labelTexts(settings).flatMap((label) => ['--label', label]);
-  return ['ruche', 'node', 'add', '--role', settings.role, ...labels, ...options, target]
-    .map(formatShellArgument)
-    .join(' ');
+  return nodeAddCommand(settings, [...options, target]);
 }
 
 function printPlan(name: string, plan: RecoveryPlan, settings: NodeSettings, machine: NewMachine | undefined): void {
-  const { Items, Failovers = [], NeedNode = [], Failing = [], CanBackUp } = plan;
-  const labels = labelTexts(settings).join(', ');
-  const hasBackups = Items.some(({ Snapshot }) => Snapshot !== undefined);
-  const steps = [`Remove ${name} from the cluster.`];
-  const warnings = [...plan.Warnings];
-  for (const { Volumes, Target, WritesMissingSince } of Failovers)
-    steps.push(
-      `Use the copy of ${describeVolumes(Volumes)} on the standby ${Target}, which lacks the writes after ${formatUtcTime(WritesMissingSince)}.`,
-    );
-  if (hasBackups) {
-    steps.push('Restore the data below on other nodes.');
-    warnings.push(
-      "what was written after these backups is lost; other services' data will be newer, and may refer to it",
-    );
-  }
-  if (machine !== undefined) {
-    steps.push(`Add ${machine.target} as a ${settings.role}${labels && `, with the labels ${labels}`}.`);
-    if (NeedNode.length > 0) steps.push(`Start the missing replicas of ${formatList(NeedNode)} there.`);
-  } else {
-    if (NeedNode.length > 0) warnings.push(`the missing replicas of ${formatList(NeedNode)} need a new machine`);
-    if (settings.role === 'manager') warnings.push('the cluster lacks a manager until you add or promote one');
-  }
-  if (CanBackUp) steps.push('Back up the cluster state.');
-  if (Failing.length > 0) warnings.push(`these services are failing already: ${formatList(Failing)}`);
+  const { steps, warnings } = describeReplacement(plan, { name, ...settings, target: machine?.target });
   const heading = [`Plan: replace ${name}`, ...steps.map((step) => `  ${step}`)];
   printRecoveryPlan(heading, { ...plan, Warnings: warnings });
 }

@@ -2,7 +2,7 @@
 import { compareText, formatList, messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Stack, selectServices } from '../../compose/index.ts';
-import { type RestoreRequest, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { describeSnapshot, type RestoreRequest, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import {
   type BackupSnapshot,
   nameInPreview,
@@ -13,7 +13,6 @@ import {
 import { cliError } from '../errors.ts';
 import { printable, printNote } from '../output.ts';
 import { awaitOperation, START_OPTIONS } from '../volume/operation.ts';
-import { describeSnapshot } from '../volume/snapshots.ts';
 import { dryRun, type SubmitFlags } from './submit.ts';
 import { describeResult, watchDeployment } from './wait.ts';
 

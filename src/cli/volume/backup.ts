@@ -2,15 +2,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
 import { type ApiTarget, callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type BackupStatus, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { describeVolumes, isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
+import { type BackupStatus, describeSavedSnapshots, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { volumeCliError } from './errors.ts';
-import { ageOf, progressPrinter, shortId } from './output.ts';
+import { ageOf, progressPrinter } from './output.ts';
 
 export interface BackupFlags extends ConnectionOptions {
   readonly files?: true;
@@ -55,11 +55,7 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
 }
 
 function printSaved(status: BackupStatus): void {
-  for (const { ID, Kind, Volumes, Hostname, SizeBytes } of status.Snapshots) {
-    const data = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
-    const what = Kind === 'cluster' ? 'the cluster state' : `${data} from ${Hostname}`;
-    printPlain(`Saved ${what} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
-  }
+  printPlain(...describeSavedSnapshots(status));
   printWarnings([status]);
 }
 
@@ -100,9 +96,6 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
   if (failed.length > 0)
     throw volumeCliError('volume-backup-failed', { service: formatList(failed), reason: 'see the errors above' });
 }
-
-/** Returns the names of the services that write to a volume. */
-export const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
 
 /** Returns the names of the services that have backup settings, and of one writer of each other volume. */
 function servicesToBackUp(services: readonly Service[], records: readonly VolumeRecordInfo[]): Set<string> {

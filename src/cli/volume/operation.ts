@@ -1,8 +1,7 @@
 /** The progress, the cancellation and the history of moves, restores and imports. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type VolumeOperationInfo, v1 } from '../../contract/index.ts';
+import { describeOperationStep, type VolumeOperationInfo, v1 } from '../../contract/index.ts';
 import { OPERATION_NOUNS } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -48,22 +47,9 @@ async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<Vo
   const report = progressPrinter();
   for (;;) {
     const status = await retryDuringOutage(noun, () => fetchApi(daemon, v1('GET /volume-operations/{id}', { id })));
-    const { Phase, ProgressBytes, TotalBytes, Target, Message, Error: problem } = status;
-    if (Phase === 'complete' || Phase === 'failed') return status;
-    const amount = ProgressBytes === 0 ? '' : `: ${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
-    const steps = {
-      staging: `Preparing the data on ${Target}${amount}`,
-      stopping: 'Stopping the tasks',
-      finishing: noun === 'restore' ? 'Keeping the current data' : 'Copying the last changes and verifying',
-      swapping: 'Putting the volumes in place',
-      initializing: 'Starting the task that loads the dump',
-      loading: `Loading the dump${amount}`,
-      restarting: 'Restarting the task',
-      resuming: 'Restarting the task',
-      reverting: 'Putting the previous data back',
-      starting: `Starting the tasks on ${Target}${Message === undefined ? '' : ` (${Message})`}`,
-    };
-    report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
+    const step = describeOperationStep(status);
+    if (step === undefined) return status;
+    report(step);
     await sleep(POLL_MS);
   }
 }

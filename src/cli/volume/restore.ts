@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
-import { formatBytes, formatList } from '../../base/index.ts';
+import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
-import { type RestorePlanInfo, type RestoreRequest, v1 } from '../../contract/index.ts';
+import { describeRestorePlan, describeSnapshot, type RestoreRequest, v1 } from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
@@ -9,7 +9,7 @@ import { printPlain, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
-import { chooseSnapshots, describeSnapshot, listSnapshots, type SnapshotChoice } from './snapshots.ts';
+import { chooseSnapshots, listSnapshots, type SnapshotChoice } from './snapshots.ts';
 
 interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly toStack?: string;
@@ -61,7 +61,7 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
     return fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
   };
   const plan = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
-  printPlain(...describePlan(plan, snapshots));
+  printPlain(...describeRestorePlan(plan, snapshots), ...plan.Warnings.map((warning) => `Warning: ${warning}.`));
   if (flags.dryRun) return;
   if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
 
@@ -72,28 +72,4 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
     else if (Kind === 'local-snapshot' && OldCopies.length > 0)
       printPlain('No snapshot of the replaced data was taken, so the old copy is the only one.');
   });
-}
-
-function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[]): string[] {
-  const { Hostname, Volumes, Restarted, Moved, Services, Warnings, Loader } = plan;
-  const consequences = [
-    ...(Moved.length > 0 ? [`Move ${formatList(Moved)} to ${Hostname}.`] : []),
-    ...(Services.length === 0 ? [`No service uses the data on ${Hostname}.`] : []),
-    ...Warnings.map((warning) => `Warning: ${warning}.`),
-  ];
-  if (Loader !== undefined)
-    return [
-      `Stop ${formatList(Services)} until the restore has ended.`,
-      `Start ${Loader} on ${Hostname} with nothing in ${describeVolumes(Volumes.map(({ Name }) => Name))}.`,
-      ...snapshots.map((snapshot) => `Load ${describeSnapshot(snapshot)} with its restore command.`),
-      ...(Volumes.some(({ Exists }) => Exists)
-        ? ['Keep the current files, including any that the dump does not cover, in another volume.']
-        : []),
-      ...consequences,
-    ];
-  const volumes = snapshots.map((snapshot, at) => {
-    const { Name, Exists } = Volumes[at] ?? {};
-    return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot)}.`;
-  });
-  return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
 }

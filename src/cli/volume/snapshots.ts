@@ -1,11 +1,10 @@
 import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import { type BackupSnapshot, isHostPath, isLocalSnapshotId } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
-import { usersOf } from './backup.ts';
 import { usageError } from './errors.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId } from './output.ts';
@@ -233,13 +232,4 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
     ['SNAPSHOT', 'TIME', 'REPLICA', 'VOLUME', 'NODE', 'SIZE', 'LOCATION', ...(hasSeveralClusters ? ['CLUSTER'] : [])],
     rows,
   );
-}
-
-export function describeSnapshot({ ID, Time, Hostname, SizeBytes, Local }: BackupSnapshot): string {
-  if (Local !== undefined) {
-    const period = Local.UnchangedUntil === Time ? '' : `, unchanged until ${formatUtcTime(Local.UnchangedUntil)}`;
-    return `snapshot ${shortId(ID)} (${formatUtcTime(Time)}${period}, on ${Hostname})`;
-  }
-  const details = [formatUtcTime(Time), ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
-  return `snapshot ${shortId(ID)} (${details.join(', ')})`;
 }

@@ -1,6 +1,12 @@
 /** Implements `ruche volume import` and `ruche volume export`. */
 import { clientError, type DaemonAddress, fetchApi, openDownload, putBytes } from '../../client/index.ts';
-import { type TransferPlan, type V1Request, type VolumeOperationInfo, v1 } from '../../contract/index.ts';
+import {
+  describeSnapshot,
+  type TransferPlan,
+  type V1Request,
+  type VolumeOperationInfo,
+  v1,
+} from '../../contract/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -11,7 +17,7 @@ import { checkDestination, saveExport } from './export-destination.ts';
 import { type ImportSource, openDirectory, openImportSource } from './import-source.ts';
 import { awaitOperation, START_OPTIONS } from './operation.ts';
 import { withByteProgress } from './output.ts';
-import { chooseSnapshots, describeSnapshot, type SnapshotChoice } from './snapshots.ts';
+import { chooseSnapshots, type SnapshotChoice } from './snapshots.ts';
 
 const planOptions = { timeoutMs: 0 };
 

@@ -1,5 +1,6 @@
 import { labelValue } from '../labels/lookup.ts';
 import type { VolumeAffinity } from '../labels/value-types.ts';
+import { isHostPath } from '../wording/index.ts';
 import type { Mount } from './container-spec.ts';
 import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 
@@ -53,9 +54,6 @@ const SYSTEM_PATHS = [
   '/etc/group',
   '/etc/ssl/certs',
 ];
-
-/** Reports whether the name of a volume record is a host path. The name of a volume has no slash. */
-export const isHostPath = (name: string): boolean => name.startsWith('/');
 
 /** Removes repeated and trailing slashes and `.` from an absolute path. */
 export function normalPath(path: string): string {
@@ -161,12 +159,6 @@ export function snapshotMounts(spec: ServiceSpec): readonly Mount[] {
 /** Reports whether a replica that starts with empty volumes copies its data from the others. */
 export function rebuildsVolumes(spec: ServiceSpec): boolean {
   return labelValue(spec, 'ruche.volume.rebuild');
-}
-
-/** Returns a phrase such as `volume data` or `volumes data, logs`. */
-export function describeVolumes(names: readonly string[]): string {
-  const noun = names.length > 0 && names.every(isHostPath) ? 'host path' : 'volume';
-  return `${noun}${names.length === 1 ? '' : 's'} ${names.join(', ')}`;
 }
 
 /** Reports whether the label `ruche.volume.standby` would let a service with data survive its node. */

@@ -6,7 +6,7 @@ import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import { describeVolumes } from '../service/local-volumes.ts';
+import { describeVolumes, OPERATION_NOUNS } from '../wording/index.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
 
@@ -81,17 +81,6 @@ export type VolumeSource =
   | { readonly Kind: 'conversion' }
   /** An archive that a client sends to any manager. */
   | { readonly Kind: 'upload' };
-
-/** What users call an operation with each source. */
-export const OPERATION_NOUNS = {
-  node: 'move',
-  standby: 'failover',
-  snapshot: 'restore',
-  'local-snapshot': 'restore',
-  dump: 'restore',
-  upload: 'import',
-  conversion: 'conversion',
-} as const;
 
 /** Puts data into volumes on one node, and starts their users there. The leader deletes it a day after it has ended. */
 export interface VolumeOperation extends Meta {

@@ -6,7 +6,7 @@ import { LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import { describeVolumes } from '../service/local-volumes.ts';
+import { describeVolumes } from '../wording/index.ts';
 import type { StandbyAssignment } from './standby.ts';
 
 /**

@@ -139,6 +139,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await row(/shop_data1 node2 shop_web/).waitFor();
     await expectAccessible(admin);
     await button('Remove spare on node2').click();
+    await field('Type spare to confirm').fill('spare');
     await submit();
     expect([await docker('node1', 'volume ls -q'), await docker('node2', 'volume ls -q')]).toEqual([
       'spare',
@@ -163,10 +164,19 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     expect(await button('Remove orders on node1').isDisabled()).toBe(true);
     await expectAccessible(admin);
 
+    await admin.keyboard.type('go');
+    await button('Continue without the data of lost').click();
+    await field('Type lost to confirm').fill('lost');
+    await button('Reset').click();
+    await button('Done').click();
+    await admin.getByText(/Volume lost is missing/).waitFor({ state: 'detached' });
+    await admin.keyboard.type('gv');
+
     await docker('node1', 'service rm db');
     for (const name of ['orders', 'lost', '/srv']) {
       await button(`Remove ${name} on node1`).click();
       await see(name === 'orders' ? /with all of its data/ : /No files are deleted/);
+      await field(`Type ${name} to confirm`).fill(name);
       await submit();
     }
     expect(await docker('node1', 'volume ls -q')).toBe('spare');
@@ -233,7 +243,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await visit('/audit');
     for (const record of [
       /lab secret.update shop_secret.v2 .*shop_web.*Success/,
-      /lab user.create olga\S+ .*operator:shop.*Success/,
+      /lab user.create olga\S+ .*operator of shop.*Success/,
       /olga\S+ login .*Success/,
     ])
       await row(record).waitFor();

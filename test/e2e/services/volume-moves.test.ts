@@ -248,7 +248,7 @@ describe('volume moves', () => {
     await page.getByText('A drain leaves the data of notes.1').waitFor();
     await page.getByLabel('Target node').selectOption({ label: 'node3' });
     await page.getByRole('button', { name: 'Plan the move' }).click();
-    await page.getByText('This copies notes to node3').waitFor();
+    await page.getByText('Copy volume notes from node4 to node3').waitFor();
     await page.getByRole('button', { name: 'Move the data' }).click();
     await page.getByRole('row', { name: /notes.1 node4 to node3.*Complete/ }).waitFor();
     expect((await runningTask('notes')).node).toBe('node3');

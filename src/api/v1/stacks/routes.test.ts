@@ -218,6 +218,7 @@ test('the status reports a stack that a failed deployment has left behind', asyn
   expect(Warnings).toEqual([
     {
       Code: 'stack',
+      Remedies: [{ Kind: 'list-revisions', Stack: 'shop' }],
       Subject: 'shop',
       Key: 'stack/shop',
       Stack: 'shop',

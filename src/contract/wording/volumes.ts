@@ -1,0 +1,127 @@
+/** The plans, the progress and the results of volume operations, for the CLI and the dashboard. This file runs in a browser. */
+import { formatBytes, formatList, formatTimestamp } from '../../base/index.ts';
+import type { BackupSnapshot } from '../../model/index.ts';
+import { describeVolumes, OPERATION_NOUNS } from '../../model/wording/index.ts';
+import type { BackupStatus, MovePlanInfo, RestorePlanInfo, VolumeOperationInfo, VolumeRecordInfo } from '../volumes.ts';
+
+/** Formats an RFC 3339 time. The commands print UTC, and the dashboard shows local times. */
+type TimeFormat = (time: string) => string;
+
+const shortId = (id: string): string => id.slice(0, 8);
+
+/** Returns the names of the services that write to a volume. */
+export const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
+
+export function describeSnapshot(
+  { ID, Time, Hostname, SizeBytes, Local }: BackupSnapshot,
+  formatTime: TimeFormat = formatTimestamp,
+): string {
+  if (Local !== undefined) {
+    const period = Local.UnchangedUntil === Time ? '' : `, unchanged until ${formatTime(Local.UnchangedUntil)}`;
+    return `snapshot ${shortId(ID)} (${formatTime(Time)}${period}, on ${Hostname})`;
+  }
+  const details = [formatTime(Time), ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
+  return `snapshot ${shortId(ID)} (${details.join(', ')})`;
+}
+
+/** Returns the steps of a move or a failover, without its warnings. */
+export function describeMovePlan(
+  { Source, Target, Volumes, Replicas, WritesMissingSince }: MovePlanInfo,
+  formatTime: TimeFormat = formatTimestamp,
+): string[] {
+  const existing = Volumes.filter(({ Exists }) => Exists);
+  const volumes = describeVolumes(Volumes.map(({ Name }) => Name));
+  const [first, last] =
+    WritesMissingSince === undefined
+      ? [
+          `Copy ${volumes} from ${Source} to ${Target}.`,
+          `Stop ${formatList(Replicas)} for the last changes, and start ${Replicas.length === 1 ? 'it' : 'them'} on ${Target}.`,
+        ]
+      : [
+          `Use the copy of ${volumes} on ${Target}, and give up what was written on ${Source} after ${formatTime(WritesMissingSince)}.`,
+          `Start ${formatList(Replicas)} on ${Target}.`,
+        ];
+  return [
+    first,
+    ...existing.map(({ Name }) => `Replace volume ${Name} on ${Target}, and keep its data under another name.`),
+    last,
+  ];
+}
+
+/** Returns the steps of a restore, without its warnings. */
+export function describeRestorePlan(
+  plan: RestorePlanInfo,
+  snapshots: readonly BackupSnapshot[],
+  formatTime: TimeFormat = formatTimestamp,
+): string[] {
+  const { Hostname, Volumes, Restarted, Moved, Services, Loader } = plan;
+  const consequences = [
+    ...(Moved.length > 0 ? [`Move ${formatList(Moved)} to ${Hostname}.`] : []),
+    ...(Services.length === 0 ? [`No service uses the data on ${Hostname}.`] : []),
+  ];
+  if (Loader !== undefined)
+    return [
+      `Stop ${formatList(Services)} until the restore has ended.`,
+      `Start ${Loader} on ${Hostname} with nothing in ${describeVolumes(Volumes.map(({ Name }) => Name))}.`,
+      ...snapshots.map((snapshot) => `Load ${describeSnapshot(snapshot, formatTime)} with its restore command.`),
+      ...(Volumes.some(({ Exists }) => Exists)
+        ? ['Keep the current files, including any that the dump does not cover, in another volume.']
+        : []),
+      ...consequences,
+    ];
+  const volumes = snapshots.map((snapshot, at) => {
+    const { Name, Exists } = Volumes[at] ?? {};
+    return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot, formatTime)}.`;
+  });
+  return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
+}
+
+/** Says what an operation is doing, or returns `undefined` if it has ended. */
+export function describeOperationStep(operation: VolumeOperationInfo): string | undefined {
+  const { Kind, Phase, ProgressBytes, TotalBytes, Target, Message, Error: problem } = operation;
+  if (Phase === 'complete' || Phase === 'failed') return undefined;
+  const amount = ProgressBytes === 0 ? '' : `: ${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
+  const steps = {
+    staging: `Preparing the data on ${Target}${amount}`,
+    stopping: 'Stopping the tasks',
+    finishing:
+      OPERATION_NOUNS[Kind] === 'restore' ? 'Keeping the current data' : 'Copying the last changes and verifying',
+    swapping: 'Putting the volumes in place',
+    initializing: 'Starting the task that loads the dump',
+    loading: `Loading the dump${amount}`,
+    restarting: 'Restarting the task',
+    resuming: 'Restarting the task',
+    reverting: 'Putting the previous data back',
+    starting: `Starting the tasks on ${Target}${Message === undefined ? '' : ` (${Message})`}`,
+  };
+
+  return problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`;
+}
+
+export function describeMoveResult(
+  { Replicas }: MovePlanInfo,
+  { Target, StoppedMs = 0, WritesMissingSince }: VolumeOperationInfo,
+  formatTime: TimeFormat = formatTimestamp,
+): string {
+  const seconds = (StoppedMs / 1000).toFixed(1);
+  const cost =
+    WritesMissingSince === undefined
+      ? `The stop lasted ${seconds} seconds.`
+      : `The writes after ${formatTime(WritesMissingSince)} are missing.`;
+  return `Moved ${formatList(Replicas)} to ${Target}. ${cost}`;
+}
+
+/** Returns a line for each snapshot of the last backup. */
+export function describeSavedSnapshots({ Snapshots }: BackupStatus): string[] {
+  return Snapshots.map(({ ID, Kind, Volumes, Hostname, SizeBytes }) => {
+    const data = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
+    const what = Kind === 'cluster' ? 'the cluster state' : `${data} from ${Hostname}`;
+    return `Saved ${what} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`;
+  });
+}
+
+/** Parses `db` or `db.1`. The name of a service has no dot. */
+export function parseReplica(name: string): { Service: string; Slot?: number } {
+  const [, Service = name, slot] = /^(.+)\.(\d{1,9})$/.exec(name) ?? [];
+  return { Service, ...(slot !== undefined && { Slot: Number(slot) }) };
+}

@@ -1,0 +1,109 @@
+/** What a user can do about each kind of problem. The dashboard shows remedies as buttons, and the diagnosis prints their commands. */
+import type { Remedy } from '../contract/index.ts';
+import { canRebuild, findRepository, missingVolumes } from '../control/index.ts';
+import { conditionsOf, isHostPath, type Node, nameOf, type ServiceId, type VolumeRecord } from '../model/index.ts';
+import type { View } from '../store/index.ts';
+
+/** @param id The second part of the problem's key. */
+type Rule = (view: View, id: string) => Remedy[];
+
+const command = (Command: string): Remedy => ({ Kind: 'command', Command });
+
+function ofService(...kinds: Array<Extract<Remedy, { Service: string }>['Kind'] | 'back-up'>): Rule {
+  return (view, id) => {
+    const service = view.get('service', id);
+    return service === undefined ? [] : kinds.map((Kind) => ({ Kind, Service: nameOf('service', service) }));
+  };
+}
+
+export function remedyOfVolume(Kind: 'list-snapshots' | 'reset-volume', { ID, Name, NodeID }: VolumeRecord): Remedy {
+  return { Kind, RecordID: ID, Volume: Name, NodeID };
+}
+
+function backupRemedies(view: View, id: string): Remedy[] {
+  if (findRepository(view) === undefined) return [command('ruche backup repository set LOCATION')];
+  return id === 'cluster' ? [{ Kind: 'back-up' }] : ofService('back-up')(view, id);
+}
+
+function isBeingRestored(view: View, { ID }: VolumeRecord): boolean {
+  const recovery = [...view.list('recovery')].find(({ Volumes }) => Volumes.some(({ RecordID }) => RecordID === ID));
+  const missing = recovery && missingVolumes(view, recovery).find(({ volume }) => volume.RecordID === ID);
+  return missing !== undefined && missing.state !== 'blocked';
+}
+
+function volumeRemedies(view: View, id: string): Remedy[] {
+  const record = view.get('volumeRecord', id);
+  if (record === undefined || isBeingRestored(view, record)) return [];
+  const isOnRemovedNode = view.get('node', record.NodeID) === undefined;
+  if (isOnRemovedNode && canRebuild(view, record)) return [command('ruche node add USER@HOST')];
+  const restores = isHostPath(record.Name) ? [] : [remedyOfVolume('list-snapshots', record)];
+  // With any other problem, the data still exists somewhere.
+  const isLost = record.Problem === 'missing' || record.Problem === 'replaced' || isOnRemovedNode;
+  return isLost ? [...restores, remedyOfVolume('reset-volume', record)] : restores;
+}
+
+const inspectIngress: Rule = () => [{ Kind: 'inspect-ingress' }];
+const listOperations: Rule = () => [{ Kind: 'list-operations' }];
+
+/** The rules by the first two parts of a key, or else by its first part. */
+const rules: Readonly<Record<string, Rule>> = {
+  service: ofService('explain'),
+  route: ofService('explain'),
+  rollout: ofService('explain'),
+  outage: ofService('read-logs'),
+  canary: ofService('cancel-canary'),
+  'cron-run': ofService('read-logs', 'run-job'),
+  stack: (_view, Stack) => [{ Kind: 'list-revisions', Stack }],
+  ingress: inspectIngress,
+  certificate: inspectIngress,
+  'outage/ingress': inspectIngress,
+  'outage/omitted': inspectIngress,
+  'ingress/disabled': () => [command('ruche ingress enable')],
+  'data-path': () => [command('ruche network doctor')],
+  backup: backupRemedies,
+  'backup-size': backupRemedies,
+  'backup-damage': () => [command('ruche backup verify --repair')],
+  'backup-repository': () => [command('ruche backup verify')],
+  volume: volumeRemedies,
+  standby: (view, id) => {
+    const record = view.get('volumeRecord', id);
+    return record === undefined ? [] : [remedyOfVolume('list-snapshots', record)];
+  },
+  conversion: listOperations,
+  move: listOperations,
+  restore: listOperations,
+  image: () => [{ Kind: 'list-images' }],
+  registry: () => [{ Kind: 'list-images' }],
+  notify: () => [{ Kind: 'list-destinations' }],
+};
+
+/** Returns the remedies that follow from the key of a problem. A warning whose remedy depends on more than that has its own. */
+export function remediesOfProblem(view: View, key: string): Remedy[] {
+  const [kind = '', id = ''] = key.split('/');
+  const rule = rules[`${kind}/${id}`] ?? rules[kind];
+  return rule?.(view, id) ?? [];
+}
+
+export function remediesOfNode(node: Node): Remedy[] {
+  const onNode = (Command: string): Remedy => ({ Kind: 'command', Command, Node: nameOf('node', node) });
+  if (node.Status.State !== 'down') return conditionsOf(node).length > 0 ? [onNode('ruche doctor')] : [];
+  const { MarkedDown, HasLeft } = node.Internal;
+  const replacement: Remedy = { Kind: 'replace-node', NodeID: node.ID };
+  return MarkedDown?.HasLostDaemon && !HasLeft ? [onNode('systemctl start ruche'), replacement] : [replacement];
+}
+
+/** Returns the remedies for a service that is missing tasks, including those for its data on a node that is down. */
+export function remediesOfService(view: View, id: ServiceId): Remedy[] {
+  const general = remediesOfProblem(view, `service/${id}`);
+  for (const record of view.find('volumeRecord', 'service', id)) {
+    const node = view.get('node', record.NodeID);
+    // A standby loses less than a backup, and the warning about its failover has that remedy.
+    if (node?.Status.State !== 'down' || record.Standby?.HasCopy) continue;
+    const ofNode = remediesOfNode(node);
+    if (canRebuild(view, record)) return [...ofNode, ...general];
+    if (record.LastBackup !== undefined) return [...ofNode, remedyOfVolume('list-snapshots', record), ...general];
+    // The node has the only copy, so replacing it would not bring the service back.
+    return [...ofNode.filter(({ Kind }) => Kind !== 'replace-node'), ...general];
+  }
+  return general;
+}

@@ -1,0 +1,311 @@
+// The dialogs that back up, restore and move the data of volumes. Each follows its work to the end, as its command does.
+import { type ReactNode, useEffect, useState } from 'react';
+import { formatList } from '../../src/base/index.ts';
+import { commandOf } from '../../src/contract/wording/remedies.ts';
+import {
+  describeMovePlan,
+  describeMoveResult,
+  describeOperationStep,
+  describeRestorePlan,
+  describeSavedSnapshots,
+  describeSnapshot,
+  parseReplica,
+} from '../../src/contract/wording/volumes.ts';
+import { describeVolumes, OPERATION_NOUNS } from '../../src/model/wording/index.ts';
+import { send, useApi, v1 } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
+import { bytes, dateTime, quote } from '../data/format.ts';
+import type {
+  BackupSnapshot,
+  BackupStatus,
+  MovePlanInfo,
+  MoveRequest,
+  Remedy,
+  RestorePlanInfo,
+  RestoreRequest,
+  VolumeOperationInfo,
+} from '../data/types.ts';
+import { hasEnded, PROGRESS_MS, refreshVolumes } from '../data/volumes.ts';
+import { Confirm, Dismiss } from './action.tsx';
+import { Bar, Command, Failure, Notice } from './basics.tsx';
+import { Checkbox, Select } from './fields.tsx';
+import { CancelOperation } from './moves.tsx';
+import { Notices } from './plan.tsx';
+import { PlannedAction } from './planned-action.tsx';
+
+/** The end of a dialog that follows work in the cluster. It brings the page behind it up to date when that work ends. */
+export function ProgressFooter({ isOver, children }: { isOver: boolean; children?: ReactNode }) {
+  useEffect(() => {
+    if (isOver) refreshVolumes();
+  }, [isOver]);
+  return (
+    <>
+      {!isOver && <small>The cluster continues if you hide this dialog.</small>}
+      <Dismiss label={isOver ? 'Done' : 'Hide'}>{children}</Dismiss>
+    </>
+  );
+}
+
+type DescribeResult = (operation: VolumeOperationInfo) => string;
+
+function OperationProgress({ id = '', describeResult }: { id: string | undefined; describeResult: DescribeResult }) {
+  const { data, error } = useApi(v1('GET /volume-operations/{id}', { id }), { everyMs: PROGRESS_MS });
+  return (
+    <>
+      {data ? (
+        <OperationState operation={data} describeResult={describeResult} />
+      ) : (
+        <Notice tone="busy">Starting</Notice>
+      )}
+      <Failure error={error} />
+      <ProgressFooter isOver={data !== undefined && hasEnded(data)}>
+        {data && <CancelOperation operation={data} />}
+      </ProgressFooter>
+    </>
+  );
+}
+
+function OperationState({
+  operation,
+  describeResult,
+}: {
+  operation: VolumeOperationInfo;
+  describeResult: DescribeResult;
+}) {
+  const { Kind, Phase, ProgressBytes, TotalBytes, OldCopies, UndoCommand } = operation;
+  if (Phase === 'failed')
+    return (
+      <Notice tone="bad">
+        The {OPERATION_NOUNS[Kind]} has failed: {operation.Error}
+      </Notice>
+    );
+  if (Phase !== 'complete')
+    return (
+      <>
+        <Notice tone="busy">{describeOperationStep(operation)}</Notice>
+        {ProgressBytes > 0 && <Bar tone="busy" value={ProgressBytes} max={TotalBytes} />}
+      </>
+    );
+  return (
+    <>
+      <Notice tone="good">{describeResult(operation)}</Notice>
+      {UndoCommand && (
+        <div className="field">
+          <small>To undo this</small>
+          <Command text={UndoCommand} />
+        </div>
+      )}
+      {OldCopies.map(({ Name, Hostname }) => (
+        <p key={`${Hostname} ${Name}`} className="muted">
+          {Hostname} keeps the old copy as {Name}.
+        </p>
+      ))}
+    </>
+  );
+}
+
+/** Moves a replica to its standby. With `acceptsDataLoss`, its node is lost, and the copy is used as it is. */
+export function SwitchToStandby({
+  replica,
+  node,
+  acceptsDataLoss,
+}: {
+  replica: string;
+  node: string;
+  acceptsDataLoss: boolean;
+}) {
+  const request = { ...parseReplica(replica), Node: node, AcceptsDataLoss: acceptsDataLoss };
+  const submit = (options: Partial<MoveRequest>) =>
+    send(v1('POST /volume-operations/move', { body: { ...request, ...options } }));
+  const describe = (plan: MovePlanInfo) => ({
+    steps: describeMovePlan(plan, dateTime),
+    warnings: plan.Warnings,
+    losses: plan.WritesMissingSince ? [`You lose what was written after ${dateTime(plan.WritesMissingSince)}.`] : [],
+  });
+  return (
+    <PlannedAction
+      verb="Switch"
+      name={request.Service}
+      command={
+        acceptsDataLoss
+          ? commandOf({ Kind: 'switch-to-standby', Replica: replica, Node: node })
+          : `ruche volume move ${quote(replica)} ${quote(node)}`
+      }
+      fetchPlan={() => submit({ DryRun: true })}
+      describe={describe}
+      run={(plan) => submit({ Confirmed: plan.NeedsConfirmation })}
+      result={(plan) => (
+        <OperationProgress id={plan.ID} describeResult={(operation) => describeMoveResult(plan, operation, dateTime)} />
+      )}
+    />
+  );
+}
+
+/** @param siblings The snapshots that show the other volumes of the replica at the same instant. */
+export function Restore({
+  volume,
+  snapshot,
+  siblings,
+}: {
+  volume: string;
+  snapshot: BackupSnapshot;
+  siblings: readonly BackupSnapshot[];
+}) {
+  const targets = useCluster().nodes.filter(
+    ({ State, Availability }) => State === 'ready' && Availability === 'active',
+  );
+  const [nodeId, setNodeId] = useState('');
+  const [includesSiblings, setIncludesSiblings] = useState(false);
+  const snapshots = includesSiblings ? [snapshot, ...siblings] : [snapshot];
+  const Snapshots = snapshots.map(({ ID }) => ID);
+  const submit = (options: Partial<RestoreRequest>) =>
+    send(v1('POST /volume-operations/restore', { body: { Snapshots, ...options } }));
+  const flags = [
+    ...Snapshots.map((id) => `--snapshot ${quote(id.slice(0, 8))}`),
+    ...(nodeId ? [`--node ${nodeId}`] : []),
+  ];
+  const describe = (plan: RestorePlanInfo) => {
+    // The data that a failover left behind is older than its snapshot, which was taken when the node returned.
+    const start =
+      snapshot.Local?.Reason === 'superseded' ? `the data left ${snapshot.Hostname}` : dateTime(snapshot.Time);
+    const loss = `This undoes all writes to ${formatList(plan.Volumes.map(({ Name }) => Name))} after ${start}.`;
+    return {
+      steps: describeRestorePlan(plan, snapshots, dateTime),
+      warnings: plan.Warnings,
+      losses: plan.NeedsConfirmation ? [loss] : [],
+    };
+  };
+  return (
+    <PlannedAction
+      verb="Restore"
+      name={volume}
+      command={['ruche volume restore', ...flags].join(' ')}
+      fetchPlan={() => submit({ ...(nodeId && { Node: nodeId }), DryRun: true })}
+      describe={describe}
+      run={(plan) => submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation })}
+      result={({ ID }) => (
+        <OperationProgress
+          id={ID}
+          describeResult={({ Volumes, Target }) => `Restored ${describeVolumes(Volumes)} on ${Target}.`}
+        />
+      )}
+    >
+      {snapshot.Local === undefined && (
+        <Select
+          label="Restore on"
+          value={nodeId}
+          onChange={setNodeId}
+          options={{
+            '': 'The node that has the volume',
+            ...Object.fromEntries(targets.map(({ ID, Name }) => [ID, Name])),
+          }}
+        />
+      )}
+      {siblings.length > 0 && (
+        <Checkbox
+          label={`Also restore ${formatList(siblings.flatMap(({ Volume }) => Volume ?? []))}, so that the volumes match`}
+          checked={includesSiblings}
+          onChange={setIncludesSiblings}
+        />
+      )}
+    </PlannedAction>
+  );
+}
+
+function Success({ lines }: { lines: readonly string[] }) {
+  return (
+    <>
+      <Notices tone="good" texts={lines} />
+      <ProgressFooter isOver />
+    </>
+  );
+}
+
+export function ResetVolume({ remedy }: { remedy: Extract<Remedy, { Volume: string }> }) {
+  const { Volume: Name, NodeID: Node } = remedy;
+  const submit = (Plan?: string) => send(v1('POST /volume-records/reset', { body: { Name, Node, Plan } }));
+  return (
+    <PlannedAction
+      verb="Reset"
+      name={Name}
+      command={commandOf(remedy)}
+      fetchPlan={() => submit()}
+      describe={({ Steps }) => ({
+        steps: Steps,
+        warnings: [],
+        losses: [`The services continue without the recorded data of ${Name}.`],
+      })}
+      run={({ Fingerprint }) => submit(Fingerprint)}
+      result={() => <Success lines={[`Reset ${Name}.`]} />}
+    />
+  );
+}
+
+export function TakeSnapshot({ volume }: { volume: string }) {
+  return (
+    <Confirm
+      verb="Take the snapshot"
+      command={`ruche volume snapshot create ${quote(volume)}`}
+      run={() => send(v1('POST /local-snapshots', { body: { Name: volume } }))}
+      result={(snapshots) => (
+        <Success lines={snapshots.map((snapshot) => `Created ${describeSnapshot(snapshot, dateTime)}.`)} />
+      )}
+    >
+      A snapshot lets you return to this moment. It stays on the volume's node, so it is not a backup.
+    </Confirm>
+  );
+}
+
+/** Backs up a service, or else the cluster state. */
+export function BackUp({ service }: { service: string | undefined }) {
+  const request =
+    service === undefined ? v1('POST /backups/state') : v1('POST /services/{id}/backup', { id: service, body: {} });
+  return (
+    <Confirm
+      verb="Back up"
+      command={commandOf({ Kind: 'back-up', ...(service && { Service: service }) })}
+      run={() => send(request)}
+      result={(started) => <BackupProgress started={started} />}
+    >
+      {service === undefined
+        ? 'This saves the cluster state in the backup repository. The command also saves the data of all services.'
+        : `This saves the data of ${service} in the backup repository. If the service has neither snapshots nor a backup command, it may be paused while its files are read.`}
+    </Confirm>
+  );
+}
+
+function BackupProgress({ started }: { started: BackupStatus }) {
+  // A backup that fails at once may have ended before the response.
+  const request = started.PendingRequest ?? started.ServedRequest;
+  // The version keeps out a cached list from before the request.
+  const { data, error } = useApi(v1('GET /backups'), { everyMs: PROGRESS_MS, version: `request ${request}` });
+  const status = data === undefined ? started : data.find(({ ServiceID }) => ServiceID === started.ServiceID);
+  const isPending = request !== undefined && status?.PendingRequest === request;
+  const served = request !== undefined && status?.ServedRequest === request ? status : undefined;
+  return (
+    <>
+      {isPending ? (
+        <Notice tone="busy">
+          {status.ProgressBytes ? `Read ${bytes(status.ProgressBytes)}` : `Backing up ${started.Name}`}
+        </Notice>
+      ) : (
+        <BackupResult served={served} />
+      )}
+      <Failure error={error} />
+      <ProgressFooter isOver={!isPending} />
+    </>
+  );
+}
+
+function BackupResult({ served }: { served: BackupStatus | undefined }) {
+  // A later backup must not replace the result of this one.
+  const [status] = useState(served);
+  if (status === undefined) return <Notice tone="bad">The backup was canceled, or the repository was changed.</Notice>;
+  if (status.State === 'failed') return <Notice tone="bad">The backup has failed: {status.Problem}</Notice>;
+  return (
+    <>
+      <Notices tone="good" texts={describeSavedSnapshots(status)} />
+      <Notices tone="warn" texts={status.Warnings ?? []} />
+    </>
+  );
+}

@@ -1,0 +1,142 @@
+import type { ReactNode } from 'react';
+import { Link, useLocation } from 'wouter';
+import { useCluster } from '../data/cluster.ts';
+import type { Finding } from '../data/findings.ts';
+import { denial } from '../data/session.ts';
+import { stackHref } from '../data/stacks.ts';
+import type { Remedy } from '../data/types.ts';
+import { volumeHref } from '../data/volumes.ts';
+import { Action, requestAction } from './action.tsx';
+import { Command } from './basics.tsx';
+import { BackUp, ResetVolume, SwitchToStandby } from './data-actions.tsx';
+import { Icon } from './icon.tsx';
+import { ReplaceNode } from './replace-node.tsx';
+
+/** Lists problems, each with its remedies beside it. */
+export function Findings({ findings }: { findings: readonly Finding[] }) {
+  if (findings.length === 0) return null;
+  return (
+    <ul className="findings">
+      {findings.map(({ id, tone, subject, message, hint, stack, remedies }) => (
+        <li key={id} className={tone}>
+          <Icon name={tone === 'idle' ? 'info' : tone} />
+          <div>
+            <p>
+              {subject && (
+                <>
+                  <Link className="name" href={subject.href}>
+                    {subject.name}
+                  </Link>
+                  {': '}
+                </>
+              )}
+              {message}
+              {hint && <small className="details">{hint}</small>}
+            </p>
+            {remedies.length > 0 && (
+              <div className="row">
+                {remedies.map((remedy, at) => (
+                  <RemedyButton key={remedy.Kind} remedy={remedy} stack={stack} isBest={at === 0 && tone === 'bad'} />
+                ))}
+              </div>
+            )}
+          </div>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+const link = (label: string, href: string) => (
+  <Link className="button" href={href}>
+    {label}
+  </Link>
+);
+
+/** It shows nothing for a kind that only a newer manager knows. */
+function RemedyButton({ remedy, stack, isBest }: { remedy: Remedy; stack: string | undefined; isBest: boolean }) {
+  const { nodeById } = useCluster();
+  const action = (label: string, subject: string, denied: string | undefined, form: ReactNode) => (
+    <Action
+      label={label}
+      subject={subject}
+      denied={denied}
+      kind={isBest && !denied ? 'primary' : undefined}
+      outlivesButton
+    >
+      {form}
+    </Action>
+  );
+  const denied = denial.operate(stack);
+  switch (remedy.Kind) {
+    case 'switch-to-standby':
+      return action(
+        'Switch to the standby',
+        `of ${remedy.Replica}`,
+        denied,
+        <SwitchToStandby replica={remedy.Replica} node={remedy.Node} acceptsDataLoss />,
+      );
+    case 'replace-node': {
+      const node = nodeById.get(remedy.NodeID);
+      return node && action(`Replace ${node.Name}`, '', denial.admin(), <ReplaceNode node={node} />);
+    }
+    case 'reset-volume':
+      return action('Continue without the data', `of ${remedy.Volume}`, denied, <ResetVolume remedy={remedy} />);
+    case 'back-up':
+      return action(
+        'Back up',
+        remedy.Service ?? 'the cluster state',
+        remedy.Service ? denied : denial.admin(),
+        <BackUp service={remedy.Service} />,
+      );
+    case 'cancel-canary':
+      return <ServiceAction label="Cancel canary" service={remedy.Service} denied={denied} />;
+    case 'roll-back':
+      return <ServiceAction label="Roll back" service={remedy.Service} denied={denied} />;
+    case 'run-job':
+      return <ServiceAction label="Run" service={remedy.Service} denied={denied} />;
+    case 'list-snapshots':
+      return link('Open the timeline', volumeHref(remedy.RecordID));
+    case 'explain':
+      return link('See why', `/services/${remedy.Service}`);
+    case 'read-logs':
+      return link('Read the logs', `/services/${remedy.Service}/logs`);
+    case 'list-revisions':
+      return link('Open the deployments', `${stackHref(remedy.Stack)}/deployments`);
+    case 'inspect-ingress':
+      return link('Open the ingress', '/ingress');
+    case 'list-operations':
+      return link('See the progress', '/volumes');
+    case 'list-images':
+      return link('Open the images', '/images');
+    case 'list-destinations':
+      return link('Open the destinations', '/notifications');
+    case 'command':
+      return (
+        <div className="row">
+          {remedy.Node && <small>Run on {remedy.Node}</small>}
+          <Command text={remedy.Command} />
+        </div>
+      );
+    default:
+      remedy satisfies never;
+      return null;
+  }
+}
+
+/** Opens an action on the page of its service, which then shows the progress. */
+function ServiceAction({ label, service, denied }: { label: string; service: string; denied: string | undefined }) {
+  const [, navigate] = useLocation();
+  const title = `${label} ${service}`;
+  const open = () => {
+    navigate(`/services/${service}`);
+    requestAction(title);
+  };
+  return (
+    !denied && (
+      <button type="button" aria-label={title} onClick={open}>
+        {label}
+      </button>
+    )
+  );
+}
