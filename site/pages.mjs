@@ -61,7 +61,7 @@ export function writeAgentFiles(outDir, base) {
 Ruche is compatible with Docker Swarm, and it deploys Compose projects with \`ruche deploy\`. Its other features are set with labels that
 start with \`ruche.\`. Unknown labels are rejected, so look them up in the reference.
 
-## Start here
+## For coding agents
 
 - [The skill file](${base}skills/ruche/SKILL.md): rules, a Compose file and the everyday commands
 - [Labels](${base}docs/reference/labels.md): all labels, with their values and defaults

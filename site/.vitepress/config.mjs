@@ -6,14 +6,14 @@ import { collectPages, ROOT, writeAgentFiles } from '../pages.mjs';
 const read = (path) => readFileSync(join(ROOT, path), 'utf8');
 const base = process.env.DOCS_BASE ?? '/';
 
-/** The sidebar has the sections and links of docs/README.md. */
-const sections = read('docs/README.md')
+/** The sidebar has the sections and links of docs/README.md. Only the first section starts expanded. */
+const [startHere, ...otherSections] = read('docs/README.md')
   .split(/^## /m)
   .slice(1)
-  .map((section) => ({
+  .map((section, index) => ({
     text: section.split('\n', 1)[0],
-    collapsed: false,
-    items: Array.from(section.matchAll(/^- \[(.+?)\]\((.+?)\)/gm), ([, text, link]) => ({
+    collapsed: index > 0,
+    items: Array.from(section.matchAll(/^(?:-|\d+\.) \[(.+?)\]\((.+?)\)/gm), ([, text, link]) => ({
       text: text.replaceAll('`', ''),
       link: join('/docs', link).replace('README.md', ''),
     })),
@@ -53,14 +53,15 @@ export default defineConfig({
       { text: 'Changelog', link: '/CHANGELOG' },
     ],
     sidebar: [
+      startHere,
       {
-        text: 'Get started',
+        text: 'Learn about Ruche',
         items: [
           { text: 'Overview', link: '/' },
           { text: 'Tutorial', link: '/docs/tutorial' },
         ],
       },
-      ...sections,
+      ...otherSections,
     ],
   },
 });
