@@ -62,6 +62,16 @@ test('retires an earlier generation once, and does not report it as missing to a
   expect([saved, disk.fingerprint, await problem()]).toEqual([['first'], undefined, 'superseded']);
 });
 
+test('does not offer a retired volume to a reset', async () => {
+  const { disk, marks, problem } = await markedNode();
+  await marks.retire(
+    successor,
+    { save: async () => undefined, remove: async () => void delete disk.fingerprint },
+    never,
+  );
+  expect(await problem({ ...successor, State: 'new' })).toBe('missing');
+});
+
 test('a late request retires no data that has arrived since', async () => {
   const { marks, problem } = await markedNode();
   const retire = (save: () => Promise<void> = () => expect.unreachable()) =>

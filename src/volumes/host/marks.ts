@@ -45,8 +45,10 @@ export class VolumeMarks {
       const isMarkedVolume = mark !== undefined && mark.Fingerprint === Fingerprint;
       const isKnown = mark?.ID === expected.ID && mark.Generation >= expected.Generation;
       const hasReturned = mark?.ID === expected.ID && !isKnown;
-      // Managers whose state was restored still expect a retired volume, and must not take its data for lost.
-      if (Fingerprint === undefined) return { problem: isKnown && mark.IsRetired ? 'superseded' : 'missing' };
+      // Managers whose state was restored still expect a retired volume, and must not take its data for lost. A new volume
+      // would start empty.
+      const expectsRetired = isKnown && mark.IsRetired && State !== 'new';
+      if (Fingerprint === undefined) return { problem: expectsRetired ? 'superseded' : 'missing' };
       if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
       if (State === 'new') return {};
       if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };

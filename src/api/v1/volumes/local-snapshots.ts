@@ -14,6 +14,7 @@ import {
   hasFeatureLevel,
   hasSnapshots,
   isHostPath,
+  isJob,
   LEVEL_0_5,
   type Node,
   type NodeId,
@@ -73,8 +74,18 @@ export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: 
   };
 }
 
+/** A failover or a move leaves the history on the former primary, which then becomes the standby. */
+function recordsWithHistoryOn(view: View, { ID }: Node): VolumeRecord[] {
+  const records = [
+    ...view.find('volumeRecord', 'node', ID),
+    ...view.find('volumeRecord', 'formerPrimary', ID),
+    ...view.find('volumeRecord', 'standby', ID),
+  ];
+  return records.filter(({ IsPooled }) => IsPooled);
+}
+
 export function mayHaveSnapshots(view: View, node: Node): boolean {
-  if ([...view.find('volumeRecord', 'node', node.ID)].some(({ IsPooled }) => IsPooled)) return true;
+  if (recordsWithHistoryOn(view, node).length > 0) return true;
   return node.Status.State === 'ready' && hasVolumeHost(node) && !node.Description?.Internal?.PoolUnsupported;
 }
 
@@ -94,7 +105,10 @@ function describeSnapshot(
   const { ID, Name, Stack, Claims } = record;
   if ([Stack, snapshot.stack].some((owner) => permissions?.operates(owner) === false)) return undefined;
   // The snapshots are those of the service with the label, and not of a job that has written first.
-  const rankOf = ({ ServiceID }: VolumeClaim) => (hasSnapshots(view.get('service', ServiceID)?.Spec ?? {}) ? 0 : 1);
+  const rankOf = ({ ServiceID }: VolumeClaim) => {
+    const spec = view.get('service', ServiceID)?.Spec ?? {};
+    return hasSnapshots(spec) && !isJob(spec) ? 0 : 1;
+  };
   const [writer] = Claims.toSorted((a, b) => rankOf(a) - rankOf(b)).flatMap(({ ServiceID, Slot = 0 }) => {
     const service = view.get('service', ServiceID);
     if (service === undefined || permissions?.views(stackOf(service)) === false) return [];

@@ -178,8 +178,9 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   const what = describeVolumeRecord(view, record);
   const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'checking the volume', signal };
   const steps = [
-    `Give up the recorded data of ${what}. No files are deleted, and its backups stay.`,
+    `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
     await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
+    ...describeStandbyLoss(view, record),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
     ...jobWarnings(view, users).map(({ message }) => `Warning: ${message}.`),
   ];
@@ -191,6 +192,16 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
     );
   await commit(swarm, signal, 'the volume', decide);
   return plan;
+}
+
+/** A reset ends the assignment of the standby, whose copy may be all that is left of the data. */
+function describeStandbyLoss(view: View, { Standby }: VolumeRecord): string[] {
+  const holder = view.get('node', (Standby?.HasCopy ? Standby.NodeID : Standby?.FormerNodeID) ?? '');
+  if (holder === undefined) return [];
+  const host = nameOf('node', holder);
+  return [
+    `Warning: this deletes the copy on the standby ${host}. To continue with that copy instead, run "ruche volume move SERVICE ${host}", with --accept-data-loss if the original is lost.`,
+  ];
 }
 
 /** Unless the request names a node, it means the copy that has a problem, or else the one that is in use. */

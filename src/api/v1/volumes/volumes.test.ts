@@ -44,7 +44,10 @@ const volumes: VolumesPort = {
   takeSnapshots: async () => localSnapshots.slice(0, 1),
   describeStandby: () => expect.unreachable(),
   readStandbys: async () => new Map(),
-  listLocalSnapshots: async (nodeId) => (['pool-host', 'former-host'].includes(nodeId) ? localSnapshots : []),
+  listLocalSnapshots: async (nodeId) => {
+    if (nodeId === 'down-host') throw invalid('it is down');
+    return ['pool-host', 'former-host'].includes(nodeId) ? localSnapshots : [];
+  },
   async *readLocalSnapshot(_node, id) {
     yield Buffer.from(`content of ${id}`);
   },
@@ -404,6 +407,33 @@ test('warns that removing the old copy of a moved volume deletes its history', a
     (await api.send(operator, 'POST', '/ruche/v1/volume-records/remove', { Name: 'shop_pooled', Node })).body;
   expect((await plan('pool-host')).Steps.slice(1)).toEqual(['Delete its local snapshots on pool-host.']);
   expect((await plan('former-host')).Steps.at(-1)).toContain('history of the volume that is now on pool-host');
+});
+
+describe('a volume whose former primary is its standby', () => {
+  beforeAll(async () => {
+    await addWorker('down-host');
+    const node = view().get('node', 'down-host') ?? expect.unreachable();
+    const record = view().get('volumeRecord', 'shop-record') ?? expect.unreachable();
+    const changes: Transaction['changes'] = [
+      { kind: 'put', table: 'node', object: { ...node, Status: { ...node.Status, State: 'down' } } },
+      {
+        kind: 'put',
+        table: 'volumeRecord',
+        object: { ...record, Problem: 'missing', Standby: { NodeID: node.ID, HasCopy: true } },
+      },
+    ];
+    await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  });
+
+  test('has an incomplete list of snapshots while that node is down', async () => {
+    const { body } = await api.send(operator, 'GET', '/ruche/v1/local-snapshots');
+    expect(body.Missing).toMatchObject([{ Hostname: 'down-host' }]);
+  });
+
+  test('gets a warning that a reset deletes the copy', async () => {
+    const { body } = await api.send(operator, 'POST', '/ruche/v1/volume-records/reset', { Name: 'shop_pooled' });
+    expect(body.Steps).toContainEqual(expect.stringContaining('deletes the copy on the standby down-host'));
+  });
 });
 
 test('lists no snapshots without a backup repository', async () => {
