@@ -93,8 +93,10 @@ export {
 export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
 export {
   chooseCopy,
+  describeReturn,
   findDepartureObstacle,
   findFailoverObstacle,
+  findFailoverRefusal,
   findStartObstacle,
   handoverProgress,
   isPrimaryLost,

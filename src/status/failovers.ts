@@ -3,8 +3,9 @@ import { formatList, formatMs, type Instant } from '../base/index.ts';
 import type { Problem } from '../contract/index.ts';
 import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import {
+  describeReturn,
   findDepartureObstacle,
-  findFailoverObstacle,
+  findFailoverRefusal,
   findOperation,
   findStandbyGroup,
   findStartObstacle,
@@ -74,7 +75,7 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
   if (record === undefined || writer === undefined) return undefined;
   const { service, slot } = writer;
   const Stack = stackOf(service);
-  const names = formatList(writers.map((each) => nameOf('service', each)));
+  const names = formatList(writers.map((each) => nameOf('service', each)).sort());
   const primary = view.get('node', group.nodeId);
   const host = primary === undefined ? record.Hostname : nameOf('node', primary);
   const subject = { Key: `failover/${record.ID}`, ...(Stack && { Stack }) };
@@ -92,6 +93,8 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
   const { NodeID, FormerNodeID } = record.Standby ?? {};
   const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
   const refusal = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else`;
+  const toFormerPrimary = describeReturn(view, group);
+  if (toFormerPrimary !== undefined) return { ...subject, Message: `${refusal} ${toFormerPrimary}` };
   if (holder === undefined)
     return { ...subject, Message: `${refusal} restore a backup`, Remedies: [remedyOfVolume('list-snapshots', record)] };
   const remedy: Remedy = {
@@ -117,6 +120,8 @@ export function describeOutage(
   const decision = group.records[0]?.Standby?.Failover;
   const startObstacle = standby && findStartObstacle(view, group, standby);
   if (decision?.DownSince !== DownSince) {
+    const refusal = findFailoverRefusal(view, group, primary);
+    if (refusal !== undefined) return { kind: 'refused', reason: refusal };
     const remainingMs = DownSince + TAKEOVER_DELAY_MS - now;
     if (remainingMs > 0) return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
     return {
@@ -144,8 +149,7 @@ export function describeFailoverWait(
   const standby = group && view.get('node', standbyNodeOf(group) ?? '');
   if (group === undefined || standby === undefined) return undefined;
   const name = nameOf('node', standby);
-  const isManual =
-    describeOutage(view, group, now)?.kind === 'refused' || findFailoverObstacle(view, group) !== undefined;
+  const isManual = describeOutage(view, group, now)?.kind === 'refused';
   const Hint = isManual
     ? `Its standby ${name} does not take over by itself. For the reason and the command, see "ruche status".`
     : `Its standby ${name} takes over if its copy is current and the machine stays off. See "ruche status".`;

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
 import { Permissions, STACK_LABEL } from '../model/index.ts';
+import { failoverFindings } from './failovers.ts';
 import { recoveryNotes } from './recovery.ts';
 import { serviceProblems } from './services/problems.ts';
 import { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyWarnings } from './standbys.ts';
@@ -97,4 +98,24 @@ test('the status does not suggest the backups of a lost node whose standby has a
   expect(recoveryNotes(world.view, undefined)).toHaveLength(1);
   world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
   expect(recoveryNotes(world.view, undefined)).toEqual([]);
+});
+
+const outageOf = (world: StandbyWorld) => failoverFindings(world.view, world.clock.now(), undefined)[0]?.Message;
+
+test.each([
+  ['left to return', AUTOMATIC_FAILOVER],
+  ['--accept-data-loss', { 'ruche.volume.standby': '10s' }],
+])('the status counts down only to a failover that can happen: %s', (phrase, labels) => {
+  const world = new StandbyWorld(labels);
+  world.setState(world.primary, 'down');
+  expect(outageOf(world)).toContain(phrase);
+});
+
+test('after a second failure without a copy, the status names the volume of the previous primary', () => {
+  const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
+  world.setState(world.primary, 'down');
+  world.changeRecord({ FormerPrimaries: [world.standby], Standby: { NodeID: world.standby } });
+  expect(outageOf(world)).toContain('ruche volume reset shop_db --to ');
+  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
+  expect(outageOf(world)).toContain('--accept-data-loss');
 });

@@ -49,7 +49,7 @@ export class StandbyLedger {
 
   /**
    * Returns what this node has of some volumes. It omits a copy if the node has newer data of that volume itself, as it does after its
-   * promotion. Managers whose state was restored from before that would otherwise promote the copy again.
+   * promotion. That copy could otherwise be promoted again, after a second failure or by managers whose state was restored.
    */
   describe(recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
     return this.#lock.run(async () => {
@@ -163,7 +163,8 @@ export class StandbyLedger {
   async #hasNewerOriginal({ recordId, generation }: StandbyEntry, signal: AbortSignal): Promise<boolean> {
     const [snapshot] = this.#snapshotsOf(recordId);
     const mark = snapshot && (await this.#marks.markOf(snapshot.volume, signal));
-    return mark?.ID === recordId && !mark.IsSuperseded && mark.Generation > generation;
+    // The mark of a superseded volume has the generation of its successor, so only a copy of that one is newer.
+    return mark?.ID === recordId && mark.Generation > generation;
   }
 
   async #requireOriginals(volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<void> {

@@ -194,6 +194,16 @@ test('a promoted standby refuses the deposed generation, even in the middle of i
   expect(b.state?.entries.map(({ snapshotId }) => snapshotId)).toEqual(['db=first', 'files=first']);
 });
 
+test('a former primary offers no copy from before its own volume', async () => {
+  const { a, b, pass } = start();
+  await pass();
+  for (const [name, mark] of a.marks) b.marks.set(name, { ...mark, Generation: 3, IsSuperseded: true });
+  expect(await b.copy()).toBeUndefined();
+  a.own(3);
+  await pass('a', 3);
+  expect(await b.copy()).toEqual(['first', 'first']);
+});
+
 test('a promoted standby no longer offers its copy for another promotion', async () => {
   const { b, pass } = start();
   await pass();

@@ -13,6 +13,7 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import {
   chooseCopy,
+  describeReturn,
   findMissingData,
   type OperationPlan,
   operationCreation,
@@ -79,7 +80,10 @@ function planPromotion(
     return { refusal: `${nameOf('node', holder)} is down too; if it can return, wait for that` };
   const failover = planFailover(view, group, holder);
   const copy = chooseCopy(view, { Spec: failover.spec }, inventory, view.storeTime);
-  if ('refusal' in copy) return copy;
+  if ('refusal' in copy) {
+    const alternative = describeReturn(view, group);
+    return alternative === undefined ? copy : { refusal: `${copy.refusal}; you can first ${alternative}` };
+  }
   const copiedAt = timeOfDay(view, copy.confirmedAt);
   const isNewer = ({ Time }: BackupSnapshot) => Date.parse(Time) > Date.parse(copiedAt);
   if (group.records.every((record) => snapshotsOfRecord(record, snapshots).some(isNewer)))

@@ -57,6 +57,17 @@ export function findFailoverObstacle(view: View, group: StandbyGroup): string | 
   return `nothing stops ${names} on a node that is cut off, which needs the label ruche.unreachable.action=stop`;
 }
 
+/** Returns why a group does not fail over by itself from a primary that is down, whatever its standby's copy is. */
+export function findFailoverRefusal(view: View, group: StandbyGroup, primary: Node): string | undefined {
+  return primary.Internal.MarkedDown?.HasLostDaemon ? describeLostDaemon(primary) : findFailoverObstacle(view, group);
+}
+
+/** A host stops its containers after its daemon, so the managers never learn when the last write was. */
+function describeLostDaemon({ Description }: Node): string {
+  if (Description?.Internal?.IsShuttingDown) return 'its host has shut down before the standby had the last writes';
+  return 'only its daemon is known to have stopped, so its tasks may still run';
+}
+
 /** A service that others follow, and that follows neither data nor any of them, could restart on a node other than the standby. */
 function findUnboundLeader(group: StandbyGroup): string | undefined {
   const isFollowing = (service: Service) =>
@@ -85,6 +96,20 @@ export function findStartObstacle(view: View, group: StandbyGroup, standby: Node
     return `the standby ${name} is not active, lacks the resources, or has other data under the name of a volume`;
   const { NodeID, StartError } = group.records[0]?.Standby ?? {};
   return NodeID === standby.ID && StartError !== undefined ? `on the standby ${name}, ${StartError}` : undefined;
+}
+
+/**
+ * Says how to return to the volumes of the previous primary. They are the best data that is left if a node is lost before its first pass.
+ * Returns `undefined` if a standby has a copy, or if there are no such volumes.
+ */
+export function describeReturn(view: View, { records }: StandbyGroup): string | undefined {
+  const hasCopy = records.some(({ Standby }) => Standby?.HasCopy || Standby?.FormerNodeID !== undefined);
+  const [nodeId = '', ...others] = new Set(records.map(({ FormerPrimaries }) => FormerPrimaries?.at(-1)));
+  const former = view.get('node', nodeId);
+  if (hasCopy || former === undefined || others.length > 0) return undefined;
+  const host = nameOf('node', former);
+  const commands = records.map(({ Name }) => `ruche volume reset ${Name} --to ${host}`);
+  return `return to the older data on ${host}: ${commands.join(' && ')}`;
 }
 
 /** Reports whether the primary cannot hand over its data, so that an ordinary move is impossible. */

@@ -7,7 +7,9 @@ export { conversionLoop } from './conversion-loop.ts';
 export { impossible } from './errors.ts';
 export { chooseCopy } from './failover.ts';
 export {
+  describeReturn,
   findFailoverObstacle,
+  findFailoverRefusal,
   findMissingData,
   findStartObstacle,
   isPrimaryLost,

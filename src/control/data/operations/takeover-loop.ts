@@ -18,7 +18,7 @@ import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { findLockHolder, listOperations, RecordWrites } from '../../volumes/records/index.ts';
 import { type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
-import { findFailoverObstacle, planFailover } from './failover-plan.ts';
+import { findFailoverRefusal, planFailover } from './failover-plan.ts';
 import { planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 
@@ -86,13 +86,13 @@ function unlessRejected(plan: () => Transaction | undefined): Transaction | unde
  * task that was not known to have stopped may have written for any length of time since.
  */
 function decideFailover(view: View, group: StandbyGroup, primary: Node, context: LoopContext): Transaction {
-  const { DownSince = 0, MarkedDown } = primary.Internal;
+  const { DownSince = 0 } = primary.Internal;
   const writes = new RecordWrites(view, context);
   const store = (Failover: FailoverDecision) => {
     for (const record of group.records) writes.update(record, { Standby: { ...record.Standby, Failover } });
     return allOf(writes.transactions());
   };
-  const Refusal = MarkedDown?.HasLostDaemon ? describeLostDaemon(primary) : findFailoverObstacle(view, group);
+  const Refusal = findFailoverRefusal(view, group, primary);
   const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (Refusal !== undefined || standby === undefined)
     return store({ DownSince, Refusal: Refusal ?? 'it has no standby' });
@@ -100,12 +100,6 @@ function decideFailover(view: View, group: StandbyGroup, primary: Node, context:
   const OperationID = newId(context.random);
   const creation = operationCreation(view, OperationID, planFailover(view, group, standby, DownSince), context.now);
   return allOf([creation, store({ DownSince, OperationID })]);
-}
-
-/** A host stops its containers after its daemon, so the managers never learn when the last write was. */
-function describeLostDaemon({ Description }: Node): string {
-  if (Description?.Internal?.IsShuttingDown) return 'its host has shut down before the standby had the last writes';
-  return 'only its daemon is known to have stopped, so its tasks may still run';
 }
 
 function startMove(
