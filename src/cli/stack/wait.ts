@@ -5,6 +5,7 @@ import {
   type DeploymentStatus,
   describeFailure,
   formatCopyAge,
+  type StandbyStatus,
   type StandbySummary,
   v1,
 } from '../../contract/index.ts';
@@ -87,7 +88,7 @@ export async function followDeployment(
   }
 }
 
-/** Returns the status of a deployment that has ended, once its certificates and first copies are complete or the wait is over. */
+/** Returns the status of a deployment that has ended, once its certificates and copies are complete or the wait is over. */
 async function waitForPendingWork(
   ended: DeploymentStatus,
   fetchAgain: () => Promise<DeploymentStatus | undefined>,
@@ -103,16 +104,27 @@ async function waitForPendingWork(
   return status;
 }
 
-function pendingWork({ URLProblems = [], Standbys = [] }: DeploymentStatus): string[] {
+/** Names what the command still waits for after a deployment has ended. */
+export function pendingWork(status: DeploymentStatus): string[] {
+  const { URLProblems = [], Standbys = [] } = status;
   const urls = URLProblems.flatMap(({ URL, Pending }) => (Pending ? URL : []));
-  const services = Standbys.filter(isCopyPending).flatMap(({ Services }) => Services);
+  const services = Standbys.filter(({ Standby }) => isCopyPending(Standby, status)).flatMap(({ Services }) => Services);
   return [
     ...(urls.length > 0 ? [`the certificate of ${formatList(urls)}`] : []),
     ...(services.length > 0 ? [`the standby of ${formatList(services)}`] : []),
   ];
 }
 
-const isCopyPending = ({ Standby }: StandbySummary) => Standby.State !== 'current' && Standby.Problem === undefined;
+function isCopyPending(standby: StandbyStatus, status: DeploymentStatus): boolean {
+  if (standby.Problem !== undefined) return false;
+  const isNextPassNear = standby.IntervalMs < PENDING_WORK_WAIT_MS;
+  return standby.State !== 'current' || (isNextPassNear && predatesRelease(standby, status));
+}
+
+/** A failover to such a copy would run the new release on data that its jobs have not migrated. */
+function predatesRelease({ CopiedAt = '' }: StandbyStatus, { Revision: { EndedAt = '' } }: DeploymentStatus): boolean {
+  return Date.parse(CopiedAt) < Date.parse(EndedAt);
+}
 
 async function fetchStatus(daemon: DaemonAddress, name: string, query: Position, display: ProgressDisplay) {
   const giveUpAt = performance.now() + MAX_OUTAGE_MS;
@@ -140,7 +152,8 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
   if (State === 'succeeded') {
     const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
-    return [result, ...describeUrls(status), ...(status.Standbys ?? []).map(describeCopy), ...notes];
+    const copies = (status.Standbys ?? []).map((summary) => describeCopy(summary, status));
+    return [result, ...describeUrls(status), ...copies, ...notes];
   }
   const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [
@@ -152,7 +165,7 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
   ];
 }
 
-function describeCopy({ Services, Standby }: StandbySummary): string {
+function describeCopy({ Services, Standby }: StandbySummary, status: DeploymentStatus): string {
   const { State, Hostname, AgeMs = 0, Problem, FailoverObstacle } = Standby;
   const names = formatList(Services);
   const warning = (text: string) => paint('yellow', printable(text));
@@ -160,8 +173,13 @@ function describeCopy({ Services, Standby }: StandbySummary): string {
   if (State !== 'current')
     return warning(`The standby of ${names} is not ready: ${FailoverObstacle}. To follow it, run: ruche status`);
   const complete = `The standby of ${names} on ${Hostname} has a complete copy (${formatCopyAge(AgeMs)} old).`;
-  if (FailoverObstacle === undefined) return printable(complete);
-  return warning(`${complete} It would not take over by itself: ${FailoverObstacle}`);
+  if (FailoverObstacle !== undefined)
+    return warning(`${complete} It would not take over by itself: ${FailoverObstacle}`);
+  if (predatesRelease(Standby, status))
+    return warning(
+      `${complete} Until its next update, it may lack what this release has written, such as a migration.`,
+    );
+  return printable(complete);
 }
 
 function describeUrls({ URLs, URLProblems = [] }: DeploymentStatus): string[] {

@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import type { DeploymentStatus } from '../../contract/index.ts';
+import { describeResult, pendingWork } from './wait.ts';
+
+const BEFORE_END = '2030-01-01T00:00:05Z';
+const END = '2030-01-01T00:00:10Z';
+const AFTER_END = '2030-01-01T00:00:10.500Z';
+
+function withCopy(CopiedAt: string, IntervalMs = 10_000): DeploymentStatus {
+  const Revision = { Number: 2, State: 'succeeded', Notes: [], CreatedAt: '2030-01-01T00:00:00Z', EndedAt: END };
+  const Standby = { State: 'current', Hostname: 'node2', AgeMs: 5_000, CopiedAt, IntervalMs };
+  return { Revision, URLs: [], Standbys: [{ Services: ['shop_db'], Standby }] } as unknown as DeploymentStatus;
+}
+
+test('a deployment waits until the standby has what the release has written', () => {
+  expect(pendingWork(withCopy(BEFORE_END))).toEqual(['the standby of shop_db']);
+  expect(pendingWork(withCopy(AFTER_END))).toEqual([]);
+  expect(describeResult('shop', withCopy(AFTER_END)).join()).not.toContain('may lack');
+});
+
+test('a deployment does not wait for a long interval, and says what the copy lacks', () => {
+  const status = withCopy(BEFORE_END, 3_600_000);
+  expect(pendingWork(status)).toEqual([]);
+  expect(describeResult('shop', status).join()).toContain('may lack what this release has written');
+});
