@@ -34,9 +34,12 @@ export function registerStatus(program: Command): void {
     });
 }
 
-function formatStatus(status: ClusterStatus, showsAll = false): string {
+/** Returns the text of `ruche status`. Long sections are shortened unless `showsAll` is set. */
+export function formatStatus(status: ClusterStatus, showsAll = false): string {
   const { Health, Quorum, Nodes, Services, Rollouts, Standbys = [] } = status;
-  const warnings = status.Warnings.filter(({ Code }) => Code !== 'outage' || !Quorum.Available);
+  const shown = status.Warnings.filter(({ Code }) => Code !== 'outage' || !Quorum.Available);
+  // Problems come first, so that a shortened list does not hide them behind notes, such as those of past failovers.
+  const warnings = [...shown.filter(({ Key }) => Key !== undefined), ...shown.filter(({ Key }) => Key === undefined)];
   const section = (title: string, summary: string, rows: readonly (readonly string[])[]) => {
     const listed = alignColumns(showsAll ? rows : rows.slice(0, MAX_ROWS));
     if (listed.length < rows.length) listed.push(paint('dim', `and ${rows.length - listed.length} more (use --all)`));
