@@ -167,14 +167,25 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
     );
   // A move also takes along the tasks that only read, so the tasks are checked after it.
   if (moving.length > 0) return;
+  const departed = await failedOverVolumes(cluster, node);
+  const isLeft = (volume: string) => !isRebuilt(volume) && !departed.includes(volume);
   const volumes = (await liveTasks(cluster, node))
     .flatMap(({ Slot, Spec }) => (Slot ? (Spec.ContainerSpec?.Mounts ?? []) : []))
-    .flatMap(({ Type, Source }) => (Type === 'volume' && Source && !isRebuilt(Source) ? [Source] : []));
+    .flatMap(({ Type, Source }) => (Type === 'volume' && Source && isLeft(Source) ? [Source] : []));
   if (volumes.length > 0)
     throw machineError(
       name,
       `its tasks use the volumes ${formatList([...new Set(volumes)])}, and local data does not move with them; if they do not need it, use --force`,
     );
+}
+
+/** A node that is down cannot report that its tasks have ended, so they still seem to use the volumes that a standby has taken over. */
+async function failedOverVolumes(cluster: DaemonAddress, node: Node): Promise<string[]> {
+  if (node.Status.State !== 'down') return [];
+  const records = await fetchApi(cluster, v1('GET /volume-records'));
+  return records
+    .filter(({ NodeID, StandbyID }) => NodeID !== node.ID && StandbyID !== undefined)
+    .map(({ Name }) => Name);
 }
 
 /** Returns the records of the volumes and host paths on a node, whether or not a service uses them. */

@@ -1,0 +1,40 @@
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { SshSession } from './machine.ts';
+import { removeNode } from './remove.ts';
+
+/** Removes the worker `lost`, which is down, and whose last task has mounted the volume `data`. Returns the deleted paths. */
+async function removeLostNode(records: readonly object[]): Promise<string[]> {
+  const lost = { ID: 'lost', Version: { Index: 1 }, Status: { State: 'down' }, Spec: { Role: 'worker' } };
+  const Spec = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data' }] } };
+  const responses: Record<string, unknown> = {
+    '/info': { Swarm: { NodeID: 'other' } },
+    '/nodes': [lost, { ...lost, ID: 'other', Status: { State: 'ready' } }],
+    '/nodes/lost': lost,
+    '/tasks': [{ ServiceID: 'db', Slot: 1, Spec, Status: { State: 'running' } }],
+    '/ruche/v1/volume-records': records,
+  };
+  const deleted: string[] = [];
+  const server = createServer(({ method, url = '' }, response) => {
+    if (method === 'DELETE') deleted.push(url);
+    response.setHeader('Content-Type', 'application/json');
+    response.end(JSON.stringify(responses[new URL(url, 'http://cluster').pathname] ?? []));
+  });
+  onTestFinished(() => void server.close());
+  const socket = join(tmpdir(), `ruche-remove-${randomUUID()}`);
+  await once(server.listen(socket), 'listening');
+  const session = { connect: () => Promise.reject(new Error('no route to host')), report: () => undefined };
+  const options = { force: false, moveTo: undefined, moveData: () => expect.unreachable() };
+  await removeNode(session as unknown as SshSession, socket, 'lost', options);
+  return deleted;
+}
+
+test('removes a lost node without force only after its standby has taken over', async () => {
+  await expect(removeLostNode([])).rejects.toThrow('its tasks use the volumes data');
+  const failedOver = { Name: 'data', NodeID: 'other', StandbyID: 'lost' };
+  expect(await removeLostNode([failedOver])).toEqual(['/nodes/lost?force=false']);
+});
