@@ -5,7 +5,7 @@ import { type Costs, costOf, describeCost, totalCost } from './test-costs.ts';
 
 /** Two cores offer 4,800 CPU seconds in 40 minutes, but the tests also wait. */
 export const GATE_BUDGET = 3600;
-export const CORE_BUDGET = 2200;
+export const CORE_BUDGET = 2400;
 export const SIMULATOR_BUDGET = 300;
 /** The estimated cost of the tier, rounded up. CONTRIBUTING.md explains it. */
 export const FULL_TIER_BUDGET = 17_000;
@@ -16,6 +16,7 @@ export const CORE: readonly string[] = [
   'test/e2e/conformance/compose-differential.test.ts',
   'test/e2e/services/volume-records.test.ts',
   'test/e2e/ingress/releases.test.ts',
+  'test/e2e/services/volume-failover.test.ts',
   'test/e2e/recipes/postgres-failover.test.ts',
   'test/e2e/install/disaster-recovery.test.ts',
   // A deployment succeeds, fails and rolls back with a true exit status.
