@@ -138,6 +138,9 @@ const deploymentStatusSchema = named('DeploymentStatus', {
   FailureLogError: optional(text('Why those lines could not be read.')),
   URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
   Standbys: optional(list(standbySummarySchema, 'The standbys of the newest revision, once it has succeeded.')),
+  UndoneJobs: optional(
+    list(text(), 'A message for each job whose writes a failover may have lost since that revision began.'),
+  ),
   URLProblems: optional(
     list(
       Type.Object({ URL: text(), Message: text(), Pending: flag('The certificate is being issued.') }),

@@ -10,6 +10,7 @@ import {
   findStandbyGroup,
   findStartObstacle,
   isPrimaryLost,
+  jobsToRepeat,
   listOperations,
   mainWriterOf,
   type StandbyGroup,
@@ -21,6 +22,7 @@ import {
 import { slotKeyOf } from '../control/replicas/tasks/index.ts';
 import {
   type ClusterProblem,
+  clockOffsetMs,
   describeVolumes,
   hasOperationEnded,
   nameOf,
@@ -35,16 +37,21 @@ import { remedyOfVolume } from './remedies.ts';
 
 type Finding = ClusterStatus['Warnings'][number];
 
-/** Describes the failovers of the last day, and the groups that are down because their standby has not taken over. Only the latter have a key. */
+/**
+ * Describes the groups that are down because their standby has not taken over, the jobs that a failover may have undone, and the failovers
+ * of the last day. Only the latter have no key.
+ */
 export function failoverFindings(view: View, now: Instant, permissions: Permissions | undefined): Finding[] {
   const primaries = new Set([...view.list('volumeRecord')].flatMap(({ NodeID, Standby }) => (Standby ? NodeID : [])));
   const groups = [...primaries].flatMap((nodeId) => standbyGroupsOn(view, nodeId));
   const visibleGroups = groups.filter(({ services }) =>
     services.every((each) => permissions?.views(stackOf(each)) ?? true),
   );
-  const past = pastFailovers(view).filter(({ Stack }) => permissions?.views(Stack) ?? true);
+  const isVisible = ({ Stack }: Finding) => permissions?.views(Stack) ?? true;
+  const past = pastFailovers(view).filter(isVisible);
   return [
     ...visibleGroups.flatMap((group) => describeGroup(view, group, now) ?? []),
+    ...undoneJobs(view).filter(isVisible),
     ...past.map(({ Message, Stack }) => ({ Message, ...(Stack && { Stack }) })),
   ];
 }
@@ -64,6 +71,31 @@ export function pastFailovers(view: View): Array<ClusterProblem & { readonly At:
     const Message = summary + (advice ?? '');
     return { Key: `failover/${operation.ID}`, Message, ...(Stack && { Stack }), At: timeOfDay(view, PromotedAt) };
   });
+}
+
+/**
+ * Lists the jobs that completed after the copy that a failover has promoted, and have not run since. A release may now run on data that
+ * lacks its migration. As after a restore, only the user knows whether a job is safe to repeat.
+ *
+ * @param since A time of day in milliseconds since the epoch. Earlier failovers are left out.
+ */
+export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): ClusterProblem[] {
+  const toTimeOfDay = (time: Instant) => time + clockOffsetMs(view);
+  const problems = new Map<string, ClusterProblem>();
+  for (const { Spec, Status } of listOperations(view)) {
+    const { Stack, MovedSlots } = Spec;
+    const { CopiedAt, PromotedAt } = Status;
+    if (CopiedAt === undefined || PromotedAt === undefined || toTimeOfDay(PromotedAt) < since) continue;
+    const writers = MovedSlots.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+    const users = writers.filter((service) => stackOf(service) === Stack);
+    const repeated = jobsToRepeat(view, users, toTimeOfDay(PromotedAt));
+    const undone = jobsToRepeat(view, users, toTimeOfDay(CopiedAt)).filter((name) => !repeated.includes(name));
+    for (const name of undone) {
+      const Message = `a failover has returned to data from before the job ${name} ended; if it migrates that data, repeat it: docker service update --force ${name}`;
+      problems.set(name, { Key: `failover/job/${name}`, Message, ...(Stack && { Stack }) });
+    }
+  }
+  return [...problems.values()];
 }
 
 function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding | undefined {

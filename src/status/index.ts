@@ -10,6 +10,7 @@ export { assessCluster, type StatusOptions, type StatusSource } from './cluster-
 export { visibleJobs } from './cron.ts';
 export { assessDataProtection } from './data-protection.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';
+export { undoneJobs } from './failovers.ts';
 export { findingsOf } from './findings.ts';
 export { floatingReportOf } from './floating-address.ts';
 export { catalogImages, describeUpload, visibleUses } from './images.ts';

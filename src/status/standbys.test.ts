@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
-import { web } from '../../test/support/control/specs.ts';
+import { job, toImage, web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
+import { listOperations } from '../control/index.ts';
 import { Permissions, STACK_LABEL } from '../model/index.ts';
-import { failoverFindings } from './failovers.ts';
+import { failoverFindings, undoneJobs } from './failovers.ts';
 import { recoveryNotes } from './recovery.ts';
 import { serviceProblems } from './services/problems.ts';
 import { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyWarnings } from './standbys.ts';
@@ -118,4 +119,34 @@ test('after a second failure without a copy, the status names the volume of the 
   expect(outageOf(world)).toContain('ruche volume reset shop_db --to ');
   world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
   expect(outageOf(world)).toContain('--accept-data-loss');
+});
+
+test('a job that completed after the promoted copy is a problem until it is repeated', () => {
+  const world = new StandbyWorld();
+  const beforeJob = world.clock.now();
+  const { ID } = world.createService(job(1, 1, { Name: 'shop_migrate', Labels: { [STACK_LABEL]: 'shop' } }));
+  const completeJob = () => {
+    world.run(5);
+    for (const task of world.running(ID)) world.agents.exit(task, 0);
+    world.run(5);
+  };
+  const promoteCopyFrom = (CopiedAt: number) => {
+    const [failover = expect.unreachable()] = listOperations(world.view);
+    const object = { ...failover, Status: { ...failover.Status, CopiedAt, PromotedAt: world.clock.now() } };
+    world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeOperation', object }] }]);
+  };
+  completeJob();
+  const afterJob = world.clock.now();
+  world.setState(world.primary, 'down');
+  world.run(40);
+
+  promoteCopyFrom(afterJob);
+  expect(undoneJobs(world.view)).toEqual([]);
+  promoteCopyFrom(beforeJob);
+  expect(failoverFindings(world.view, world.clock.now(), undefined)).toContainEqual(
+    expect.objectContaining({ Key: 'failover/job/shop_migrate', Stack: 'shop' }),
+  );
+  world.updateService(ID, toImage('web:2'));
+  completeJob();
+  expect(undoneJobs(world.view)).toEqual([]);
 });

@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { DeploymentStatus } from '../../contract/index.ts';
-import { describeResult, pendingWork } from './wait.ts';
+import { describeResult, pendingWork, reportResult } from './wait.ts';
 
 const BEFORE_END = '2030-01-01T00:00:05Z';
 const END = '2030-01-01T00:00:10Z';
@@ -22,4 +22,15 @@ test('a deployment does not wait for a long interval, and says what the copy lac
   const status = withCopy(BEFORE_END, 3_600_000);
   expect(pendingWork(status)).toEqual([]);
   expect(describeResult('shop', status).join()).toContain('may lack what this release has written');
+});
+
+test('a deployment whose job a failover has undone does not exit with 0', () => {
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  onTestFinished(() => {
+    write.mockRestore();
+    process.exitCode = undefined;
+  });
+  reportResult('shop', { ...withCopy(AFTER_END), UndoneJobs: ['repeat shop_migrate'] }, {});
+  expect(process.exitCode).toBe(1);
+  expect(write).toHaveBeenCalledWith(expect.stringContaining('repeat shop_migrate'));
 });

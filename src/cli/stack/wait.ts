@@ -42,10 +42,10 @@ export async function watchDeployment(...args: Parameters<typeof followDeploymen
   return status;
 }
 
-/** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded. */
+/** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded and no failover has undone its jobs. */
 export function reportResult(name: string, status: DeploymentStatus, flags: OutputFlags): void {
   screenOf(flags).write(terminalText(`\n${describeResult(name, status).join('\n')}\n`));
-  if (status.Revision.State !== 'succeeded') process.exitCode = 1;
+  if (status.Revision.State !== 'succeeded' || status.UndoneJobs !== undefined) process.exitCode = 1;
 }
 
 /**
@@ -153,7 +153,10 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
     const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
     const copies = (status.Standbys ?? []).map((summary) => describeCopy(summary, status));
-    return [result, ...describeUrls(status), ...copies, ...notes];
+    const undone = (status.UndoneJobs ?? []).map((message) =>
+      paint('red', printable(`The release may be incomplete: ${message}`)),
+    );
+    return [result, ...describeUrls(status), ...copies, ...notes, ...undone];
   }
   const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [

@@ -32,7 +32,7 @@ import {
   stackId,
   stackVariablesId,
 } from '../../../model/index.ts';
-import { assessStandbys } from '../../../status/index.ts';
+import { assessStandbys, undoneJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
@@ -233,7 +233,12 @@ async function withStandbys(ports: ApiPorts, exchange: Exchange, status: Deploym
     status.Revision.State === 'succeeded' && stack && latestRecord(stack).Number === status.Revision.Number;
   if (!isRunning || ![...view.find('service', 'stack', name)].some(({ Spec }) => hasStandby(Spec))) return status;
   const standbys = assessStandbys(await readProtection(ports, exchange.identity?.permissions));
-  return { ...status, Standbys: standbys.map(({ summary }) => summary).filter(({ Stack }) => Stack === name) };
+  const undone = undoneJobs(view, Date.parse(status.Revision.CreatedAt)).filter(({ Stack }) => Stack === name);
+  return {
+    ...status,
+    Standbys: standbys.map(({ summary }) => summary).filter(({ Stack }) => Stack === name),
+    ...(undone.length > 0 && { UndoneJobs: undone.map(({ Message }) => Message) }),
+  };
 }
 
 /** Delays the response that a deployment has just ended until the proxies serve its routes. */
