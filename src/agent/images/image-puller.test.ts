@@ -14,6 +14,7 @@ import {
   ImagePuller,
   PULL_STALL_MS,
   REGISTRY_TIMEOUT_MS,
+  TRANSFER_RETRY_DELAYS_MS,
 } from './image-puller.ts';
 
 const { signal } = new AbortController();
@@ -184,6 +185,20 @@ test('close aborts pulls, waits for the engine to end them, and starts no new on
 });
 
 describe('fetching a missing image from another node', () => {
+  const id = `sha256:${'a'.repeat(64)}`;
+  const interruption = distributionError('image-transfer-failed', {
+    from: 'm',
+    to: 'n',
+    reason: 'the connection was lost',
+  });
+
+  async function passRetries(clock: ManualClock): Promise<void> {
+    for (const delayMs of TRANSFER_RETRY_DELAYS_MS) {
+      await settled();
+      clock.advance(delayMs);
+    }
+  }
+
   test.each([
     [
       'returns an error',
@@ -204,7 +219,9 @@ describe('fetching a missing image from another node', () => {
 
   test('reports why the transfer failed, for both an image name and an image ID', async () => {
     const failure = distributionError('image-transfer-failed', { from: 'm', to: 'n', reason: 'the disk is full' });
-    const { pulls, ensure, images } = createPuller(undefined, { fetch: async () => ({ isAvailable: false, failure }) });
+    const { clock, pulls, ensure, images } = createPuller(undefined, {
+      fetch: async () => ({ isAvailable: false, failure }),
+    });
     const task = ensure();
     await settled();
     pulls[0]?.reject(new Error('access denied'));
@@ -212,10 +229,40 @@ describe('fetching a missing image from another node', () => {
     expect(task.outcome).toBe(
       'No such image: app:1 (pull: access denied) (transfer from node m to n: the disk is full)',
     );
-    const id = `sha256:${'a'.repeat(64)}`;
-    await expect(images.ensure(id, undefined, signal)).rejects.toThrow(
-      `${id} (transfer from node m to n: the disk is full)`,
-    );
+    const outcome = images.ensure(id, undefined, signal).catch((error: Error) => error.message);
+    await passRetries(clock);
+    expect(await outcome).toBe(`No such image: ${id} (transfer from node m to n: the disk is full)`);
+  });
+
+  test('repeats an interrupted transfer of a built image, and says why the task waits', async () => {
+    let attempts = 0;
+    const fetch = async () => (++attempts < 3 ? { isAvailable: false, failure: interruption } : { isAvailable: true });
+    const { clock, images } = createPuller(undefined, { fetch });
+    const notices: unknown[] = [];
+    const task = images.ensure(id, undefined, signal, { onWaiting: (text) => void notices.push(text) });
+    await Promise.all([task, passRetries(clock)]);
+    expect(attempts).toBe(3);
+    expect(notices).toContain('retrying the transfer of the image from node m to n: the connection was lost');
+  });
+
+  test('fails without a delay if no node has a built image', async () => {
+    const { images } = createPuller();
+    await expect(images.ensure(id, undefined, signal)).rejects.toMatchObject({ code: 'no-such-image' });
+  });
+
+  test('starts no further transfer after the task was stopped', async () => {
+    let attempts = 0;
+    const fetch = async () => {
+      attempts++;
+      return { isAvailable: false, failure: interruption };
+    };
+    const { images } = createPuller(undefined, { fetch });
+    const stop = new AbortController();
+    const task = images.ensure(id, undefined, stop.signal);
+    await settled();
+    stop.abort();
+    await expect(task).rejects.toMatchObject({ code: 'step-canceled' });
+    expect(attempts).toBe(1);
   });
 
   test('keeps waiting for the pull when no node has the image', async () => {

@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore } from '../../base/index.ts';
+import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore, sleep } from '../../base/index.ts';
 import {
   type Engine,
   type EngineImage,
@@ -21,6 +21,8 @@ const PULL_TIMEOUT_MS = 3_600_000;
 export const REGISTRY_TIMEOUT_MS = 2000;
 /** After a failed pull, tasks of the same service version use the local image for this many milliseconds. */
 export const FAILED_PULL_TTL_MS = 60_000;
+/** The pauses between the transfers of a built image. Together, they outlast the restart of a manager's daemon. */
+export const TRANSFER_RETRY_DELAYS_MS: readonly number[] = [2_000, 4_000, 8_000, 16_000];
 const FIND_TIMEOUT_MS = 30_000;
 const MAX_CONCURRENT_FETCHES = 3;
 /** A manager accepts 64 of these requests from one node at a time. */
@@ -140,12 +142,7 @@ export class ImagePuller {
   ): Promise<void> {
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#canSkipPull(reference, local)) return;
-    if (isImageId(reference)) {
-      this.#progress.publish(reference, 'waiting for a manager to provide the image');
-      const { localImage, transfer } = await this.#fetchFromPeer(reference, signal);
-      if (localImage !== undefined) return;
-      throw agentError('no-such-image', { image: reference, transfer });
-    }
+    if (isImageId(reference)) return await this.#fetchById(reference, signal);
     const failureKey = `${reference}\n${version}`;
     const reportFallback = (reason: string) =>
       onFallback?.(`using the node's copy of ${reference}, which may be outdated, because the pull failed: ${reason}`);
@@ -173,6 +170,23 @@ export class ImagePuller {
       if (!isLogged) this.#options.log[isExpected ? 'info' : 'warn'](fields, 'pull failed');
       if (localImage === undefined) throw agentError('no-such-image', { image: reference, reason, transfer, cause });
       if (local !== undefined) reportFallback(reason);
+    }
+  }
+
+  /**
+   * Fetches an image that only other nodes can provide. A failed task would roll its release back, so a failed transfer is
+   * repeated. The attempts are limited, because the cause may be lasting, such as a full disk.
+   */
+  async #fetchById(reference: string, signal: AbortSignal): Promise<void> {
+    this.#progress.publish(reference, 'waiting for a manager to provide the image');
+    for (let attempt = 0; ; attempt++) {
+      const { localImage, transfer } = await this.#fetchFromPeer(reference, signal);
+      if (localImage !== undefined) return;
+      const delayMs = TRANSFER_RETRY_DELAYS_MS[attempt];
+      if (transfer === undefined || delayMs === undefined)
+        throw agentError('no-such-image', { image: reference, transfer });
+      this.#progress.publish(reference, `retrying the transfer of the image ${transfer}`);
+      await sleep(this.#options.clock, delayMs, signal);
     }
   }
 
