@@ -132,6 +132,11 @@ export const classes: readonly DifferenceClass[] = [
     matches: field(/^\.HostConfig\.PidsLimit$/, EMPTY, /^\d{4,}$/),
   },
   {
+    name: 'user-namespace-warning',
+    request: /^POST \/services\/.*\/update/,
+    matches: field(/^\.Warnings$/, EMPTY, /^\["[^"]*tasks (now|no longer) run in user namespaces([^"\\]|\\.)*"\]$/),
+  },
+  {
     name: 'mac-address',
     engine: 'docker',
     request: TASK_CONTAINER_READ,

@@ -116,7 +116,8 @@ export function listContainers(s: Scenario): void {
     s.labelFilter(),
     { 'is-task': [s.pick(['true', 'false'])] },
     { network: [s.pick([s.refer('network'), s.refer('network'), 'none', 'host'])] },
-    { name: [s.pick([s.name('container'), s.name('app'), 'container', `^/${s.prefix}`, 'x$'])] },
+    // The last pattern excludes the containers of tasks, whose names end in a dot and a random ID.
+    { name: [s.pick([s.name('container'), s.name('app'), 'container', `^/${s.prefix}`, '^[^.]*x$'])] },
     { id: [s.refer('container')] },
     { status: s.some(['created', 'running', 'exited', 'paused'], 1, 2) },
     { exited: [s.pick(['0', '3', '137'])] },

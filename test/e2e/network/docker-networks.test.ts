@@ -152,7 +152,8 @@ describe(
       };
       const subnets = ['--subnet', '10.88.0.0/24', '--ipv6', '--subnet', 'fd88::/64'];
       await docker('network', 'create', '-d', 'overlay', '--attachable', ...subnets, 'open');
-      await create('inner', WEB, '--network', 'open', '--constraint', 'node.hostname==node1');
+      // BusyBox's ping needs a raw socket.
+      await create('inner', WEB, '--cap-add', 'NET_RAW', '--network', 'open', '--constraint', 'node.hostname==node1');
       await waitForReplicas(cluster.manager, 'inner');
       expect(
         await node.dockerOk([

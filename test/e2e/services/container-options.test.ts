@@ -129,12 +129,16 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', (eng
     async () => {
       await deploy('device', 'devices: [/dev/fuse]');
       await deploy('rule', 'device_cgroup_rules: ["c 10:229 rw"]');
+      await deploy('capable', 'cap_add: [MKNOD]');
       await deploy('plain');
       const open = (path: string) => `(: <> ${path}) && echo opened || echo denied`;
-      const createAndOpen = `mknod /dev/own c 10 229; ${open('/dev/own')}`;
+      const createAndOpen = `if mknod /dev/own c 10 229; then ${open('/dev/own')}; else echo missing; fi`;
       expect(await inside((await running('device'))[0], `test -c /dev/fuse && ${open('/dev/fuse')}`)).toBe('opened');
       expect(await inside((await running('rule'))[0], createAndOpen)).toBe('opened');
-      expect(await inside((await running('plain'))[0], createAndOpen)).toBe('denied');
+      expect(await inside((await running('capable'))[0], createAndOpen)).toBe('denied');
+      // A task in a user namespace cannot even create the file.
+      const plainOutcome = engine === 'embedded' ? 'missing' : 'denied';
+      expect(await inside((await running('plain'))[0], createAndOpen)).toBe(plainOutcome);
     },
   );
 
