@@ -593,7 +593,7 @@ export {
 } from './service/image.ts';
 export { presentServiceSpec } from './service/kind.ts';
 export {
-  CLAIMED_VOLUME_LABEL,
+  COPIED_VOLUME_LABEL,
   couldUseStandby,
   countsAsWritable,
   dataMounts,

@@ -11,7 +11,7 @@ const NON_LOCAL_TYPES: ReadonlySet<string> = new Set(['nfs', 'nfs4', 'cifs', 'sm
 const PER_TASK_NAME = /\{\{[^{}]*\.Task\.(ID|Name)\b/;
 
 /** A deployment gives this label to the read-only mount of a volume that needs a standby, if no service writes to it. */
-export const CLAIMED_VOLUME_LABEL = 'ruche.volume.claimed';
+export const COPIED_VOLUME_LABEL = 'ruche.volume.copied';
 
 const none: readonly Mount[] = [];
 
@@ -25,7 +25,7 @@ export function localVolumeMounts(spec: TaskSpec | undefined): readonly Mount[] 
 
 /** Reports whether a mount makes its source the data of its service, which is recorded, moved and copied with it. */
 export function countsAsWritable({ ReadOnly, VolumeOptions }: Mount): boolean {
-  return ReadOnly !== true || VolumeOptions?.Labels?.[CLAIMED_VOLUME_LABEL] !== undefined;
+  return ReadOnly !== true || VolumeOptions?.Labels?.[COPIED_VOLUME_LABEL] !== undefined;
 }
 
 function isLocalVolume(mount: Mount): boolean {

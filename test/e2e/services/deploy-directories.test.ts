@@ -291,7 +291,8 @@ test('a route serves a certificate from a file of the project that no task mount
 
 test('the lines that errors suggest can be deployed', LONG, async () => {
   const missing = write('advice/compose.yaml', projectWith(['build: missing']));
-  expect(await exitsWith(1, ruche(`deploy -f ${missing}`, 'root'))).toMatch(/compose.yaml:4: .*--no-build/);
+  expect(await exitsWith(1, ruche(`deploy -f ${missing}`, 'root'))).toMatch(/has no Dockerfile.*--yes/);
+  expect(await exitsWith(1, ruche(`deploy --build -f ${missing}`, 'root'))).toMatch(/compose.yaml:4: .*--no-build/);
   const file = write(
     'advice/compose.yaml',
     projectWith(['build: missing', ...new Set(advice.map(({ corrected }) => corrected))]),

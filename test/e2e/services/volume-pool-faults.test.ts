@@ -1,6 +1,6 @@
 // Kills and full disks on a worker with a volume pool. Its state is on a small file system. The tests build on each other.
 // The simulator repeats such faults at other times, and on the leader.
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -97,6 +97,10 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
   async function losePool(): Promise<void> {
     await labOk(['kill', '--lab', LAB, WORKER]);
     await succeed('umount', ['--lazy', join(state, 'pool')]);
+    // The mount namespaces of other tests may have copies of the mount, which would keep the file's blocks in use.
+    // Removing the mount point detaches them, as a reboot would.
+    rmdirSync(join(state, 'pool'));
+    mkdirSync(join(state, 'pool'), { mode: 0o700 });
     rmSync(join(state, 'pool.img'));
     await swarm.start(WORKER);
     await swarm.waitUntilRejoined(WORKER);

@@ -1,7 +1,7 @@
 /** Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md. */
 import { formatList, formatMs, messageOf } from '../../../base/index.ts';
 import {
-  CLAIMED_VOLUME_LABEL,
+  COPIED_VOLUME_LABEL,
   checkExclusiveSpec,
   couldUseStandby,
   countsAsWritable,
@@ -179,7 +179,7 @@ function withClaims(spec: ServiceSpec, claimants: ReadonlyMap<string, ServiceSpe
   const isClaimed = ({ Source = '' }: Mount) => claimants.get(Source) === spec;
   if (!mountsOf(spec).some(isClaimed)) return spec;
   const Mounts = mountsOf(spec).map((mount) => {
-    const Labels = { ...mount.VolumeOptions?.Labels, [CLAIMED_VOLUME_LABEL]: 'true' };
+    const Labels = { ...mount.VolumeOptions?.Labels, [COPIED_VOLUME_LABEL]: 'true' };
     return isClaimed(mount) ? { ...mount, VolumeOptions: { ...mount.VolumeOptions, Labels } } : mount;
   });
   const { TaskTemplate } = spec;
