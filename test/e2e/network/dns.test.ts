@@ -39,7 +39,8 @@ beforeAll(async () => {
   // Start this service before the node learns about any network.
   await startService(daemon, 'plain');
   await daemon.dockerOk(['network', 'create', '-d', 'overlay', '--subnet', '10.215.0.0/24', 'demo']);
-  await startService(daemon, 'web', { flags: ['--network', 'demo', '--dns', CUSTOM_SERVER] });
+  // BusyBox's ping needs a raw socket.
+  await startService(daemon, 'web', { flags: ['--network', 'demo', '--dns', CUSTOM_SERVER, '--cap-add', 'NET_RAW'] });
   await daemon.dockerOk(['network', 'create', '-d', 'overlay', '--internal', '--subnet', '10.216.0.0/24', 'inner']);
   await startService(daemon, 'asker', { flags: ['--network', 'demo'] });
   await startService(daemon, 'hidden', { flags: ['--network', 'inner', '--dns', INTERNAL_SERVER] });
