@@ -257,7 +257,7 @@ export const apiError = defineErrors({
   'leave-loses-quorum': {
     kind: 'unavailable',
     message: ({ remaining, total }: { remaining: number; total: number }) =>
-      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${remaining} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. To leave safely, run \`docker node demote\` for this node first. Use \`--force\` to suppress this message.`,
+      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${remaining} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. To leave safely, run \`ruche node update --role worker\` for this node first. Use \`--force\` to suppress this message.`,
   },
   'leave-manager': {
     kind: 'unavailable',
