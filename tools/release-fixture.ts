@@ -44,6 +44,17 @@ echo "$PASSWORD" | ruche registry login --no-verify --username deploy --password
 ruche notify add ops https://hooks.example.com/ops
 ruche endpoint enable
 echo "$PASSWORD" | ruche user create alice --role viewer --password-file -
+ruche env set -p app MODE=production
+# A new trust rule needs an issuer that responds. No job logs in, so a file server with any key will do.
+issuer=http://127.0.0.1:9000
+mkdir -p issuer/.well-known
+printf '{"issuer": "%s", "jwks_uri": "%s/keys"}' $issuer $issuer > issuer/.well-known/openid-configuration
+echo '{"keys": [{"kid": "unused"}]}' > issuer/keys
+busybox httpd -f -p 127.0.0.1:9000 -h issuer &
+trap "kill $!" EXIT
+until busybox wget -q -O /dev/null $issuer/keys; do sleep 0.1; done
+ruche sso trust add ci --issuer $issuer --role operator --stack app \\
+  --claim repository_id=1234 --claim ref=refs/heads/main
 echo "$PASSWORD" | ruche backup create fixture/swarm.backup --passphrase-file -
 `;
 
