@@ -56,7 +56,9 @@ export function endpointUrls(view: View): string[] {
   const managers = Array.from(view.find('node', 'has', 'managerStatus'), (node) =>
     node.ManagerStatus?.Addr.replace(/:\d+$/, ''),
   );
-  return Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [];
+  // A setup over SSH adds the hosts of the managers as names, and those are usually their addresses too.
+  const hosts = new Set([...names, ...managers.sort()]);
+  return Spec.Enabled ? Array.from(hosts, (host) => `https://${host}:${Spec.Port}`) : [];
 }
 
 /** Returns the URL of the endpoint at the floating address, if that works on every node that can hold the address. */

@@ -196,6 +196,13 @@ test('rejects grants and passwords that are probably mistakes', async () => {
   await update({ Password: 'short' }).toThrow('Password must be 12 to');
 });
 
+test("the endpoint lists a manager's address once, even if it is also a name", async () => {
+  const { URLs } = await api.root('POST', '/ruche/v1/endpoint', { Names: [] });
+  expect(URLs).toHaveLength(1);
+  const updated = await api.root('POST', '/ruche/v1/endpoint', { Names: [new URL(URLs[0]).hostname] });
+  expect(updated.URLs).toEqual(URLs);
+});
+
 test('the endpoint serves added names and a supplied certificate, and closes when it is disabled', async () => {
   const update = (body: object) => api.root('POST', '/ruche/v1/endpoint', body);
   const client = { ...(await certificateLogin()), agent: false };
