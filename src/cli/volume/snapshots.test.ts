@@ -92,3 +92,8 @@ test('--at takes the newest instant that has all volumes, and never a later one'
   expect(['0', '3', '4'].map(idsAt)).toEqual([[], ['a2', 'b2'], ['a4', 'b4']]);
   expect(() => idsAt('1')).toThrow('volume wal has no local snapshot from that time, so name one volume, such as data');
 });
+
+test('an ID selects one snapshot, even if a standby has kept it too', () => {
+  const copies = [snapshot('s11', '1', 'data'), snapshot('s11', '1', 'data', 'node2')];
+  expect(selectSnapshots(copies, 's1', 'db')).toEqual([copies[0]]);
+});

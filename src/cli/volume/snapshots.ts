@@ -181,7 +181,9 @@ export function selectSnapshots(
   const scope = name === undefined ? '' : ` of ${name}`;
   if (id !== 'latest') {
     const found = snapshots.filter(({ ID }) => ID.startsWith(id));
-    if (found.length === 1 && id !== '') return found;
+    // A snapshot that a standby has kept is listed for both nodes.
+    const foundIds = new Set(found.map(({ ID }) => ID));
+    if (foundIds.size === 1 && id !== '') return found.slice(0, 1);
     throw usageError(found.length === 0 ? `there is no snapshot ${id}${scope}` : `several snapshots start with ${id}`);
   }
   if (name === undefined) throw usageError('"latest" needs the name of a volume or a service');

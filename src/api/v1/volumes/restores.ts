@@ -1,11 +1,5 @@
 import type { RestorePlanInfo, RestoreRequest } from '../../../contract/index.ts';
-import {
-  controlError,
-  operationCreation,
-  planRestore,
-  repositoryAccess,
-  restoredNames,
-} from '../../../control/index.ts';
+import { operationCreation, planRestore, repositoryAccess, restoredNames } from '../../../control/index.ts';
 import { type BackupSnapshot, isLocalSnapshotId, nameOf, newId, type Permissions } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
@@ -25,6 +19,7 @@ import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
+import { findSnapshot } from './find-snapshot.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { volumesOnTarget } from './operations.ts';
 
@@ -60,13 +55,6 @@ function authorizeReading(view: View, { identity }: Exchange, snapshot: BackupSn
   authorize(view, identity?.permissions, snapshot);
 }
 
-function findSnapshot(snapshots: readonly BackupSnapshot[], prefix: string): BackupSnapshot {
-  const [found, other] = prefix === '' ? [] : snapshots.filter(({ ID }) => ID.startsWith(prefix));
-  if (found === undefined) throw controlError('object-not-found', { object: 'snapshot', id: prefix });
-  if (other !== undefined) throw invalid(`several snapshots start with ${prefix}`);
-  return found;
-}
-
 async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<Exchange>) {
   const { signal } = exchange;
   const id = exchange.param('id');
@@ -99,7 +87,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   const { swarm } = ports;
   const { signal, identity } = exchange;
   const available = await candidatesFor(ports, exchange, request.Snapshots);
-  const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix));
+  const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix, request.Snapshots));
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeReading(view, exchange, snapshot);
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
