@@ -266,7 +266,7 @@ function describeTakeover(view: View, task: Task, now: Instant): Cause | undefin
       return {
         Reason: 'node',
         Message: `the previous task may still run on ${name}, where nothing stops it`,
-        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run "docker node rm --force ${name}".`,
+        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run "ruche node rm --force ${name}".`,
       };
     if (now < stoppedBy)
       return {

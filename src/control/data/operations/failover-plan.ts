@@ -196,5 +196,5 @@ function describeUnstoppedTask(view: View, { nodeId }: StandbyGroup, now: Instan
   const writer = findUnstoppedWriter(view, primary, now);
   if (writer === undefined || writer.stoppedBy !== undefined) return undefined;
   const host = nameOf('node', primary);
-  return `tasks may still run on ${host}, so their successors wait until its daemon is back, or until you switch it off and run "docker node rm --force ${host}"`;
+  return `tasks may still run on ${host}, so their successors wait until its daemon is back, or until you switch it off and run "ruche node rm --force ${host}"`;
 }
