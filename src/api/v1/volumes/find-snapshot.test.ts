@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { BackupSnapshot } from '../../../model/index.ts';
-import { findSnapshot } from './find-snapshot.ts';
+import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
 
 const snapshot = (ID: string, NodeID: string, volume = 'data'): BackupSnapshot => ({
   ID,
@@ -16,6 +16,12 @@ const snapshot = (ID: string, NodeID: string, volume = 'data'): BackupSnapshot =
 
 test('finds a snapshot that a standby has kept too', () => {
   expect(findSnapshot([snapshot('s11', 'a'), snapshot('s11', 'b')], 's1')).toEqual(snapshot('s11', 'a'));
+});
+
+test("prefers the copy on the volume's node to one that a former node reports", () => {
+  const reported = [snapshot('s1', 'former'), snapshot('s1', 'current')];
+  const available = currentNodesFirst(reported, [{ ID: 'data', NodeID: 'current' }]);
+  expect(findSnapshot(available, 's1').NodeID).toBe('current');
 });
 
 test('takes the snapshots of one restore from a node that has all of them', () => {

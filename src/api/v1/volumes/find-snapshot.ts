@@ -3,6 +3,20 @@ import type { BackupSnapshot } from '../../../model/index.ts';
 import { invalid } from '../../http/errors.ts';
 
 /**
+ * Orders local snapshots for `findSnapshot`, with those on their volume's current node first. A node that once had the volume can report any
+ * ID and time, so it could otherwise replace the content of a snapshot that the current node has taken.
+ */
+export function currentNodesFirst(
+  snapshots: readonly BackupSnapshot[],
+  records: Iterable<{ readonly ID: string; readonly NodeID: string }>,
+): BackupSnapshot[] {
+  const nodeOfVolume = new Map(Array.from(records, ({ ID, NodeID }) => [ID, NodeID]));
+  const rankOf = ({ VolumeIDs = [], NodeID }: BackupSnapshot) =>
+    VolumeIDs.some((id) => nodeOfVolume.get(id) === NodeID) ? 0 : 1;
+  return snapshots.toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
+/**
  * Returns the snapshot with an ID prefix.
  *
  * A standby can keep a snapshot that it has received, so two nodes can have the same one. The earlier copy in `available` is chosen,

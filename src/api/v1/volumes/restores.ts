@@ -19,7 +19,7 @@ import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
-import { findSnapshot } from './find-snapshot.ts';
+import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { volumesOnTarget } from './operations.ts';
 
@@ -40,13 +40,19 @@ async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange)
   return snapshots.filter((snapshot) => isSnapshotVisible(view, identity?.permissions, snapshot));
 }
 
+async function localCandidates(ports: ApiPorts, exchange: Exchange): Promise<BackupSnapshot[]> {
+  const { Snapshots } = await listLocalSnapshots(ports, exchange);
+  const view = await consistentView(ports.swarm, exchange.signal);
+  return currentNodesFirst(Snapshots, view.list('volumeRecord'));
+}
+
 /** Lists only the places that can have these IDs, so a local snapshot needs no repository. */
 async function candidatesFor(
   ports: ApiPorts,
   exchange: Exchange,
   prefixes: readonly string[],
 ): Promise<BackupSnapshot[]> {
-  const local = prefixes.some(isLocalSnapshotId) ? (await listLocalSnapshots(ports, exchange)).Snapshots : [];
+  const local = prefixes.some(isLocalSnapshotId) ? await localCandidates(ports, exchange) : [];
   return prefixes.every(isLocalSnapshotId) ? local : [...local, ...(await visibleSnapshots(ports, exchange))];
 }
 
