@@ -105,7 +105,7 @@ function backupGaps({ volumes, hasRepository }: ClusterSetup): Gap[] {
   if (unsaved.length > 0)
     gaps.push({
       problem: `These volumes have no backup: ${formatList([...new Set(unsaved.map(({ Name }) => Name))])}.`,
-      fix: 'Give their services the label ruche.backup.schedule.',
+      fix: 'Make sure that their services have the label ruche.backup.schedule, and run: ruche backup now',
     });
   return gaps;
 }
