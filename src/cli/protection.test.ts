@@ -34,6 +34,7 @@ test.each<[string, Partial<ClusterSetup>]>([
   ['If server1 fails, down.', { resilience: risksOf('down') }],
   ['--floating-address', { ingress: { Enabled: true, TrustedProxies: [] } }],
   ['Nothing is backed up.', { hasRepository: false }],
+  ['have the label ruche.backup.schedule, and run: ruche backup now', { volumes: [volume] }],
   ['These volumes have no backup: shop_db.', { volumes: [volume] }],
 ])('says "%s"', (text, setup) => {
   expect(problemsWith(setup)).toContain(text);

@@ -3,7 +3,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { serveJson } from '../../test/support/json-server.ts';
 import type { SshSession } from './machine.ts';
 import { removeNode } from './remove.ts';
 
@@ -37,4 +39,19 @@ test('removes a lost node without force only after its standby has taken over', 
   await expect(removeLostNode([])).rejects.toThrow('its tasks use the volumes data');
   const failedOver = { Name: 'data', NodeID: 'other', StandbyID: 'lost' };
   expect(await removeLostNode([failedOver])).toEqual(['/nodes/lost?force=false']);
+});
+
+test('with force, demotes and removes a manager that is down and unreachable', async () => {
+  const lost = { ID: 'lost', Version: { Index: 1 }, Status: { State: 'down' }, Spec: { Role: 'manager' } };
+  const responses: Record<string, unknown> = { '/info': { Swarm: { NodeID: 'other' } }, '/nodes/lost': lost };
+  const writes: unknown[] = [];
+  const socket = await serveJson(async (request) => {
+    if (request.method === 'POST') writes.push(await json(request));
+    if (request.method === 'DELETE') writes.push(request.url);
+    return responses[request.url ?? ''] ?? [];
+  });
+  const session = { connect: () => Promise.reject(new Error('no route to host')), report: () => undefined };
+  const options = { force: true, moveTo: undefined, moveData: () => expect.unreachable() };
+  await removeNode(session as unknown as SshSession, socket, 'lost', options);
+  expect(writes).toMatchObject([{ Availability: 'drain' }, { Role: 'worker' }, '/nodes/lost?force=true']);
 });

@@ -7,8 +7,8 @@ import { onTestFinished } from 'vitest';
 
 /** Answers requests with JSON until the current test ends. Returns the path of the socket. */
 export async function serveJson(respond: (request: IncomingMessage) => unknown): Promise<string> {
-  const server = createServer((request, response) => {
-    response.setHeader('content-type', 'application/json').end(JSON.stringify(respond(request)));
+  const server = createServer(async (request, response) => {
+    response.setHeader('content-type', 'application/json').end(JSON.stringify(await respond(request)));
   });
   const directory = await mkdtemp(join(tmpdir(), 'ruche-api-'));
   const socket = join(directory, 'api.sock');

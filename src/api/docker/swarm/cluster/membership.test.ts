@@ -41,6 +41,11 @@ test.each([
   });
 });
 
+test.each([2, 3])('advises a demotion to one of %i managers that wants to leave', async (count) => {
+  const leaving = tryLeave('manager', new Array(count).fill('reachable'));
+  await expect(leaving).rejects.toThrow('To leave safely, run `ruche node update --role worker`');
+});
+
 test('requires force for a manager that failed to start, because it may have the only copy of the state', async () => {
   const swarm = {
     membership: () => ({ kind: 'error', error: 'port taken', isManager: true }),
