@@ -5,6 +5,7 @@ import {
   addNodes,
   checkNewMachine,
   createCluster,
+  getNode,
   type NodeSettings,
   planReboot,
   prepareMachines,
@@ -14,7 +15,8 @@ import {
   upgradeCluster,
   upgradeRisks,
 } from '../provision/index.ts';
-import { announceManagers, type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
+import { announceManagers, withdrawManager } from './access/endpoint-names.ts';
+import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type OfflineRestoreFlags, offlineRestoreOptions } from './backup.ts';
 import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
@@ -247,7 +249,11 @@ async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlag
   const daemon = await resolveDaemon(flags);
   const moveData = ({ ServiceID, Slot }: DataReplica, target: string) =>
     moveReplica(daemon, { Service: ServiceID, Slot, Node: target }, { yes });
-  await withSession((session) => removeNode(session, daemon, name, { force: force === true, moveTo, moveData }));
+  await withSession(async (session) => {
+    const node = await getNode(daemon, name);
+    await removeNode(session, daemon, node.ID, { force: force === true, moveTo, moveData });
+    await withdrawManager(daemon, node);
+  });
 }
 
 async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {

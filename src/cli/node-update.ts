@@ -4,7 +4,7 @@ import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import { type Node, nameOf, SSH_LABEL } from '../model/index.ts';
 import { getNode, updateNode } from '../provision/index.ts';
-import { announceManagers } from './access/first-login.ts';
+import { announceManagers, withdrawManager } from './access/endpoint-names.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { readInventory } from './inventory.ts';
@@ -58,6 +58,7 @@ async function update(names: readonly string[], flags: UpdateFlags): Promise<voi
       throw cliError('node-update-failed', { name, reason: messageOf(cause) });
     });
     printPlain(`Updated the node ${name}.`);
+    if (flags.role === 'worker') await withdrawManager(daemon, node);
   }
   if (flags.role === 'manager') {
     const sshTargets = [...nodes.values()].flatMap(({ Spec }) => Spec.Labels?.[SSH_LABEL] ?? []);

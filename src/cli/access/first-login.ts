@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { CERTIFICATE_MS } from '../../api/index.ts';
-import { messageOf } from '../../base/index.ts';
-import { type DaemonAddress, fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
+import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type LoginRequest, v1 } from '../../contract/index.ts';
-import { type Machine, sshHostName, waitUntilClear } from '../../provision/index.ts';
+import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
-import { printNote, writeOutput } from '../output.ts';
+import { writeOutput } from '../output.ts';
 import { readSecret } from '../prompt.ts';
+import { describeRestoredNames } from './endpoint-names.ts';
 import { saveLogin } from './login.ts';
 
 const ENDPOINT_TIMEOUT_MS = 15_000;
@@ -44,16 +44,15 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     const isSameCluster = ca === undefined ? endpoint?.Enabled === true : fingerprintOf(ca) === fingerprintOf(knownCa);
     if (!isSameCluster) throw cliError('context-of-other-cluster', { name });
   };
-  const logIn = async (
-    managers: readonly [Machine, ...Machine[]],
-    heading = 'The cluster is ready.',
-  ): Promise<void> => {
+  const logIn = async (managers: readonly [Machine, ...Machine[]], { isRestored = false } = {}): Promise<void> => {
     const [manager] = managers;
     manager.report('enabling the dashboard');
     const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
     const { Version, Names } = await manager.call(v1('GET /endpoint'));
     const update = { Version, Enabled: true, Names: [...new Set([...Names, ...hosts])] };
     const { Port, FloatingURL, CACertificate: ca } = await manager.call(v1('POST /endpoint', { body: update }));
+    const warning = isRestored ? describeRestoredNames(Names, hosts) : undefined;
+    if (warning !== undefined) manager.report(`warning: ${warning}`);
     const [host = ''] = hosts;
     const url = new URL(`tcp://${addressOf(host, Port)}`);
     const failure = `the cluster is running, but its dashboard at https://${url.host} is unreachable`;
@@ -62,35 +61,13 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
       fetchApi({ url, tls: { ca } }, v1('GET /login'), { timeoutMs }).then(() => undefined),
     );
     const links = dashboardLinks(hosts, Port, FloatingURL).join('\n          or  ');
+    const heading = isRestored ? 'All machines have joined.' : 'The cluster is ready.';
     writeOutput(`\n${heading}\n\n  Dashboard:  ${links}\n  User:       ${username}\n`);
     const proof = await ensureUser(manager, username, password);
     writeOutput('\n');
     await saveLogin(new LoginContext(name, url.href), url, ca, proof);
   };
   return { checkContext, logIn };
-}
-
-/**
- * Lets clients fail over to new managers at the addresses that SSH uses, which differ from the advertised ones behind a NAT.
- * An error is only a warning, because the nodes already have their role.
- */
-export async function announceManagers(daemon: DaemonAddress, sshTargets: readonly string[]): Promise<void> {
-  if (sshTargets.length === 0) return;
-  await addEndpointNames(daemon, sshTargets).catch((error: unknown) =>
-    printNote(
-      `Warning: clients may not find the new managers behind a NAT (${messageOf(error)}); check the names in: ruche endpoint status`,
-    ),
-  );
-}
-
-async function addEndpointNames(daemon: DaemonAddress, sshTargets: readonly string[]): Promise<void> {
-  const { Version, Enabled, Names } = await fetchApi(daemon, v1('GET /endpoint'));
-  if (!Enabled) return;
-  const hosts = await Promise.all(sshTargets.map(sshHostName));
-  await fetchApi(
-    daemon,
-    v1('POST /endpoint', { body: { Version, Enabled, Names: [...new Set([...Names, ...hosts])] } }),
-  );
 }
 
 /** Creates the administrator and returns a way to log in. The password of an existing user is never replaced. */

@@ -32,6 +32,8 @@ async function replace(
       ServedRequest: 'r',
       Snapshots: [{ ID: 's', Kind: 'cluster', Volumes: [], SizeBytes: 1 }],
     },
+    '/ruche/v1/session': { User: { Grants: [{ Role: 'admin' }] } },
+    '/ruche/v1/endpoint': { Names: [] },
     '/ruche/v1/status': { Health: 'healthy' },
   };
   // By default, each request for the progress takes longer than any timeout.

@@ -4,6 +4,7 @@ import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeReplacement, nodeAddCommand, type RecoveryPlan, v1 } from '../../contract/index.ts';
 import { inheritedLabels, type Node } from '../../model/index.ts';
 import { demoteNode, getNode, type NodeSettings, type Report } from '../../provision/index.ts';
+import { withdrawManager } from '../access/endpoint-names.ts';
 import { printable, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { backUpState } from '../volume/backup.ts';
@@ -63,6 +64,7 @@ export class NodeReplacement {
     const addAdvice = `To add a machine in its place, run: ${addCommand(settings, this.#flags, machine?.target ?? 'USER@HOST')}`;
     const backupAdvice = plan.CanBackUp ? ['When all services are running, run: ruche backup now'] : [];
     this.advice = [statusAdvice, addAdvice, ...backupAdvice];
+    await withdrawManager(this.#daemon, node);
 
     // One step that fails does not keep the others from running.
     const problems: string[] = [];

@@ -29,7 +29,7 @@ export function overSsh(
       // The services must come back even if this machine cannot reach the dashboard.
       try {
         await login.checkContext(first);
-        await login.logIn(managers, 'All machines have joined.');
+        await login.logIn(managers, { isRestored: true });
       } catch (error) {
         first.report(`warning: you are not logged in: ${messageOf(error)}`);
       }

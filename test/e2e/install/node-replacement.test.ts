@@ -90,6 +90,7 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
       Quorum: { FailuresTolerated: 1 },
     });
     expect(await nodes()).toBe('server2,Ready\nserver3,Ready\nserver4,Ready');
+    expect(JSON.parse(await shell('ruche endpoint status --json')).Names).toEqual([2, 3, 4].map(address));
     const labels = JSON.parse(await shell('docker node inspect server4 --format "{{json .Spec.Labels}}"'));
     expect(labels).toEqual({ zone: 'a', 'ruche.ssh': `root@${address(4)}` });
     expect(await shell(`curl -fsS --noproxy '*' http://${address(4)}:8080/photo`)).toBe('honey');

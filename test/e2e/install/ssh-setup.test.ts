@@ -192,7 +192,9 @@ test('removes a manager after draining it, and adds it again as a worker', slow,
   const connected = await docker('info --format {{.Name}}');
   expect(await ruche(`node remove ${connected}`, 1)).toContain('you are connected through this manager');
   await logIn(1);
+  expect(await ruche('endpoint status')).toContain(`//${address(3)}:`);
   await ruche('node remove server3');
+  expect(await ruche('endpoint status')).not.toContain(`//${address(3)}:`);
   expect(await nodes('{{.Hostname}}')).toEqual(['server1', 'server2']);
   await expect.poll(replicas, patient).toBe('3/3');
 
