@@ -199,17 +199,14 @@ export const volumes: Rule =
     Volumes: (document.Volumes ?? []).flatMap((found) => visibleVolume(permissions, found) ?? []),
   });
 
-/** Images belong to no stack. */
-const seesImages = (permissions: Permissions) => permissions.viewsAllStacks || permissions.allows('images');
-
 export const images: Rule = ({ permissions, exchange }) => {
   // The filters `before` and `since` fail unless their image exists.
-  if (!seesImages(permissions)) exchange.replaceQuery(new URLSearchParams());
+  if (!permissions.viewsNodeImages) exchange.replaceQuery(new URLSearchParams());
   return permissions.allows('images') ? undefined : (found: unknown) => visiblePart(permissions, undefined, found);
 };
 
 export const image: Rule = (context) => {
-  if (!seesImages(context.permissions)) throw hidden(context.exchange);
+  if (!context.permissions.viewsNodeImages) throw hidden(context.exchange);
   return images(context);
 };
 
@@ -269,7 +266,7 @@ export const info: Rule = (context) => (document: object) => {
   return redact({
     ...document,
     ...(hasHiddenContainers(context.permissions) && countContainers(context)),
-    ...(!seesImages(context.permissions) && { Images: 0 }),
+    ...(!context.permissions.viewsNodeImages && { Images: 0 }),
     NFd: 0,
     NGoroutines: 0,
     NEventsListener: 0,

@@ -16,3 +16,9 @@ export async function lacksAdminRole(daemon: DaemonAddress): Promise<boolean> {
   const response = await callApi(daemon, v1('GET /session'));
   return response.ok && !new Permissions(response.body.User.Grants).isAdmin;
 }
+
+/** Like `lacksPrivilege`, for the right to inspect the images in a node's engine. */
+export async function lacksImageAccess(daemon: DaemonAddress): Promise<boolean> {
+  const response = await callApi(daemon, v1('GET /session'));
+  return response.ok && !new Permissions(response.body.User.Grants).viewsNodeImages;
+}

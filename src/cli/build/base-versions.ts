@@ -3,6 +3,7 @@ import { messageOf } from '../../base/index.ts';
 import { callApi, responseError } from '../../client/index.ts';
 import { parseDigest } from '../../images/index.ts';
 import { isFromRegistry, isImageName, type PullPolicy } from '../../model/index.ts';
+import { lacksImageAccess } from '../access/privilege.ts';
 import { registryAuthHeader } from '../stack/registry-auth.ts';
 import type { Builder } from './builder.ts';
 import { deployBuildError } from './errors.ts';
@@ -62,7 +63,9 @@ interface InspectedImage {
   readonly Config?: { readonly OnBuild?: readonly string[] | null } | null;
 }
 
-async function inspectImage({ address }: Builder, name: string) {
+async function inspectImage({ address, isCluster }: Builder, name: string) {
+  // The manager would respond as if it had no such image, and record a denial in the audit log.
+  if (isCluster && (await lacksImageAccess(address))) return undefined;
   const response = await callApi<InspectedImage>(address, `/images/${name}/json`);
   if (!response.ok && response.status === 404) return undefined;
   if (!response.ok) throw responseError(response);

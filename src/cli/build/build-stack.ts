@@ -101,7 +101,7 @@ export async function buildStack(
     for (const decision of decisions) {
       const { target } = decision;
       const isSkipped = decision.action === 'keep' && !needed.includes(decision);
-      if (isSkipped) report(`The image of ${keysOf(target)} is unchanged.`);
+      if (isSkipped) report(describeUnchanged(decision));
       const tag = isSkipped ? decision.tag : await buildWithLog(session, decision, flags);
       await recordBuild(checkout, decision, tag, tagsByName);
       for (const { key } of target.services) tags.set(key, tag);
@@ -143,7 +143,6 @@ function explain(checkout: Checkout, decision: Decision): void {
       checkout.notes.add(`The image of ${keys} keeps ${formatList(missing)}, which this checkout does not have.`);
     return;
   }
-  if (checkout.deployed.Revision > 0) checkout.notes.add(`The image of ${keys} was built because ${decision.cause}.`);
   if (context?.untracked.length)
     checkout.notes.add(
       `The build of ${keys} can read files that Git does not track: ${formatList(context.untracked)}. Other checkouts build without them, so add those that it does not need to .dockerignore.`,
@@ -296,11 +295,18 @@ async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, f
   try {
     const ids = await buildTarget({ ...session, log }, target);
     const tag = decision.action === 'keep' ? decision.tag : await publish({ ...session, log }, target, ids);
-    if (await isDeployed(session, target, tag)) log.replaceWith(`The image of ${keysOf(target)} is unchanged.`);
+    if (await isDeployed(session, target, tag)) log.replaceWith(describeUnchanged(decision));
+    else if (decision.action === 'build' && session.checkout.deployed.Revision > 0)
+      session.checkout.notes.add(`The image of ${keysOf(target)} was built because ${decision.cause}.`);
     return tag;
   } finally {
     log.flush();
   }
+}
+
+function describeUnchanged(decision: Decision): string {
+  const rebuild = decision.action === 'build' ? ` after a rebuild, which ran because ${printable(decision.cause)}` : '';
+  return `The image of ${keysOf(decision.target)} is unchanged${rebuild}.`;
 }
 
 async function isDeployed(

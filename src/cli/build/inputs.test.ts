@@ -32,19 +32,26 @@ class FakeDaemon {
   /** The version of the image `base` in the registry, and the builder's copy. */
   published: string | undefined = digest('first');
   local: object | undefined;
+  /** The ID that every build returns, as with a cache. */
+  cachedId: string | undefined;
+  services: object[] = [];
+  session: object | undefined;
+  paths: string[] = [];
   #buildCount = 0;
 
   respond({ pathname: path, searchParams: query }: URL, body: string): unknown {
+    this.paths.push(path);
     if (path === '/version') return { Arch: 'amd64', Components: [{ Name: 'Ruche' }] };
     if (path === '/nodes') return [{ Spec: {}, Description: { Platform: { Architecture: 'x86_64' } } }];
-    if (path === '/services') return [];
+    if (path === '/services') return this.services;
+    if (path === '/ruche/v1/session') return this.session;
     if (path === '/ruche/v1/images') return [...this.catalog.values()];
     if (path === '/images/base:latest/json') return this.local;
     if (path === '/distribution/base:latest/json') return this.published && { Descriptor: { digest: this.published } };
-    if (path.startsWith('/distribution/') || path.endsWith('/session')) return undefined;
+    if (path.startsWith('/distribution/')) return undefined;
     if (path === '/build') {
       this.builds.push({ pulls: query.has('pull'), archive: body });
-      return { aux: { ID: digest(`build ${this.#buildCount++}`) } };
+      return { aux: { ID: this.cachedId ?? digest(`build ${this.#buildCount++}`) } };
     }
     const Name = `${query.get('repo')}:${query.get('tag')}`;
     if (path.endsWith('/tag'))
@@ -89,17 +96,20 @@ async function setUp(files: Record<string, string> = {}) {
   let deployed = NOTHING_DEPLOYED;
   const cluster = { listVolumes: async () => new Set<string>(), readDeployed: async () => deployed };
   async function deploy(flags: BuildFlags & ProjectFlags = {}) {
-    using _stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     daemon.builds = [];
+    daemon.paths = [];
     const { stack, checkout } = await readStack({ file: [path('compose.yaml')], ...flags }, [], cluster);
     const built = await buildStack(path('api.sock'), stack, checkout, { builder: 'cluster', ...flags });
     deployed = { ...deployed, Revision: 1, Record: checkout.requestFields(false).Checkout ?? {} };
+    daemon.services = built.stack.services.map(({ spec }) => ({ Spec: spec }));
     const images = built.stack.services.map(({ spec }) => imageReferenceOf(spec));
     return {
       stack,
       checkout,
       images,
       builds: daemon.builds,
+      output: stderr.mock.calls.map(([written]) => written).join(''),
       notes: [...checkout.notes, ...checkout.warnings].join('\n'),
     };
   }
@@ -124,6 +134,27 @@ test('keeps the image despite another umask, other times, ignored files and a mi
   const build = first.stack.services[0]?.build ?? expect.unreachable();
   const copy = await withNormalContext(build, repository, path('copy'), true);
   expect(await summarizeContext(copy)).toEqual(await summarizeContext(build, repository));
+});
+
+test('reports a rebuild with an identical result in one line', async () => {
+  const { daemon, deploy } = await setUp();
+  daemon.cachedId = digest('cached');
+  expect((await deploy({ build: true })).notes).toBe('The image of web was built because of --build.');
+  expect(await deploy({ build: true })).toMatchObject({
+    output: 'The image of web is unchanged after a rebuild, which ran because of --build.\n',
+    notes: '',
+  });
+});
+
+test.each([
+  [{ Role: 'operator', Stack: 'shop' }, false],
+  [{ Role: 'operator', Stack: 'shop', Allow: ['images'] }, true],
+  [{ Role: 'operator' }, true],
+])("inspects a manager's base image only if the grant allows that: %j", async (grant, isInspected) => {
+  const { daemon, deploy, first } = await setUp();
+  daemon.session = { User: { Grants: [grant] } };
+  expect(await deploy()).toMatchObject({ builds: [], images: first.images });
+  expect(daemon.paths.includes('/images/base:latest/json')).toBe(isInspected);
 });
 
 test('builds after a change to any input, and names the cause', async () => {

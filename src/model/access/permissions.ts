@@ -18,6 +18,11 @@ export class Permissions {
     return this.views(undefined);
   }
 
+  /** The images in a node's engine belong to no stack. */
+  get viewsNodeImages(): boolean {
+    return this.viewsAllStacks || this.allows('images');
+  }
+
   get operatesAnyStack(): boolean {
     return this.grants.some(({ Role }) => Role !== 'viewer');
   }

@@ -78,6 +78,15 @@ test('a job of GitHub or Forgejo deploys with a build that outlasts its token, a
   expect((await ruche('deploy --yes -p blog', job)).stderr).toContain('permission denied');
 });
 
+test('a job that may not build deploys an unchanged image without a denied request', async () => {
+  const job = { ...githubJob(), ...(await trust('deployer', `${MAIN} ${GRANT}`)) };
+  await ok('deploy --yes --pull never', job);
+  const audit = await ok('audit --user deployer', asAdmin());
+  await ok('sso trust rm deployer', asAdmin());
+  expect(audit).toContain('login');
+  expect(audit).not.toContain('denied');
+});
+
 test('a job of GitLab logs in with the token in its environment, until the rule is replaced or removed', async () => {
   const { RUCHE_AUDIENCE = '', ...cluster } = await trust(
     'gitlab',
