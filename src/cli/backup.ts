@@ -1,7 +1,5 @@
-import { constants, existsSync } from 'node:fs';
-import { access, readFile, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { type Command, Option } from 'commander';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, downloadTo, formatAddress } from '../client/index.ts';
@@ -10,6 +8,7 @@ import { UNENCRYPTED_BACKUP_WARNING } from '../model/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { readTextOrStdin, requireReadable } from './input-files.ts';
 import { quietOption } from './options.ts';
 import { formatUtcTime, printNote, writeOutput } from './output.ts';
 import { version } from './version.ts';
@@ -132,22 +131,10 @@ export function verifyInstructions(file: string, daemon: DaemonAddress, { passph
   return `It is encrypted with the swarm's current unlock key. To check it, run: ${unlockKey} | ${verify}`;
 }
 
-/** Throws an error that calls the file `what`, unless it can be read. */
-export async function requireReadable(what: string, file: string): Promise<void> {
-  try {
-    await access(file, constants.R_OK);
-  } catch (cause) {
-    const isMissing = cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
-    throw cliError(isMissing ? 'input-file-missing' : 'input-file-unreadable', { what, file, cause });
-  }
-  if ((await stat(file)).isDirectory()) throw cliError('input-file-is-directory', { what, file });
-}
-
 /** Reads the passphrase of `--passphrase-file`. Throws if it is missing or empty. */
 export async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promise<string> {
   if (file === undefined) throw cliError('passphrase-file-required');
-  if (file !== '-') await requireReadable('passphrase file', file);
-  const contents = file === '-' ? await text(process.stdin) : await readFile(file, 'utf8');
+  const contents = await readTextOrStdin(file, 'passphrase file');
   const passphrase = contents.replace(/\r?\n$/, '');
   if (passphrase === '') throw cliError('passphrase-file-empty', { file });
   return passphrase;

@@ -1,7 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { formatList, formatTimestamp } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
@@ -15,6 +13,7 @@ import {
 import { locatesProject } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { readFileOrStdin } from './input-files.ts';
 import { type ListFlags, quietOption } from './options.ts';
 import { alignColumns, printNote, printPlain, printResult } from './output.ts';
 import { requireStack, type StackFlag } from './project.ts';
@@ -117,7 +116,7 @@ async function readVariableFile(file: string): Promise<Update> {
   // The Compose loader would slow down the start of every other command.
   const { formatDiagnostic, loadVariableFile, memoryFiles } = await import('../compose/index.ts');
   // The file may be a pipe, which the loader does not read.
-  const content = await (file === '-' ? buffer(process.stdin) : readFile(file));
+  const content = await readFileOrStdin(file);
   const path = `/${posix.basename(file)}`;
   const variables = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
   const { values, notes } = loadVariableFile(

@@ -10,6 +10,7 @@ import { packImages, type SavedImage, shortId, withSavedImages, writeArchive } f
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { showLayerProgress, uploadImage } from './image-upload.ts';
+import { requireReadable } from './input-files.ts';
 import { collect, type ListFlags, quietOption } from './options.ts';
 import { alignColumns, printable, printJson, printPlain, writeError, writeOutput } from './output.ts';
 
@@ -86,7 +87,9 @@ async function pack(folder: string, flags: PackFlags): Promise<void> {
 async function upload(file: string | undefined, flags: StackFlags & { readonly tag?: string }): Promise<void> {
   if (file === undefined && process.stdin.isTTY) throw cliError('upload-needs-archive');
   const daemon = await resolveDaemon(flags);
-  const archive = file === undefined || file === '-' ? process.stdin : createReadStream(file);
+  const isPiped = file === undefined || file === '-';
+  if (!isPiped) await requireReadable('file', file);
+  const archive = isPiped ? process.stdin : createReadStream(file);
   // An interrupt must not leave the unpacked archive behind.
   const interrupted = new AbortController();
   const { signal } = interrupted;

@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { formatList, plural } from '../base/index.ts';
@@ -18,6 +17,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { type AcmeFlags, updateAcmeAccount } from './ingress-acme.ts';
+import { readTextFile } from './input-files.ts';
 import { alignColumns, formatUtcTime, paint, printable, printResult, writeError, writeOutput } from './output.ts';
 
 const START_TIMEOUT_MS = 30_000;
@@ -146,7 +146,7 @@ export async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {
     'default-tls': flags.defaultTls,
     'acme-directory': flags.acmeDirectory,
     'acme-email': flags.acmeEmail,
-    'acme-ca': typeof flags.acmeCa === 'string' ? await readFile(flags.acmeCa, 'utf8') : flags.acmeCa,
+    'acme-ca': typeof flags.acmeCa === 'string' ? await readTextFile(flags.acmeCa) : flags.acmeCa,
     'access-log': flags.accessLog === false ? 'off' : flags.accessLog,
     'default-certificate': flags.defaultCertificate,
     'error-page': typeof flags.errorPage === 'string' ? await readErrorPage(flags.errorPage) : flags.errorPage,
@@ -177,7 +177,7 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
 }
 
 async function readErrorPage(file: string): Promise<string> {
-  const page = errorPageType.parse(await readFile(file, 'utf8'));
+  const page = errorPageType.parse(await readTextFile(file));
   if (page === undefined) throw cliError('error-page-invalid', { file, expected: errorPageType.expected });
   return page;
 }

@@ -1,5 +1,3 @@
-import { readFile } from 'node:fs/promises';
-import { text } from 'node:stream/consumers';
 import { Argument, type Command, Option } from 'commander';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
@@ -7,6 +5,7 @@ import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.t
 import { type JoinTokens, readJoinTokens } from '../provision/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { readTextOrStdin } from './input-files.ts';
 import { collect, parseWholeNumber } from './options.ts';
 import { printResult, replaceLine } from './output.ts';
 
@@ -106,7 +105,7 @@ async function init(flags: InitFlags): Promise<void> {
 
 async function join(managers: string[], flags: NodeFlags & { token?: string; tokenFile?: string }): Promise<void> {
   const { tokenFile: file } = flags;
-  const token = file === undefined ? flags.token : await (file === '-' ? text(process.stdin) : readFile(file, 'utf8'));
+  const token = file === undefined ? flags.token : await readTextOrStdin(file);
   if (!token) throw cliError('token-flag-required');
   const daemon = await resolveNode(flags);
   const request = { ...nodeFields(flags), RemoteAddrs: managers, JoinToken: token.trim() };

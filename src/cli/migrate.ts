@@ -15,9 +15,10 @@ import {
   writeExport,
 } from '../migrate/index.ts';
 import { STACK_LABEL } from '../model/index.ts';
-import { readPassphrase, requireReadable } from './backup.ts';
+import { readPassphrase } from './backup.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { requireReadable } from './input-files.ts';
 import { collect } from './options.ts';
 import { paint, printable, printJson, writeOutput } from './output.ts';
 import { prompt } from './prompt.ts';

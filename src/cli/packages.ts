@@ -2,6 +2,7 @@
 import type { DaemonAddress } from '../client/index.ts';
 import { isOlder, latestVersion, Packages, runningVersion } from '../provision/index.ts';
 import { cliError } from './errors.ts';
+import { requireReadable } from './input-files.ts';
 import { printNote } from './output.ts';
 import { version as clientVersion } from './version.ts';
 
@@ -22,6 +23,7 @@ function releaseSite({ packages }: PackageFlags): string | undefined {
  * @throws {RucheError} `release-key-missing`, `packages-unusable` or `signature-unverified`.
  */
 export async function openPackages(flags: PackageFlags, cluster?: DaemonAddress): Promise<Packages> {
+  if (flags.packagesKey) await requireReadable('file', flags.packagesKey);
   const site = releaseSite(flags);
   if (site === undefined) return await Packages.open(flags.packages, flags.packagesKey);
   const keyFile = flags.packagesKey ?? process.env.RUCHE_RELEASE_KEY;

@@ -1,9 +1,8 @@
-import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { cliError } from './errors.ts';
 import { INTERRUPTED_STATUS } from './exit-status.ts';
+import { readTextOrStdin } from './input-files.ts';
 import { writeError } from './output.ts';
 
 /** Prompts for a line on the terminal. Without a terminal, it throws an error that recommends `option`. */
@@ -22,7 +21,7 @@ export async function prompt(question: string, option: string, { isHidden = fals
 
 /** Reads a secret from a file, or from the standard input for `-`, without its final newline. */
 export async function readSecret(file: string): Promise<string> {
-  return (file === '-' ? await text(process.stdin) : await readFile(file, 'utf8')).replace(/\r?\n$/, '');
+  return (await readTextOrStdin(file)).replace(/\r?\n$/, '');
 }
 
 /** Reads a new password from a file, or prompts for it twice. */

@@ -1,5 +1,3 @@
-import { readFile } from 'node:fs/promises';
-import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { formatList, RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
@@ -7,6 +5,7 @@ import { v1 } from '../contract/index.ts';
 import type { PayloadKind } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { readFileOrStdin } from './input-files.ts';
 import { detachOnInterrupt } from './interrupt.ts';
 import { paint, print, printable, writeError } from './output.ts';
 import { followRollout } from './rollout.ts';
@@ -35,7 +34,7 @@ export function registerRotation(program: Command): void {
 async function rotate(kind: PayloadKind, name: string, file: string, flags: RotateFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   if (file === '-' && process.stdin.isTTY) writeError('Enter the new content, and end it with Ctrl-D.\n');
-  const content = await (file === '-' ? buffer(process.stdin) : readFile(file));
+  const content = await readFileOrStdin(file);
   const body = { Data: content.toString('base64') };
   const result = await fetchApi(daemon, v1(`POST /${kind}s/{id}/rotate`, { id: name, body })).catch(
     (cause: unknown) => {

@@ -1,10 +1,10 @@
-import { readFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
 import { fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type EndpointUpdate, v1 } from '../../contract/index.ts';
 import { DEFAULT_HTTPS_PORT, formatGrants } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
+import { readTextFile } from '../input-files.ts';
 import { collect, parseSeconds } from '../options.ts';
 import { alignColumns, formatUtcTime, printResult, writeError } from '../output.ts';
 import { readSecret } from '../prompt.ts';
@@ -53,7 +53,7 @@ export function registerEndpoint(program: Command): void {
         Enabled: true,
         ...(port !== undefined && { Port: Number(port) }),
         ...(name && { Names: name }),
-        ...(cert && key && { Tls: { Certificate: await readFile(cert, 'utf8'), Key: await readFile(key, 'utf8') } }),
+        ...(cert && key && { Tls: { Certificate: await readTextFile(cert), Key: await readTextFile(key) } }),
         ...(clusterCert && { Tls: null }),
       };
       await update(flags, () => settings);
