@@ -85,5 +85,5 @@ export function describeRestoredNames(names: readonly string[], hosts: readonly 
 
 function describeKeptNames(kept: readonly string[], others: readonly string[]): string {
   const options = others.map((name) => `--name ${formatShellArgument(name)}`).join(' ') || '--name HOST';
-  return `the HTTPS endpoint still lists ${formatList(kept)}. To drop a name that no longer leads to a manager, list those that do, as in: ruche endpoint enable ${options}`;
+  return `the HTTPS endpoint still lists ${formatList(kept)}. To drop a name that no longer points to a manager, list those that do, as in: ruche endpoint enable ${options}`;
 }
