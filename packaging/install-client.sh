@@ -168,9 +168,11 @@ main() {
   verify_checksum
   tar -xzf "$directory/$archive" -C "$directory"
   rm "$directory/$archive" "$directory/signers"
-  chmod 755 "$directory"
   check_program
   printf '%s\n' "$bin/ruche" >"$directory/command"
+  # A strict umask must not keep other users from running a shared installation.
+  chmod a+rx "$root"
+  chmod -R a+rX "$directory"
   trap - EXIT
   write_command
   remove_earlier_versions

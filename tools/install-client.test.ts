@@ -167,6 +167,15 @@ describe('the installer of the client', skipUnless(missing.length === 0, `${miss
     expect(execFileSync(path('local/bin/ruche'), { encoding: 'utf8' })).toContain('1.0.0');
   });
 
+  test('all users can read a shared installation, even if the umask is strict', async () => {
+    const { publish, install, path } = await setUp({ shell: ['dash', '-c', `umask 027; exec ${locate('dash')}`] });
+    publish('1.0.0');
+    fs.mkdirSync(path('local/share'), { recursive: true });
+    expect(await install('1.0.0', { RUCHE_BIN_DIR: path('local/bin') })).toMatchObject({ ok: true });
+    const unreadable = execFileSync('find', [path('local/share/ruche'), '!', '-perm', '-o=r'], { encoding: 'utf8' });
+    expect(unreadable).toBe('');
+  });
+
   test.each<[string, Workstation, object]>([
     ['but not FreeBSD', { uname: ['FreeBSD', 'amd64'] }, {}],
     ['but not armv7l', { uname: ['Linux', 'armv7l'] }, {}],
