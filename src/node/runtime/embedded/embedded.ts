@@ -183,8 +183,11 @@ function imageMessage({ action, actor, name }: ImageEvent, now: number): ApiEven
 }
 
 /** Stops the containers of the embedded engine when the host shuts down. The daemon must have exited. */
-export async function stopEmbeddedContainers({ stateDirectory }: Pick<NodeConfig, 'stateDirectory'>): Promise<void> {
-  await stopForHostShutdown(join(stateDirectory, 'engine'), (await readBoot()).id);
+export async function stopEmbeddedContainers({
+  stateDirectory,
+  bootIdFile,
+}: Pick<NodeConfig, 'stateDirectory' | 'bootIdFile'>): Promise<void> {
+  await stopForHostShutdown(join(stateDirectory, 'engine'), (await readBoot(bootIdFile)).id);
 }
 
 /** Returns the directory in which the agent writes the files of secrets and configs. */
