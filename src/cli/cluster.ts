@@ -58,7 +58,7 @@ const keyOption = [
 ] as const;
 const advertiseOption = [
   '--advertise <interface>',
-  'Interface for cluster traffic, or "public" for the address that you connect to (default: where SSH arrives)',
+  'Interface for cluster traffic, or "public" for the address that you connect to (default: the one that reaches the managers, or in a new cluster, where SSH arrives)',
 ] as const;
 const managersOption = [
   '--managers <count>',

@@ -152,7 +152,7 @@ export async function addNodes(
 ): Promise<Machine[]> {
   // This rejects a user who cannot add nodes before anything is installed.
   await readJoinTokens(cluster);
-  return await addChecked(session, cluster, await checkJoiningMachines(session, targets, options), options);
+  return await addChecked(session, cluster, await checkJoiningMachines(session, targets, options, cluster), options);
 }
 
 /** Checks that a machine is in no cluster and that Ruche can be installed on it. Returns the function that adds it. */
@@ -162,7 +162,7 @@ export async function checkNewMachine(
   target: string,
   options: JoinOptions,
 ): Promise<(settings: NodeSettings) => Promise<void>> {
-  const candidates = await checkJoiningMachines(session, [target], options);
+  const candidates = await checkJoiningMachines(session, [target], options, cluster);
   const member = candidates.find(({ membership }) => membership !== undefined);
   if (member !== undefined) throw member.machine.error('it is already in a cluster; name a new machine, or none');
   await requireJoinable(candidates, cluster, options.packages);
@@ -241,7 +241,9 @@ async function checkJoiningMachines(
   session: SshSession,
   targets: readonly string[],
   options: JoinOptions,
+  cluster?: DaemonAddress,
 ): Promise<JoiningMachine[]> {
+  const managerAddress = cluster === undefined ? undefined : await findManagerAddress(cluster);
   const addresses = new Map<string, string>();
   return mapAll(await mapAll(targets, (target) => session.connect(target), 1), async (machine) => {
     const checked = await checkMachine(machine, options.packages);
@@ -249,7 +251,7 @@ async function checkJoiningMachines(
       throw machine.error(
         'it is a node of a Docker Swarm, which uses the same ports; move the Swarm with "ruche migrate" (see the migration guide), or run there: docker swarm leave',
       );
-    const address = await chooseAddress(machine, options.advertise);
+    const address = await chooseAddress(machine, options.advertise, managerAddress);
     if (addresses.has(address))
       throw machine.error(
         `${addresses.get(address)} also has the address ${address}; list each machine once, or use --advertise`,
@@ -270,12 +272,35 @@ async function checkJoiningMachines(
   });
 }
 
-/** By default, a node advertises the local address of the SSH connection, which is its private address behind a NAT. */
-async function chooseAddress(machine: Machine, advertise: string | undefined): Promise<string> {
+/** Returns the IPv4 address of a working manager, if the cluster has one. */
+async function findManagerAddress(cluster: DaemonAddress): Promise<string | undefined> {
+  const managers = (await listNodes(cluster)).filter((node) => isManager(node) && healthProblem(node) === undefined);
+  return managers.map(({ Status }) => Status.Addr ?? '').find(isIPv4);
+}
+
+/** Returns a script that prints the local address from which a machine reaches `destination`, or nothing if it has no route. */
+function sourceAddressScript(destination: string): string {
+  return `ip route get ${formatShellArgument(destination)} 2> /dev/null | sed -n 's/.* src //p'`;
+}
+
+/**
+ * Returns the address that a machine advertises. By default, that is the address from which it reaches `managerAddress`, so
+ * that it joins the network that the cluster already uses. In a new cluster, it is the local address of the SSH connection.
+ *
+ * @throws {RucheError} If the machine, or the interface in `advertise`, has no usable address.
+ */
+export async function chooseAddress(
+  machine: Machine,
+  advertise: string | undefined,
+  managerAddress: string | undefined,
+): Promise<string> {
   if (advertise === 'public') return (await lookup(await machine.hostName(), { order: 'ipv4first' })).address;
+  const towardManager = managerAddress === undefined ? [] : [sourceAddressScript(managerAddress)];
+  const ofSshConnection = `echo "$1" | cut -d ' ' -f 3`;
+  const ofDefaultRoutes = ['192.0.2.1', '2001:db8::1'].map(sourceAddressScript);
   const script =
     advertise === undefined
-      ? `echo "$1" | cut -d ' ' -f 3; for to in 192.0.2.1 2001:db8::1; do ip route get $to 2> /dev/null; done | sed -n 's/.* src //p'`
+      ? [...towardManager, ofSshConnection, ...ofDefaultRoutes].join('; ')
       : `ip -o address show dev ${formatShellArgument(advertise)}`;
   const failure = 'it has no address to advertise; choose an interface with --advertise';
   const candidates = (await machine.run(script, failure))
