@@ -7,8 +7,9 @@ import {
   describeResolutionFailure,
   type ImagePaths,
   implicitMounts,
+  servicesOfStack,
 } from '../../../control/index.ts';
-import { imageReferenceOf, isMutableReference, pinnedReference } from '../../../model/index.ts';
+import { imageReferenceOf, isMutableReference, pinnedReference, registryOf } from '../../../model/index.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 
@@ -33,6 +34,8 @@ export async function readImageVolumes(
   signal: AbortSignal,
 ): Promise<DeclaredVolumes> {
   const images = imageCopies?.();
+  const view = requireManager(swarm).view();
+  const liveServices = servicesOfStack(view, stack);
   const paths = new Map<string, ImagePaths>();
   const warnings: string[] = [];
   const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
@@ -47,15 +50,21 @@ export async function readImageVolumes(
       );
     if (Pin === undefined && isMutableReference(reference)) return warn('the tag is not resolved');
     const image = Pin === undefined ? reference : pinnedReference(reference, Pin, undefined);
-    const credentials = Credentials ?? clusterCredentials(requireManager(swarm).view(), stack, reference);
+    const live = liveServices.get(Name);
+    const hasSameRegistry = live !== undefined && registryOf(live.Spec) === registryOf(Spec);
+    const own = Credentials ?? (hasSameRegistry ? live.Internal.Credentials : undefined);
+    const stored = clusterCredentials(view, stack, reference);
+    // As in a pull, the cluster's credentials are tried after the service's own, which may have expired.
+    const lookUp = (inner: AbortSignal) =>
+      images.volumePaths(image, own ?? stored, inner).catch((error: unknown) => {
+        if (inner.aborted || own === undefined || stored === undefined) throw error;
+        return images.volumePaths(image, stored, inner);
+      });
     try {
-      const declared = await withTimeout(clock, deadline, (inner) =>
-        permits.run(() => images.volumePaths(image, credentials, inner), inner),
-      );
+      const declared = await withTimeout(clock, deadline, (inner) => permits.run(() => lookUp(inner), inner));
       if (declared.length > MAX_PATHS_PER_IMAGE) return warn(`it has more than ${MAX_PATHS_PER_IMAGE} volumes`);
       if (declared.some((path) => !PLAIN_PATH.test(path))) return warn('a path of its volumes is not valid');
       const volumes = declared.map((path) => posix.resolve('/', path));
-      const live = requireManager(swarm).view().byName('service', Name)[0];
       const named = implicitMounts(live?.Spec).map(({ Target }) => Target);
       const undecided = anonymousPaths(Spec, volumes).filter((path) => !named.includes(path));
       const mayHaveCode = built.has(Name) && Pin?.Source === 'cluster' && undecided.length > 0;
