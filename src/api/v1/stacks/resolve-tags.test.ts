@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { waitFor } from '../../../../test/support/command.ts';
 import type { ImageQuery } from '../../../control/index.ts';
+import { engineError } from '../../../engine/index.ts';
 import { type ImagePin, isInProgress } from '../../../model/index.ts';
 
 const SHOP = '/ruche/v1/stacks/shop';
@@ -63,6 +64,17 @@ test('a deployed tag that cannot be resolved is an error, and a new one is a war
   const { body } = await api.send(operator, 'POST', `${SHOP}/deploy`, stack());
   expect(body.message).toMatch(/cannot check whether alpine:latest has moved.*connection refused.*--pull missing/);
   expect((await plan(stack({}, 'app:2'))).Warnings).toEqual([expect.stringContaining('cannot resolve app:2')]);
+});
+
+test.each([
+  'engine-returned-unauthorized',
+  'engine-returned-forbidden',
+] as const)('the failure %s names the command that logs in to the registry', async (code) => {
+  registry = () => Promise.reject(engineError(code, { text: 'denied' }));
+  await expect(plan(stack())).rejects.toThrow('ruche registry login --stack shop docker.io');
+  expect((await plan(stack({}, 'ghcr.io/acme/app:2'))).Warnings).toEqual([
+    expect.stringContaining('ruche registry login --stack shop ghcr.io'),
+  ]);
 });
 
 test('a registry that never responds ends the request with an error', async () => {

@@ -8,7 +8,7 @@ import {
   type TagLookup,
   tagLookups,
 } from '../../../control/index.ts';
-import { type ImagePin, isUploadPin } from '../../../model/index.ts';
+import { type ImagePin, isUploadPin, parentStackOf, registryOfImage } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { uploadRejection } from '../../access/image-rules.ts';
 import { apiError } from '../../errors.ts';
@@ -60,7 +60,7 @@ export async function resolveTags(
       } catch (error) {
         if (error instanceof RucheError && error.code === 'stack-image-absent')
           return rejectedUploadError(view, lookup) ?? error;
-        const reason = describeResolutionFailure(error);
+        const reason = describeLookupFailure(error, request.stack, image);
         if (lookup.isDeployed) return apiError('stack-tag-unchecked', { image, service: lookup.service, reason });
         // The image may exist only on the workers, or in a registry that only they can reach.
         warnings.add(`the managers cannot resolve ${image}, so the deployment fails unless the nodes can: ${reason}`);
@@ -76,6 +76,15 @@ export async function resolveTags(
     return Pin === undefined ? service : { ...service, Pin };
   });
   return { request: { ...request, services }, warnings: [...warnings].sort() };
+}
+
+/** A denied pull recommends `docker login`, in Docker's words, but that alone gives the cluster no credentials. */
+function describeLookupFailure(error: unknown, stack: string, image: string): string {
+  const reason = describeResolutionFailure(error);
+  const isDenied = error instanceof RucheError && (error.kind === 'unauthorized' || error.kind === 'forbidden');
+  if (!isDenied) return reason;
+  const login = `ruche registry login --stack ${parentStackOf(stack) ?? stack} ${registryOfImage(image)}`;
+  return `${reason} (if the image is private, run "${login}")`;
 }
 
 /** The resolver ignores an upload that is not trusted enough for its service, which then seems to have no image. */
