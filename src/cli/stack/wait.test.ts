@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { serveJson } from '../../../test/support/json-server.ts';
 import type { DeploymentStatus } from '../../contract/index.ts';
-import { describeResult, pendingWork, reportResult } from './wait.ts';
+import { describeResult, followDeployment, pendingWork, reportResult } from './wait.ts';
 
 const BEFORE_END = '2030-01-01T00:00:05Z';
 const END = '2030-01-01T00:00:10Z';
@@ -33,4 +34,13 @@ test('a deployment whose job a failover has undone does not exit with 0', () => 
   reportResult('shop', { ...withCopy(AFTER_END), UndoneJobs: ['repeat shop_migrate'] }, {});
   expect(process.exitCode).toBe(1);
   expect(write).toHaveBeenCalledWith(expect.stringContaining('repeat shop_migrate'));
+});
+
+test('a command whose token ends during a deployment says that the deployment continues', async () => {
+  const daemon = await serveJson((_request, response) => {
+    response.statusCode = 401;
+    return { message: 'the token has expired' };
+  });
+  await expect(followDeployment(daemon, 'shop', 2)).rejects.toThrow(/has expired.*continues.*ruche stack wait shop/);
+  await expect(followDeployment(daemon, 'shop', undefined)).rejects.toThrow(/^the token has expired$/);
 });

@@ -137,8 +137,9 @@ async function fetchStatus(daemon: DaemonAddress, name: string, query: Position,
     });
     if (response.ok) return response.body;
     if (response.status === 404) return undefined;
-    if (response.status < 500 || query.revision === undefined) throw responseError(response);
-    if (performance.now() > giveUpAt) throw cliError('stack-watch-failed', { name, cause: responseError(response) });
+    if (query.revision === undefined) throw responseError(response);
+    const mayRecover = response.status >= 500 && performance.now() <= giveUpAt;
+    if (!mayRecover) throw cliError('stack-watch-failed', { name, cause: responseError(response) });
     if (attempt === 1) display.announce(`Waiting for the manager: ${printable(response.message)}`);
     await delay(RETRY_DELAY_MS);
   }
