@@ -109,9 +109,12 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const { chooseLocalData, copyLocalData, listVolumeNames, uploadDirectories } = await import(
     './directories/transfer.ts'
   );
+  // Each resolution would log a CI job in again, and start another renewal of its token.
+  let connection: Promise<DaemonAddress> | undefined;
+  const connect = () => (connection ??= resolveDaemon(flags));
   const project = await readStack(flags, services, {
-    listVolumes: async () => listVolumeNames(await resolveDaemon(flags)),
-    readDeployed: async (name) => readDeployed(await resolveDaemon(flags), name),
+    listVolumes: async () => listVolumeNames(await connect()),
+    readDeployed: async (name) => readDeployed(await connect(), name),
   });
   const { directories, existingVolumes, outsideFiles, checkout } = project;
   const { choosePullOrBuild } = await import('./build/pull-or-build.ts');
@@ -126,7 +129,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     : { stack: project.stack, questions: [], notes: [] };
   await checkout.readSource();
   if (!flags.yes) await confirmOutsideFiles(outsideFiles);
-  const daemon = await resolveDaemon(flags);
+  const daemon = await connect();
   const localData = await chooseLocalData(directories, existingVolumes, flags);
 
   const { buildStack } = await import('./build/build-stack.ts');

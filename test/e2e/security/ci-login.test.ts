@@ -78,12 +78,12 @@ test('a job of GitHub or Forgejo deploys with a build that outlasts its token, a
   expect((await ruche('deploy --yes -p blog', job)).stderr).toContain('permission denied');
 });
 
-test('a job that may not build deploys an unchanged image without a denied request', async () => {
+test('a job that may not build deploys an unchanged image with one login and no denied request', async () => {
   const job = { ...githubJob(), ...(await trust('deployer', `${MAIN} ${GRANT}`)) };
   await ok('deploy --yes --pull never', job);
   const audit = await ok('audit --user deployer', asAdmin());
   await ok('sso trust rm deployer', asAdmin());
-  expect(audit).toContain('login');
+  expect(audit.match(/ login /g)).toHaveLength(1);
   expect(audit).not.toContain('denied');
 });
 
