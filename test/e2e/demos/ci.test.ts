@@ -55,6 +55,11 @@ test('the workflow for GitHub passes actionlint', requiresMicromamba, async () =
   await succeed(join(await installFromConda('actionlint'), 'bin/actionlint'), [GITHUB_WORKFLOW]);
 });
 
+test('the workflow in the guide passes actionlint', requiresMicromamba, async () => {
+  const input = firstBlock(readFileSync('docs/guides/ci.md', 'utf8'), 'yaml');
+  await succeed(join(await installFromConda('actionlint'), 'bin/actionlint'), ['-'], { input });
+});
+
 describe('deployments from Git', requiresReferenceDocker, () => {
   let root: string;
   let swarm: LabSwarm;
