@@ -13,7 +13,7 @@ interface ConditionTraits {
 const traits = {
   'disk-unwritable': {
     label: 'unwritable disk',
-    fix: 'Check the kernel log of the node, and then repair or remount the file system.',
+    fix: 'If the disk is full, free some space. Otherwise, check the kernel log, and repair or remount the file system.',
     mayStartTasks: false,
   },
   'disk-stalled': {
