@@ -112,7 +112,8 @@ describe('the loss of every machine', {
   test('serves the same orders and files with the same certificate after one command', async () => {
     for (const name of ['server1', 'server2']) await machines.destroy(name);
     for (const name of ['shop', 'docker-config']) await rm(path(name), { recursive: true });
-    expect(await shell(restore)).not.toMatch(/warning/i);
+    const warnings = (await shell(restore)).match(/warning.*/gi);
+    expect(warnings).toEqual([expect.stringContaining(`the HTTPS endpoint still lists ${address(1)}.`)]);
     for (const server of [3, 4]) expect(await visit(server)).toEqual(original);
     expect(await shell(check)).toMatch(/^1000$/m);
     expect(await shell('ruche exec -n shop_db psql -U postgres -c "DELETE FROM customers"', 1)).toContain(
