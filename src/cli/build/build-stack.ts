@@ -12,7 +12,7 @@ import { callApi, type DaemonAddress, fetchApi, responseError } from '../../clie
 import { type Stack, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
 import type { SavedImage, SavedLayer } from '../../images/index.ts';
-import { type BuildRecord, imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
+import { imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
@@ -23,7 +23,7 @@ import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { readDockerfile, selectFiles } from './context.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
-import { BuildPlanner, type Decision, type InputFlags, type Inputs, recordOf } from './inputs.ts';
+import { BuildPlanner, type Decision, type InputFlags, type Inputs, ignoredFilesRecord, recordOf } from './inputs.ts';
 import { BuildLog } from './log.ts';
 import { readFilter, summarizeContext } from './summary.ts';
 import { replaceTag, taggedImageOf, tagOf, withTag } from './tags.ts';
@@ -193,9 +193,10 @@ async function recordBuild(
     for (const { spec } of target.services) checkout.keepImage(spec.Name ?? '');
     return;
   }
+  const isComparable = inputs !== undefined && inputs.rebuildCause === undefined;
   // If a file has changed or vanished during the build, it is unknown which version the image has.
-  const isKnown = inputs !== undefined && (await hasSameFiles(checkout, target, inputs).catch(() => false));
-  const record: BuildRecord = isKnown ? recordOf(target, inputs, tags) : {};
+  const isKnown = isComparable && (await hasSameFiles(checkout, target, inputs).catch(() => false));
+  const record = isKnown ? recordOf(target, inputs, tags) : ignoredFilesRecord(inputs?.context);
   for (const service of target.services)
     checkout.builds.set(service.spec.Name ?? '', { ...record, Image: taggedImageOf(service, tag) });
 }

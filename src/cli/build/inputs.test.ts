@@ -219,6 +219,22 @@ test('an image loses an ignored file only after confirmation, unless that is a c
   expect((await deploy({ removeUntracked: ['.env'] })).builds).toHaveLength(1);
 });
 
+test.each([
+  ['"no_cache"', { 'compose.yaml': composeFile({ context: '.', no_cache: true }) }],
+  ['"pull"', { 'compose.yaml': composeFile({ context: '.', pull: true }) }],
+  ['a URL', { Dockerfile: 'FROM base\nCOPY .env* /\nADD https://example.com/a /' }],
+  ['unknown', { Dockerfile: 'FROM unpublished\nCOPY .env* /' }],
+])('an image that is always built (%s) also loses an ignored file only after confirmation', async (cause, files) => {
+  const { path, deploy } = await setUp({ ...wholeRepository('COPY .env* /'), ...files });
+  fs.rmSync(path('certs'), { recursive: true });
+  const withoutUnreadFiles = await deploy();
+  expect(withoutUnreadFiles).toMatchObject({ builds: [{}], notes: expect.stringContaining(cause) });
+  expect([...withoutUnreadFiles.checkout.risks]).toEqual([]);
+
+  fs.rmSync(path('.env'));
+  expect([...(await deploy()).checkout.risks]).toEqual([expect.stringContaining('built with .env, which')]);
+});
+
 test('an untracked file counts only if the Dockerfile, a link or a trigger can lead to it', async () => {
   const { path, write, daemon, deploy } = await setUp(wholeRepository('COPY app app/link* /app/'));
   const buildsAfterChanging = async (name: string) => {

@@ -21,17 +21,25 @@ export interface InputFlags {
   readonly pull?: PullPolicy;
 }
 
-export interface Inputs {
+/** What a build takes from outside its context. */
+interface ExternalInputs {
+  /** The base images that the project does not build, by `normalImageTag`. A reference with a digest needs no entry. */
+  readonly bases: ReadonlyMap<string, BaseVersion>;
+  /** The base images that earlier targets build. */
+  readonly projectBases: readonly string[];
+  /** Whether a base image is known to have `ONBUILD` triggers, which can read any file. */
+  readonly basesHaveTriggers: boolean;
+  /** Why these inputs cannot be compared, after the word "because". The image is then built, and no bases are listed. */
+  readonly rebuildCause?: string;
+}
+
+export interface Inputs extends ExternalInputs {
   readonly dockerfileText: string;
   /** The paths that the build reads from its context, or `undefined` if it may read any. */
   readonly sources: readonly string[] | undefined;
   readonly context: ContextSummary;
   /** The ignored paths that the deployed build has read, and that this one would read if the checkout had them. */
   readonly missing: readonly string[];
-  /** The base images that the project does not build, by `normalImageTag`. A reference with a digest needs no entry. */
-  readonly bases: ReadonlyMap<string, BaseVersion>;
-  /** The base images that earlier targets build. */
-  readonly projectBases: readonly string[];
 }
 
 export type Decision =
@@ -67,16 +75,16 @@ export class BuildPlanner {
   }
 
   async #examine(target: Target): Promise<Decision> {
-    const key = keyThatAlwaysBuilds(target);
-    if (key !== undefined) return { action: 'build', target, cause: `it has ${key}` };
+    if (isRemote(target.build.context)) return { action: 'build', target, cause: 'it has a remote context' };
     let inputs: Inputs;
     try {
       inputs = await this.#readInputs(target);
     } catch (error) {
       // The builder may succeed anyway, as with a newer syntax or an unreadable file that it does not need.
-      return { action: 'build', target, cause: `its inputs are unknown: ${messageOf(error)}` };
+      return { action: 'build', target, cause: describeUnknown(error) };
     }
     const build = (cause: string): Decision => ({ action: 'build', target, inputs, cause });
+    if (inputs.rebuildCause !== undefined) return build(inputs.rebuildCause);
     if (this.#flags.build) return build('of --build');
 
     const records = this.#recordsOf(target);
@@ -96,10 +104,25 @@ export class BuildPlanner {
     return services.map(({ spec }) => this.#checkout.deployed.Record?.Builds?.[spec.Name ?? ''] ?? {});
   }
 
+  /** It also reads the context of an image that is built in any case, because that image must not lose files unnoticed. */
   async #readInputs(target: Target): Promise<Inputs> {
-    const { build, platforms } = target;
-    const dockerfileText = await readDockerfile(build);
+    const dockerfileText = await readDockerfile(target.build);
     if (/^\s*ONBUILD\s/im.test(dockerfileText)) this.#projectHasTriggers = true;
+    const external = await this.#readExternalInputs(target, dockerfileText).catch((error: unknown) =>
+      incomparableInputs(describeUnknown(error)),
+    );
+    const mayReadAnything = this.#projectHasTriggers || external.basesHaveTriggers;
+    const sources = mayReadAnything ? undefined : contextSources(dockerfileText);
+    const context = await summarizeContext(target.build, this.#checkout.repository, sources);
+    const missing = await this.#findMissing(target, sources);
+    return { ...external, dockerfileText, sources, context, missing };
+  }
+
+  async #readExternalInputs(target: Target, dockerfileText: string): Promise<ExternalInputs> {
+    const key = keyThatAlwaysBuilds(target);
+    if (key !== undefined) return incomparableInputs(`it has ${key}`);
+
+    const { build, platforms } = target;
     const given = Object.fromEntries(Object.entries(build.args ?? {}).map(([name, value]) => [name, value ?? '']));
     const ofBuilder = platformArguments('BUILD', `linux/${this.#builder.architecture}`);
     const references = platforms.flatMap((platform) => {
@@ -112,10 +135,7 @@ export class BuildPlanner {
     const projectBases = names.filter((name) => this.#projectTags.has(name));
     const pinned = references.filter((reference) => reference.includes('@'));
     const triggers = await Promise.all([...external, ...pinned].map((name) => hasTriggers(this.#builder, name)));
-    const sources = this.#projectHasTriggers || triggers.includes(true) ? undefined : contextSources(dockerfileText);
-    const context = await summarizeContext(build, this.#checkout.repository, sources);
-    const missing = await this.#findMissing(target, sources);
-    return { dockerfileText, sources, context, missing, bases: new Map(bases), projectBases };
+    return { bases: new Map(bases), projectBases, basesHaveTriggers: triggers.includes(true) };
   }
 
   async #findMissing(target: Target, sources: Inputs['sources']): Promise<string[]> {
@@ -158,11 +178,24 @@ export function recordOf(
   return {
     Context: context.digest,
     Dockerfile: hash('sha256', dockerfileText),
-    ...(context.ignored.size > 0 && { IgnoredFiles: Object.fromEntries(context.ignored) }),
+    ...ignoredFilesRecord(context),
     Options: hashOptions(target.build),
     Platforms: [...target.platforms],
     BaseImages: Object.fromEntries(versions),
   };
+}
+
+/** Returns the part of a record by which another checkout notices that it lacks files. It never suffices to keep an image. */
+export function ignoredFilesRecord(context: ContextSummary | undefined): BuildRecord {
+  return context?.ignored.size ? { IgnoredFiles: Object.fromEntries(context.ignored) } : {};
+}
+
+function incomparableInputs(rebuildCause: string): ExternalInputs {
+  return { bases: new Map(), projectBases: [], basesHaveTriggers: false, rebuildCause };
+}
+
+function describeUnknown(error: unknown): string {
+  return `its inputs are unknown: ${messageOf(error)}`;
 }
 
 function changedInputs(deployed: BuildRecord, current: BuildRecord, { bases, context, missing }: Inputs): string[] {
@@ -182,7 +215,6 @@ function changedInputs(deployed: BuildRecord, current: BuildRecord, { bases, con
 }
 
 function keyThatAlwaysBuilds({ build, services }: Target): string | undefined {
-  if (isRemote(build.context)) return 'a remote context';
   if (build.pull) return '"pull"';
   if (build.no_cache) return '"no_cache"';
   if (build.no_cache_filter?.length) return '"no_cache_filter"';
