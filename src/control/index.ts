@@ -313,6 +313,7 @@ export {
   type RevisionContext,
   type RotationScope,
   type RotationStep,
+  reusableCredentials,
   rollbackTarget,
   type ServiceChange,
   type StartCheck,

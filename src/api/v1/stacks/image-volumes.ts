@@ -7,9 +7,10 @@ import {
   describeResolutionFailure,
   type ImagePaths,
   implicitMounts,
+  reusableCredentials,
   servicesOfStack,
 } from '../../../control/index.ts';
-import { imageReferenceOf, isMutableReference, pinnedReference, registryOf } from '../../../model/index.ts';
+import { imageReferenceOf, isMutableReference, pinnedReference } from '../../../model/index.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 
@@ -51,8 +52,7 @@ export async function readImageVolumes(
     if (Pin === undefined && isMutableReference(reference)) return warn('the tag is not resolved');
     const image = Pin === undefined ? reference : pinnedReference(reference, Pin, undefined);
     const live = liveServices.get(Name);
-    const hasSameRegistry = live !== undefined && registryOf(live.Spec) === registryOf(Spec);
-    const own = Credentials ?? (hasSameRegistry ? live.Internal.Credentials : undefined);
+    const own = Credentials ?? (live && reusableCredentials(live, Spec));
     const stored = clusterCredentials(view, stack, reference);
     // As in a pull, the cluster's credentials are tried after the service's own, which may have expired.
     const lookUp = (inner: AbortSignal) =>

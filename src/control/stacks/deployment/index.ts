@@ -60,6 +60,7 @@ export {
   proposeRequest,
   proposeRollback,
   type RevisionContext,
+  reusableCredentials,
 } from './proposed-revision.ts';
 export { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
