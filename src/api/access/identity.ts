@@ -82,10 +82,11 @@ export function jobOf(identity: Identity | undefined): string | undefined {
   return identity?.user.Spec.Trust && identity.credential.Spec.Name;
 }
 
-/** Like `findIdentity`, but throws `credential-invalid`. */
+/** Like `findIdentity`, but throws `bearer-token-invalid` or `credential-invalid`. */
 export function requireIdentity(view: View, presented: Presented, now: Instant): Identity {
   const identity = findIdentity(view, presented, now);
   if (identity !== undefined) return identity;
+  if (presented.type === 'token') throw accessError('bearer-token-invalid');
   const rotatedAt = presented.type === 'certificate' ? recentRotation(view, now) : undefined;
   throw accessError('credential-invalid', { rotatedAt });
 }

@@ -20,6 +20,11 @@ export const accessError = defineErrors({
     message: ({ rotatedAt }: Rotated) =>
       `the credential is unknown, expired or revoked; ${loginAdvice('log in again', rotatedAt)}`,
   },
+  'bearer-token-invalid': {
+    kind: 'unauthorized',
+    message: () =>
+      'the token is unknown, expired or revoked; create another with "ruche token create", or rerun a CI job that logs in with an ID token',
+  },
   'login-failed': { kind: 'unauthorized', message: () => 'the user name or the password is incorrect' },
   'login-rate-limited': {
     kind: 'unauthorized',

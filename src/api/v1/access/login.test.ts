@@ -90,6 +90,7 @@ test.each(['expiry', 'revocation'])('the %s of a token also applies to the login
   else await api.root('DELETE', `${CREDENTIALS}/${ID}`);
   for (const client of clients) expect(await statusOf(client)).toBe(401);
   expect((await login({ Token })).denial?.stage).toBe('authentication');
+  expect((await api.send(bearer(Token), 'GET', '/services')).raw).toContain('ruche token create');
 });
 
 test('users manage only their own credentials, and no response contains a hash or a key', async () => {
