@@ -8,6 +8,7 @@ import { messageOf } from '../base/index.ts';
 import { type Distribution, type PackageManager, packageCommand, readDistribution } from './distribution.ts';
 import { osError } from './errors.ts';
 import { execOutput } from './exec.ts';
+import { findExecutable } from './search-path.ts';
 import { TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';
 
 export interface ProgramRequirement {
@@ -19,6 +20,8 @@ export interface ProgramRequirement {
   readonly packages: { readonly apt: string } & Readonly<Partial<Record<PackageManager, string>>>;
   /** Where it may be, if that is not the search path. */
   readonly paths?: readonly string[];
+  /** True for a file that is only read, and so need not be executable. */
+  readonly isData?: true;
   /** If this is set, the check runs the program with this argument. */
   readonly versionArgument?: string;
   readonly oldestVersion?: string;
@@ -38,6 +41,7 @@ const requirements = {
       pacman: 'containers-common',
     },
     paths: ['/usr/share/containers/seccomp.json', '/etc/containers/seccomp.json'],
+    isData: true,
   },
   catatonit: {
     purpose: 'required for containers that use --init',
@@ -142,7 +146,8 @@ export interface ProgramHost {
 /** Returns the path of a program. One in /usr/local takes precedence over the distribution's. */
 export function findProgram(name: ProgramName): string | undefined {
   const inSearchPath = TOOL_ENVIRONMENT.PATH.split(':').map((directory) => `${directory}/${name}`);
-  return (PROGRAM_REQUIREMENTS[name].paths ?? inSearchPath).find((path) => existsSync(path));
+  const { paths = inSearchPath, isData } = PROGRAM_REQUIREMENTS[name];
+  return isData ? paths.find((path) => existsSync(path)) : findExecutable(paths);
 }
 
 /** Describes this machine. */

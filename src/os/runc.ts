@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { findExecutable } from './search-path.ts';
 import { runCommand, TOOL_ENVIRONMENT } from './tools.ts';
 
 /** Where the Debian package and the tarball are installed. Their runc finds its libseccomp only there. */
@@ -14,7 +15,7 @@ export interface RuncProgram {
 
 /** Returns the runc that the embedded engine uses, or `undefined` if there is none. */
 export function findRunc(): Promise<RuncProgram | undefined> {
-  const firstRunc = (directories: string[]) => directories.map((path) => `${path}/runc`).find(existsSync);
+  const firstRunc = (directories: string[]) => findExecutable(directories.map((path) => `${path}/runc`));
   const isOwn = (directory: string) => existsSync(directory) && realpathSync(directory) === dirname(process.execPath);
   return chooseRunc(firstRunc(PACKAGE_DIRECTORIES.filter(isOwn)), firstRunc(TOOL_ENVIRONMENT.PATH.split(':')));
 }
