@@ -84,6 +84,7 @@ export async function buildStack(
   const planner = new BuildPlanner(builder, checkout, await fetchApi(cluster, v1('GET /images')), flags);
   const decisions = await Array.fromAsync(targets, (target) => planner.decide(target));
   const needed = await neededBuilds(decisions);
+  const missingFromBases = await findMissingFromBases(needed);
   for (const decision of decisions) explain(checkout, decision);
   if (needed.length > 0) await checkBuilds(cluster, builder, needed);
   for (const decision of needed) await checkSubmodules(checkout, decision);
@@ -103,7 +104,9 @@ export async function buildStack(
       const isSkipped = decision.action === 'keep' && !needed.includes(decision);
       if (isSkipped) report(describeUnchanged(decision));
       const tag = isSkipped ? decision.tag : await buildWithLog(session, decision, flags);
-      await recordBuild(checkout, decision, tag, tagsByName);
+      const missingFromBase = missingFromBases.get(decision) ?? [];
+      checkLostFiles(checkout, decision, tag, missingFromBase);
+      await recordBuild(checkout, decision, tag, tagsByName, missingFromBase);
       for (const { key } of target.services) tags.set(key, tag);
       for (const name of target.names) tagsByName.set(normalImageTag(name), tag);
     }
@@ -135,6 +138,24 @@ async function neededBuilds(decisions: readonly Decision[]): Promise<Decision[]>
   return needed;
 }
 
+/** Returns the ignored files that each build lacks because a kept image, from which it starts, is built again without them. */
+async function findMissingFromBases(needed: readonly Decision[]): Promise<Map<Decision, string[]>> {
+  const missingByBuild = new Map<Decision, string[]>();
+  for (const decision of needed) {
+    const paths: string[] = [];
+    for (const [base, inherited] of missingByBuild) {
+      const missing = base.action === 'keep' ? [...inherited, ...lostFiles(base)] : inherited;
+      if (missing.length > 0 && (await refersTo(decision.target.build, base.target.names))) paths.push(...missing);
+    }
+    missingByBuild.set(decision, [...new Set(paths)]);
+  }
+  return missingByBuild;
+}
+
+function lostFiles({ inputs }: Decision): string[] {
+  return (inputs?.missing ?? []).filter((path) => !DISPOSABLE_PATH.test(path));
+}
+
 function explain(checkout: Checkout, decision: Decision): void {
   const { missing = [], context } = decision.inputs ?? {};
   const keys = keysOf(decision.target);
@@ -147,11 +168,28 @@ function explain(checkout: Checkout, decision: Decision): void {
     checkout.notes.add(
       `The build of ${keys} can read files that Git does not track: ${formatList(context.untracked)}. Other checkouts build without them, so add those that it does not need to .dockerignore.`,
     );
-  const lost = missing.filter((path) => !DISPOSABLE_PATH.test(path));
-  if (lost.length > 0)
-    checkout.risks.add(
-      `the running image of ${keys} was built with ${formatList(lost)}, which this checkout does not have; supply what the image needs, and add the rest to .dockerignore`,
-    );
+}
+
+/** Asks for confirmation if a new image lacks ignored files. A build that gives the deployed image again has lost nothing. */
+function checkLostFiles(
+  { deployed, risks }: Checkout,
+  decision: Decision,
+  tag: string,
+  missingFromBase: readonly string[],
+): void {
+  const { target } = decision;
+  const records = deployed.Record?.Builds ?? {};
+  const isSameImage = target.services.every(
+    (service) => records[service.spec.Name ?? '']?.Image === taggedImageOf(service, tag),
+  );
+  if (isSameImage) return;
+
+  const keys = keysOf(target);
+  const ending = 'which this checkout does not have; supply what the image needs, and add the rest to .dockerignore';
+  const lost = lostFiles(decision);
+  if (lost.length > 0) risks.add(`the running image of ${keys} was built with ${formatList(lost)}, ${ending}`);
+  if (missingFromBase.length > 0)
+    risks.add(`the base image of ${keys} was built again without ${formatList(missingFromBase)}, ${ending}`);
 }
 
 async function checkBuilds(cluster: DaemonAddress, builder: Builder, decisions: readonly Decision[]): Promise<void> {
@@ -187,13 +225,15 @@ async function recordBuild(
   decision: Decision,
   tag: string,
   tags: ReadonlyMap<string, string>,
+  missingFromBase: readonly string[],
 ): Promise<void> {
   const { action, target, inputs } = decision;
   if (action === 'keep') {
     for (const { spec } of target.services) checkout.keepImage(spec.Name ?? '');
     return;
   }
-  const isComparable = inputs !== undefined && inputs.rebuildCause === undefined;
+  // The tag of a kept base does not describe a copy that lacks files. A checkout that has them must build this image again.
+  const isComparable = inputs !== undefined && inputs.rebuildCause === undefined && missingFromBase.length === 0;
   // If a file has changed or vanished during the build, it is unknown which version the image has.
   const isKnown = isComparable && (await hasSameFiles(checkout, target, inputs).catch(() => false));
   const record = isKnown ? recordOf(target, inputs, tags) : ignoredFilesRecord(inputs?.context);

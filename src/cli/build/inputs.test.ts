@@ -235,6 +235,39 @@ test.each([
   expect([...(await deploy()).checkout.risks]).toEqual([expect.stringContaining('built with .env, which')]);
 });
 
+test('a missing ignored file needs no confirmation if the build gives the deployed image', async () => {
+  const { path, daemon, deploy } = await setUp({
+    ...wholeRepository('RUN true'),
+    'compose.yaml': composeFile({ context: '.', pull: true }),
+  });
+  daemon.cachedId = digest('cached');
+  await deploy();
+  fs.rmSync(path('.env'));
+  expect([...(await deploy()).checkout.risks]).toEqual([]);
+});
+
+test('an image loses an ignored file of a kept base only after confirmation, and gets it back', async () => {
+  const { path, write, deploy, first } = await setUp({
+    'compose.yaml': composeFile({}, { tools: { build: 'tools', depends_on: ['web'] }, worker: { build: 'worker' } }),
+    '.gitignore': '*.pem',
+    'app/site.pem': 'certificate',
+    'tools/Dockerfile': 'FROM shop-web',
+    'worker/Dockerfile': 'FROM shop-tools',
+  });
+  fs.rmSync(path('app/site.pem'));
+  expect([...(await deploy()).checkout.risks]).toEqual([]);
+  write('worker/main', '1');
+  const without = await deploy();
+  expect([...without.checkout.risks]).toEqual([expect.stringMatching(/image of worker .* without site.pem/)]);
+  expect(without.images.filter((image) => !first.images.includes(image))).toEqual([expect.stringContaining('worker')]);
+
+  write('app/site.pem', 'certificate');
+  const restored = await deploy();
+  expect(restored.notes).toContain('The image of worker was built');
+  expect([...restored.checkout.risks]).toEqual([]);
+  expect((await deploy()).builds).toEqual([]);
+});
+
 test('an untracked file counts only if the Dockerfile, a link or a trigger can lead to it', async () => {
   const { path, write, daemon, deploy } = await setUp(wholeRepository('COPY app app/link* /app/'));
   const buildsAfterChanging = async (name: string) => {

@@ -4,7 +4,7 @@ import { bool, list, map, string, struct } from '../json/schema.ts';
 /** The record is a part of its revision, which must fit into one entry of the Raft log together with the specs. */
 export const MAX_CHECKOUT_BYTES = 256 * 1024;
 
-/** A built image and its inputs. If those are unknown, it has only `Image`. */
+/** A built image and its inputs. If those are unknown, it has only `Image` and `IgnoredFiles`. */
 const buildRecordSchema = struct('ruche.BuildRecord', {
   /** The reference in the service's spec. */
   Image: string(),
