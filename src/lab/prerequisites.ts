@@ -1,6 +1,4 @@
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
-import { packageCommand, readDistribution } from '../os/index.ts';
+import { findOnPath, packageCommand, readDistribution } from '../os/index.ts';
 import { labError } from './errors.ts';
 import type { LabSpec } from './plan/lab.ts';
 
@@ -21,6 +19,5 @@ export async function checkPrerequisites(engine?: LabSpec['engine']): Promise<vo
 }
 
 export function isOnPath(program: string): boolean {
-  const directories = (process.env.PATH ?? '').split(delimiter).filter((directory) => directory !== '');
-  return directories.some((directory) => existsSync(join(directory, program)));
+  return findOnPath(program, process.env.PATH) !== undefined;
 }

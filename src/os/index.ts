@@ -91,6 +91,7 @@ export {
 } from './requirements.ts';
 export { findRunc, parseRuncVersion, type RuncProgram } from './runc.ts';
 export { readScript, SCRIPT_NAMES } from './scripts.ts';
+export { findExecutable, findOnPath } from './search-path.ts';
 export { type Retention, SegmentedFile } from './segmented-file.ts';
 export { parseSignal } from './signals.ts';
 export { streamProgram } from './stream-program.ts';

@@ -138,7 +138,7 @@ async function neededBuilds(decisions: readonly Decision[]): Promise<Decision[]>
   return needed;
 }
 
-/** Returns the ignored files that each build lacks because a kept image, from which it starts, is built again without them. */
+/** Returns the ignored files that are missing from each build because its kept base image is rebuilt without them. */
 async function findMissingFromBases(needed: readonly Decision[]): Promise<Map<Decision, string[]>> {
   const missingByBuild = new Map<Decision, string[]>();
   for (const decision of needed) {
@@ -170,7 +170,7 @@ function explain(checkout: Checkout, decision: Decision): void {
     );
 }
 
-/** Asks for confirmation if a new image lacks ignored files. A build that gives the deployed image again has lost nothing. */
+/** Requires confirmation if ignored files are missing from a new image. A build that reproduces the deployed image has lost nothing. */
 function checkLostFiles(
   { deployed, risks }: Checkout,
   decision: Decision,
@@ -232,7 +232,7 @@ async function recordBuild(
     for (const { spec } of target.services) checkout.keepImage(spec.Name ?? '');
     return;
   }
-  // The tag of a kept base does not describe a copy that lacks files. A checkout that has them must build this image again.
+  // The tag of a kept base does not describe a copy with missing files. A checkout that has them must build this image again.
   const isComparable = inputs !== undefined && inputs.rebuildCause === undefined && missingFromBase.length === 0;
   // If a file has changed or vanished during the build, it is unknown which version the image has.
   const isKnown = isComparable && (await hasSameFiles(checkout, target, inputs).catch(() => false));

@@ -1,9 +1,7 @@
 /** Chooses the daemon that builds the images of a deployment. */
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
 import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, dockerAddress, fetchApi, formatAddress, singleManager } from '../../client/index.ts';
-import { exec, execOutput } from '../../os/index.ts';
+import { exec, execOutput, findOnPath } from '../../os/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { printable, writeError } from '../output.ts';
 import { deployBuildError } from './errors.ts';
@@ -189,6 +187,6 @@ async function methodOf({ address, env }: Endpoint, version: Version): Promise<P
 
 /** Reports whether the docker CLI exists and has a command. */
 async function canRun(args: readonly string[], env: Environment): Promise<boolean> {
-  const isInstalled = (env.PATH ?? '').split(delimiter).some((directory) => existsSync(join(directory, 'docker')));
+  const isInstalled = findOnPath('docker', env.PATH) !== undefined;
   return isInstalled && (await exec('docker', args, { env, timeoutMs: CLI_TIMEOUT_MS })).code === 0;
 }

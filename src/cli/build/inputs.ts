@@ -185,7 +185,7 @@ export function recordOf(
   };
 }
 
-/** Returns the part of a record by which another checkout notices that it lacks files. It never suffices to keep an image. */
+/** Returns the part of a record by which another checkout detects missing files. It never suffices to keep an image. */
 export function ignoredFilesRecord(context: ContextSummary | undefined): BuildRecord {
   return context?.ignored.size ? { IgnoredFiles: Object.fromEntries(context.ignored) } : {};
 }

@@ -1,6 +1,6 @@
-import { open, realpath, stat } from 'node:fs/promises';
-import { basename, delimiter, dirname, join } from 'node:path';
-import { runCommand } from '../../os/index.ts';
+import { open, realpath } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { findExecutable, findOnPath, runCommand } from '../../os/index.ts';
 import { imageError } from '../errors.ts';
 import { regularFile } from './folder.ts';
 import { type LayerFile, toTarName } from './layer.ts';
@@ -23,18 +23,11 @@ export async function programFiles(program: string, searchPath: string): Promise
 }
 
 async function findProgram(program: string, searchPath: string): Promise<string> {
-  const candidates = program.includes('/') ? [program] : searchPath.split(delimiter).map((each) => join(each, program));
-  for (const candidate of candidates) {
-    const isExecutable = await stat(candidate).then(
-      (stats) => stats.isFile() && (stats.mode & 0o111) !== 0,
-      () => false,
-    );
-    if (!isExecutable) continue;
-    const path = await realpath(candidate);
-    if ((await readMagic(path)) === ELF) return path;
-    throw imageError('pack-program-script', { program, path });
-  }
-  throw imageError('pack-program-unknown', { program });
+  const found = program.includes('/') ? findExecutable([program]) : findOnPath(program, searchPath);
+  if (found === undefined) throw imageError('pack-program-unknown', { program });
+  const path = await realpath(found);
+  if ((await readMagic(path)) !== ELF) throw imageError('pack-program-script', { program, path });
+  return path;
 }
 
 async function readMagic(path: string): Promise<string> {

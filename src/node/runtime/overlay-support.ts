@@ -1,6 +1,4 @@
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { findOnPath, TOOL_ENVIRONMENT } from '../../os/index.ts';
 
 /** Returns a user-facing reason why kernel networking is unavailable, if it is. `path` is searched for its tools. */
 export function overlayUnsupportedReason(
@@ -8,5 +6,5 @@ export function overlayUnsupportedReason(
   path: string = TOOL_ENVIRONMENT.PATH,
 ): string | undefined {
   if (user !== 0) return 'the daemon is not running as root';
-  return path.split(':').some((directory) => existsSync(join(directory, 'nft'))) ? undefined : 'nft is not installed';
+  return findOnPath('nft', path) === undefined ? 'nft is not installed' : undefined;
 }

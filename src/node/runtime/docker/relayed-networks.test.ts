@@ -9,7 +9,7 @@ test('overlay networks require root and nft on the search path', async () => {
   onTestFinished(() => rm(directory, { recursive: true }));
   const path = `/nowhere:${directory}`;
   expect(overlayUnsupportedReason(0, path)).toBe('nft is not installed');
-  await writeFile(join(directory, 'nft'), '');
+  await writeFile(join(directory, 'nft'), '', { mode: 0o755 });
   expect(overlayUnsupportedReason(0, path)).toBeUndefined();
   expect(overlayUnsupportedReason(1000, path)).toBe('the daemon is not running as root');
 });
@@ -20,6 +20,6 @@ test("searches the path that tools are run with, not the daemon's PATH", async (
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('PATH', directory);
   const before = overlayUnsupportedReason(0);
-  await writeFile(join(directory, 'nft'), '');
+  await writeFile(join(directory, 'nft'), '', { mode: 0o755 });
   expect(overlayUnsupportedReason(0)).toBe(before);
 });
