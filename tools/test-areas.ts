@@ -21,11 +21,12 @@ export const AREAS: readonly Area[] = [
       'conformance/compose',
       'ingress/releases',
       'sim-stacks',
+      'test/sim/previews',
     ],
   },
   {
     folders: ['src/agent/', 'src/control/services/', 'src/control/placement/', 'src/cli/service/'],
-    tests: ['services/', 'chaos/random-swarm', 'sim-one-manager', 'sim-automation'],
+    tests: ['services/', 'chaos/random-swarm', 'sim-one-manager', 'sim-automation', 'test/sim/regressions'],
   },
   {
     folders: ['src/control/replicas/'],
@@ -53,13 +54,15 @@ export const AREAS: readonly Area[] = [
       'sim-snapshots',
       'sim-standby',
       'sim-failover',
+      'test/sim/failover',
+      'test/sim/volume-operations',
       'install/standby',
       'sim-single-writer',
     ],
   },
   {
     folders: ['src/node/backup/', 'src/cli/recovery/'],
-    tests: ['cluster/backup', 'cluster/recovery', 'install/disaster', 'install/node-replacement', 'unit'],
+    tests: ['cluster/backup', 'cluster/recovery', 'install/disaster', 'install/node-replacement', 'test/sim/recovery'],
   },
   { folders: ['src/ingress/', 'src/control/network/ingress/'], tests: ['ingress/'] },
   {
@@ -103,7 +106,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     folders: ['src/manager/', 'src/node/', 'src/control/cluster/', 'src/control/runtime/'],
-    tests: ['cluster/', 'chaos/', 'unit', 'sim-lifecycle', 'sim-three-managers'],
+    tests: ['cluster/', 'chaos/', 'test/sim/', 'sim-lifecycle', 'sim-three-managers'],
   },
   {
     folders: ['src/raft/', 'src/replication/', 'src/store/', 'src/wal/'],
@@ -113,7 +116,8 @@ export const AREAS: readonly Area[] = [
       'chaos/slow-link',
       'daemon/corrupt',
       'daemon/disk-full',
-      'unit',
+      'test/sim/multi-manager',
+      'test/sim/overload',
       'sim-three-managers',
     ],
   },
@@ -127,7 +131,7 @@ export const AREAS: readonly Area[] = [
   { folders: ['src/lab/', 'examples/', 'tools/demo/'], tests: ['cluster/lab', 'demos/'] },
   { folders: ['recipes/', 'src/cli/recipe/'], tests: ['recipes/', 'install/node-replacement'] },
   { folders: ['web/', 'src/api/dashboard/'], tests: ['dashboard/'] },
-  { folders: ['test/sim/'], tests: ['sim-', 'unit'] },
+  { folders: ['test/sim/'], tests: ['sim-'] },
 ];
 
 /** Returns the area of a file, whose path is relative to the repository. Unit tests belong to no area. */

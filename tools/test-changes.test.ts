@@ -10,7 +10,7 @@ const TESTS = {
   api: 'test/e2e/api/top.test.ts',
   dashboard: 'test/e2e/dashboard/sso.test.ts',
   demos: 'test/e2e/demos/site.test.ts',
-  unit: 'unit',
+  unit: 'src/raft/chaos.test.ts',
   'sim-data': 'sim-data',
 };
 const SUITES = Object.keys(TESTS);

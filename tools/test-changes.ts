@@ -33,11 +33,13 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
 /**
  * Returns whether a change to a file can affect a test. Paths are relative to the repository.
  *
- * @param test The path of an end-to-end file, or the name of a suite that has no such files.
+ * @param test The path of a test file, or the name of a suite of the simulator.
  */
 export function canAffect(file: string, test: string): boolean {
-  const [, suite = test] = /^test\/e2e\/([^/]+)\//.exec(test) ?? [];
-  if (/^test\/e2e\/.*\.test\.ts$/.test(file)) return file === test;
+  const [, e2eSuite] = /^test\/e2e\/([^/]+)\//.exec(test) ?? [];
+  const suite = e2eSuite ?? (test.endsWith('.test.ts') ? 'unit' : test);
+  if (file === test) return true;
+  if (/^test\/e2e\/.*\.test\.ts$/.test(file)) return false;
   if (file.startsWith('test/e2e/')) return file.startsWith(`test/e2e/${suite}/`);
   const [, suites] = AFFECTED_SUITES.find(([pattern]) => pattern.test(file)) ?? [];
   return suites?.test(suite) ?? true;

@@ -1,10 +1,9 @@
 // A vitest reporter that writes the results for the summary of `tools/test.ts` and records which files have passed.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import type { Reporter, SerializedError, TestCase, TestModule, TestSuite, Vitest } from 'vitest/node';
-import type { Measurement } from '../test/support/cost-meter.ts';
 import { logDirectoryOf } from '../test/support/daemon-logs.ts';
-import { RECORDED_COMMIT, recordMeasurement } from './test-costs.ts';
-import { clearPassed, isEndToEndFile, markPassed } from './test-suites.ts';
+import { isFastTier } from '../test/support/tier.ts';
+import { clearPassed, markPassed } from './test-suites.ts';
 
 /** A test or a `describe` block that did not run. */
 export interface Skip {
@@ -54,12 +53,11 @@ export default class ReportWriter implements Reporter {
       mkdirSync(logs, { recursive: true });
       writeFileSync(`${logs}/errors.txt`, failures.join('\n\n'));
     }
-    if (!ok || !isEndToEndFile(path)) return;
+    // The fast tier tries fewer cases, so its passes do not count for the full tier.
+    if (!ok || isFastTier) return;
     // The error may come from this file, and an interrupted run never reaches `onTestRunEnd`.
     if (this.#vitest?.state.getUnhandledErrors().length) return;
     if (isWhole(module)) markPassed(path);
-    const commit = process.env[RECORDED_COMMIT];
-    if (commit !== undefined) recordMeasurement(path, measurementOf(module), commit);
   }
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
@@ -95,11 +93,6 @@ function reportOf(module: TestModule): FileReport {
 /** Returns whether every test that applies has run. */
 function isWhole(module: TestModule): boolean {
   return [...module.children.allTests('skipped')].every((test) => skippedScope(test)?.meta().isInapplicable);
-}
-
-function measurementOf(module: TestModule): Measurement {
-  if (!isWhole(module)) return { problem: 'some of its tests were skipped' };
-  return module.meta().measurement ?? { problem: 'it has no tests that apply' };
 }
 
 /** Groups skipped tests under the outermost `describe` block that was skipped with a reason. */

@@ -13,10 +13,7 @@ export function parseShard(text: string): Shard {
   return { number, count };
 }
 
-/**
- * Deals the tests out to the shards in turn, so that each gets a part of every suite. Costs play no part: each shard
- * updates them, and the next one in the same checkout would then divide the tests differently and miss some.
- */
+/** Deals the tests out to the shards in turn, so that each gets a part of every suite. */
 export function testsOfShard(tests: readonly string[], { number, count }: Shard): string[] {
   return tests.toSorted().filter((_, index) => index % count === number - 1);
 }

@@ -1,14 +1,13 @@
 // The tests of `npm run test:full`, and the local record of those that have passed, which `--resume` reads.
 //
-// A test is named by the path of an end-to-end file, or by a suite that has no such files.
+// A test is named by the path of its file, or by a suite of the simulator.
 import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isSoak, repetitions } from '../test/support/tier.ts';
 import { canAffect, changesSince, type Snapshot } from './test-changes.ts';
 
 const REPOSITORY = join(import.meta.dirname, '..');
 /** Holds a file for each test that passed the last time it ran, with its `TestedState`. */
-const STATE_DIRECTORY = join(REPOSITORY, 'dist/passed-tests', isSoak ? 'soak' : 'full');
+const STATE_DIRECTORY = join(REPOSITORY, 'dist/passed-tests');
 
 interface TestedState extends Snapshot {
   /** The options and variables that changed what the run tested, such as `--packaged-runc` or `KILLS=1`. */
@@ -21,10 +20,10 @@ export const e2eSuites: readonly string[] = readdirSync(join(REPOSITORY, 'test/e
   .map(({ name }) => name)
   .sort();
 
-/** The full tier runs these suites only if they are named, because they take too long. */
+/** The full tier runs these suites only with `--soak` or if they are named, because they take too long. */
 export const soakOnlySuites: readonly string[] = ['game-day', 'sim-self-test', 'sim-join-storm', 'sim-retained-tasks'];
 
-/** The fast tier leaves these files to the suite `unit`. Most take ten seconds or more. */
+/** The fast tier leaves out these unit files, and the gate always runs them. */
 export const SLOW_UNIT_FILES: readonly string[] = [
   'src/cli/build/inputs.test.ts',
   'src/cli/checkout/checkout.test.ts',
@@ -35,60 +34,92 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'src/node/lifecycle/force-new-cluster.test.ts',
   'src/node/lifecycle/managers.test.ts',
   'src/node/lifecycle/worker.test.ts',
+  'test/tidy/bundle.test.ts',
+];
+
+/**
+ * The fast tier leaves out these files too. They mostly test the simulators, or repeat what their suites check, so the gate
+ * runs them only for a change to their package or area, or if it has time left.
+ */
+export const LONG_SIMULATION_FILES: readonly string[] = [
   'src/raft/mutation.test.ts',
   'test/sim/cli/soak.test.ts',
+  'test/sim/failover.test.ts',
   'test/sim/multi-manager.test.ts',
   'test/sim/overload.test.ts',
   'test/sim/pool/pool.test.ts',
-  'test/sim/failover.test.ts',
   'test/sim/previews.test.ts',
   'test/sim/recovery.test.ts',
   'test/sim/regressions.test.ts',
   'test/sim/volume-operations.test.ts',
-  'test/tidy/bundle.test.ts',
 ];
 
 /** Returns the files of the suite `unit`, which are the unit tests that the fast tier omits or shortens. */
-export function filesOfUnitSuite(): string[] {
-  const files = globSync('{src,test,bench,tools}/**/*.test.ts', { exclude: ['test/e2e/**'] });
-  return files.filter((file) => SLOW_UNIT_FILES.includes(file) || /\brandomCases\(/.test(readFileSync(file, 'utf8')));
+function filesOfUnitSuite(): string[] {
+  const files = globSync('{src,test,bench,tools}/**/*.test.ts', { cwd: REPOSITORY, exclude: ['test/e2e/**'] });
+  const shortened = files.filter((file) => /\brandomCases\(/.test(readFileSync(join(REPOSITORY, file), 'utf8')));
+  return [...new Set([...SLOW_UNIT_FILES, ...LONG_SIMULATION_FILES, ...shortened])].sort();
 }
 
-/** Only the 200 or more seeds of the soak tier reach every fault and every rare branch. */
-const randomSeeds = (count: number) => `--seeds ${repetitions(count)}${isSoak ? ' --require-coverage' : ''}`;
+interface Simulation {
+  /** The arguments of `tools/sim.ts`. */
+  readonly args: string;
+  /** The number of seeds with `--soak`. Other runs use a tenth of them. */
+  readonly soakSeeds?: number;
+  /** Set if the seeds of `--soak` must reach every fault and every rare branch, which takes 200 or more. */
+  readonly checksCoverage?: boolean;
+}
 
-/**
- * The arguments of `tools/sim.ts` for each simulator suite. The unit tests run the two large plans at a tenth of their
- * size.
- */
-export const simulatorSuites: ReadonlyMap<string, string> = new Map([
-  ['sim-three-managers', `${randomSeeds(200)} --managers 3`],
-  ['sim-self-test', '--self-test'],
-  ['sim-one-manager', randomSeeds(240)],
-  ['sim-lifecycle', `--plan lifecycle --seeds ${repetitions(30)}`],
-  ['sim-automation', `--plan automation --seeds ${repetitions(20)}`],
-  ['sim-budget', `--plan budget --seeds ${repetitions(10)}`],
-  ['sim-single-writer', `--plan single-writer --seeds ${repetitions(20)}`],
-  ['sim-stacks', `--plan stacks --seeds ${repetitions(20)}`],
-  ['sim-data', `--plan data --seeds ${repetitions(40)}`],
-  ['sim-snapshots', `--plan snapshots --seeds ${repetitions(20)}`],
-  ['sim-standby', `--plan standby --seeds ${repetitions(20)}`],
-  ['sim-failover', `--plan failover --seeds ${repetitions(20)}`],
-  ['sim-join-storm', `--plan join-storm --seeds ${repetitions(3)}`],
-  ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],
-]);
+/** The simulator's suites. The unit tests run the two large plans at a tenth of their size. */
+const SIMULATIONS: Readonly<Record<string, Simulation>> = {
+  'sim-three-managers': { args: '--managers 3', soakSeeds: 200, checksCoverage: true },
+  'sim-self-test': { args: '--self-test' },
+  'sim-one-manager': { args: '--managers 1', soakSeeds: 240, checksCoverage: true },
+  'sim-lifecycle': { args: '--plan lifecycle', soakSeeds: 30 },
+  'sim-automation': { args: '--plan automation', soakSeeds: 20 },
+  'sim-budget': { args: '--plan budget', soakSeeds: 10 },
+  'sim-single-writer': { args: '--plan single-writer', soakSeeds: 20 },
+  'sim-stacks': { args: '--plan stacks', soakSeeds: 20 },
+  'sim-data': { args: '--plan data', soakSeeds: 40 },
+  'sim-snapshots': { args: '--plan snapshots', soakSeeds: 20 },
+  'sim-standby': { args: '--plan standby', soakSeeds: 20 },
+  'sim-failover': { args: '--plan failover', soakSeeds: 20 },
+  'sim-join-storm': { args: '--plan join-storm', soakSeeds: 3 },
+  'sim-retained-tasks': { args: '--plan retained-tasks', soakSeeds: 3 },
+};
 
-export const allSuites: readonly string[] = [...e2eSuites, 'unit', ...simulatorSuites.keys()];
+export const simulatorSuites: readonly string[] = Object.keys(SIMULATIONS);
 
-/** The suites that run if none is named. */
-export const defaultSuites: readonly string[] = allSuites.filter((suite) => isSoak || !soakOnlySuites.includes(suite));
+/** Returns the arguments of `tools/sim.ts` for one of `simulatorSuites`. */
+export function simulatorArguments(suite: string, { soak }: { readonly soak: boolean }): string[] {
+  const simulation = SIMULATIONS[suite];
+  if (simulation === undefined) throw new Error(`${suite} is not a suite of the simulator`);
+  const { soakSeeds, checksCoverage } = simulation;
+  const args = simulation.args.split(' ');
+  if (soakSeeds !== undefined) args.push('--seeds', String(soak ? soakSeeds : Math.ceil(soakSeeds / 10)));
+  if (soak && checksCoverage) args.push('--require-coverage');
+  return args;
+}
+
+export const allSuites: readonly string[] = [...e2eSuites, 'unit', ...simulatorSuites];
+
+/** Returns the suites that run if none is named. */
+export function defaultSuites({ soak }: { readonly soak: boolean }): readonly string[] {
+  return allSuites.filter((suite) => soak || !soakOnlySuites.includes(suite));
+}
 
 export function testsOfSuite(suite: string): string[] {
+  if (suite === 'unit') return filesOfUnitSuite();
   return e2eSuites.includes(suite) ? globSync(`test/e2e/${suite}/**/*.test.ts`, { cwd: REPOSITORY }).sort() : [suite];
 }
 
+/** Returns whether a test starts real daemons, which `vitest.e2e.config.ts` runs. */
 export function isEndToEndFile(test: string): boolean {
-  return test.startsWith('test/e2e/');
+  return test.startsWith('test/e2e/') || test.startsWith('test/smoke/');
+}
+
+export function isUnitFile(test: string): boolean {
+  return test.endsWith('.test.ts') && !isEndToEndFile(test);
 }
 
 /** Returns the commit at which a test has passed in this variant, unless a change since then can affect the test. */

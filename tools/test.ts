@@ -3,24 +3,20 @@
 //   npm test            types, lint, unit tests, the bundle, some simulator seeds, and test/smoke
 //   npm run test:gate   a fixed core of the full tier, and as much of the rest as its budget allows
 //   npm run test:full   the suites in test/e2e, the slow unit tests and more simulator runs
-//   npm run soak        the same suites with ten times as many seeds, kills and random changes, and the game day
-//   npm run test:vm     the packages on Debian in QEMU
 
-import { spawn } from 'node:child_process';
-import { existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
+import { execFileSync, spawn } from 'node:child_process';
+import { closeSync, cpSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { basename, join, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
-import { startCostMeter } from '../test/support/cost-meter.ts';
 import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
 import { installDebian13Programs } from '../test/support/debian-13-programs.ts';
 import { installReferenceEngine, requiresReferenceDocker } from '../test/support/reference-docker.ts';
-import { isSoak } from '../test/support/tier.ts';
 import { pureFolders } from '../test/tidy/rules.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
-import { branchPoint, changesOfBranch, changesSince, takeSnapshot } from './test-changes.ts';
-import { COSTS_FILE, compactCosts, describeCost, RECORDED_COMMIT, readCosts, recordMeasurement } from './test-costs.ts';
+import { changesOfBranch, takeSnapshot } from './test-changes.ts';
+import { costOf, readCosts, totalCost } from './test-costs.ts';
 import { describePlan, type GatePlan, planGate, testsOfPlan } from './test-gate.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 import { TestResults } from './test-results.ts';
@@ -30,11 +26,12 @@ import {
   allSuites,
   clearPassed,
   defaultSuites,
-  filesOfUnitSuite,
   isEndToEndFile,
+  isUnitFile,
   markPassed,
   markStarted,
   passedAt,
+  simulatorArguments,
   simulatorSuites,
   testsOfSuite,
 } from './test-suites.ts';
@@ -45,45 +42,45 @@ interface Step {
   readonly env?: NodeJS.ProcessEnv;
   /** Set if other steps run the same files on other platforms. */
   readonly platform?: string;
-  /** Set if the step is a whole test of the full tier, whose pass and cost are recorded under the step's name. */
+  /** Set if the step is a suite of the simulator, whose pass is recorded under the step's name. */
   readonly isTest?: boolean;
-}
-
-interface RunningStep {
-  /** `undefined` if the program could not be started. */
-  readonly pid: number | undefined;
-  /** Resolves with the exit status. */
-  readonly exited: Promise<number>;
+  /** Set if the step runs for so long that the terminal should show its output, instead of only its result. */
+  readonly showsOutput?: boolean;
+  /** Replaces the deadline of the tier. */
+  readonly deadlineMinutes?: number;
 }
 
 interface StepResult {
   readonly ok: boolean;
   /** The paths of the test files that have failed. */
   readonly failedFiles: readonly string[];
-  readonly footer: string;
 }
 
 const USAGE = `Usage: npm test
        npm run test:gate -- [OPTION...]
        npm run test:full -- [OPTION...] [SUITE | FILE]...
-       npm run soak -- [OPTION...] [SUITE | FILE]...
-       npm run test:vm
+       npm run test:full -- --vm
 
-  --list           list the tests with their costs, and run nothing
+  --list           list the tests with their estimated costs, and run nothing
   --resume         skip the tests that have passed, unless a change since then can affect them
   --shard N/COUNT  run one of COUNT parts, such as 1/3 (not for the gate)
   --base COMMIT    prefer the areas that have changed since this commit (only for the gate; default: main)
+  --soak           use ten times as many seeds, kills and random changes, and add the longest suites (not for the gate)
+  --vm             test the packages on Debian in QEMU, instead of running the suites
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
   --debian-13      use HAProxy, restic, nft and the other programs of Debian 13 instead of this machine's
   --system-docker  use this machine's Docker Engine instead of version 26
 `;
 
 /** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
-const STEP_DEADLINE_MINUTES = { fast: 40, full: 300, soak: 600, vm: 90 };
+const STEP_DEADLINE_MINUTES = { fast: 40, full: 300 };
+const SOAK_STEP_DEADLINE_MINUTES = 600;
+const VM_DEADLINE_MINUTES = 90;
 /** If more files fail, load is not the likely cause, and repeating them one by one would take too long. */
 const MAX_REPEATED_FILES = 15;
 const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : 'arm64';
-const COMMIT_LENGTH = 12;
+/** The width of a step's name in its progress line, in characters. */
+const NAME_WIDTH = 18;
 const PARENT_CHECK_INTERVAL_MS = 500;
 /** The conventional exit status of an interrupted process. */
 const EXIT_INTERRUPTED = 130;
@@ -101,19 +98,19 @@ const WORKLOAD_VARIABLES = [
 
 const options = readArguments();
 const variant = describeVariant();
-const costsAtStart = readCosts();
+const costs = readCosts();
 const gatePlan = options.gate ? chooseGateTests() : undefined;
 const selectedTests = options.full ? selectTests() : [];
 if (options.list) {
   listTests(selectedTests);
-  if (gatePlan !== undefined) process.stdout.write(`\n${describePlan(gatePlan, costsAtStart)}`);
+  if (gatePlan !== undefined) process.stdout.write(`\n${describePlan(gatePlan, costs)}`);
   process.exit(0);
 }
 
 const isLinux = process.platform === 'linux';
 const isRoot = process.getuid?.() === 0;
-const tier = options.full ? (isSoak ? 'soak' : 'full') : 'fast';
-const deadlineMinutes = STEP_DEADLINE_MINUTES[options.vm ? 'vm' : tier];
+const tier = options.full ? 'full' : 'fast';
+const defaultDeadlineMinutes = options.soak ? SOAK_STEP_DEADLINE_MINUTES : STEP_DEADLINE_MINUTES[tier];
 await removeAbandonedRuns();
 const workDirectory = await createRunDirectory();
 /** The TMPDIR of all steps. Anything named `ruche*` that remains in it at the end has leaked. */
@@ -126,7 +123,6 @@ if (options['packaged-runc']) writeRunc(await fetchRunc(ARCHITECTURE), programsD
 
 const logsDirectory = resolve('dist/test-logs', new Date().toISOString().replaceAll(':', '-'));
 const results = new TestResults();
-const recordedCommit = options.full ? commitToRecord() : undefined;
 
 /** The process group IDs of the running steps. */
 const runningSteps = new Set<number>();
@@ -136,7 +132,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal
 const parent = process.ppid;
 setInterval(() => process.ppid === parent || interrupt(), PARENT_CHECK_INTERVAL_MS).unref();
 
-if (options.vm) await runVmTier();
+if (options.vm) await runVmTests();
 else if (gatePlan !== undefined) await runGate(gatePlan);
 else if (options.full) await runTests(selectedTests);
 else await runFastTier();
@@ -153,31 +149,31 @@ async function interrupt(): Promise<void> {
 }
 
 async function runFastTier(): Promise<void> {
-  // Simulations never wait, so they use the CPU time that the other unit tests leave. One worker runs all of their test
-  // files, because each further one would load and optimize the same code again.
-  const simulations = runInBackground([
-    vitest('sim-tests', 'vitest.config.ts', ['--project=simulator', '--maxWorkers=1']),
+  // The type check and the simulations never wait, so they use the CPU time that the unit tests leave. One worker runs all
+  // simulations, because each further one would load and optimize the same code again.
+  const computations = runQueue([
+    { name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] },
+    { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
+    { name: 'web-types', command: ['node_modules/.bin/tsc', '-p', 'web'] },
+    vitest('simulator', 'vitest.config.ts', ['--project=simulator', '--maxWorkers=1']),
   ]);
-  await runInForeground({ name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] });
-  await runInForeground({ name: 'web types', command: ['node_modules/.bin/tsc', '-p', 'web'] });
-  await runInForeground({ name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] });
-  await runInForeground(vitest('unit', 'vitest.config.ts', ['--project=unit', ...(isLinux ? [] : pureFolders)]));
+  await runStep(vitest('unit', 'vitest.config.ts', ['--project=unit', ...(isLinux ? [] : pureFolders)]));
   if (!isLinux)
     results.skippedSuites.push({ name: 'unit', reason: `requires Linux, except for ${pureFolders.join(', ')}` });
   const hasBundle = await buildBundle();
-  process.stdout.write(await simulations);
+  await computations;
   if (canRunOnKernel(['smoke'], hasBundle)) await runEndToEnd('smoke', ['test/smoke/']);
   await checkForLeaks();
-  process.stdout.write('\nThe end-to-end tests run with `npm run test:gate` and `npm run test:full`.\n');
+  process.stdout.write('\nThe slow unit tests and the end-to-end tests run with `npm run test:gate`.\n');
 }
 
 function chooseGateTests(): GatePlan {
   const { tests, changedFiles, resume } = options;
   return planGate({
     tests,
-    costs: costsAtStart,
+    costs: costs,
     changedFiles,
-    changesSince: (commit) => changesSince({ commit, uncommitted: {} }),
+    seed: takeSnapshot()?.commit ?? '',
     resumed: resume ? tests.filter((test) => passedAt(test, variant) !== undefined) : [],
   });
 }
@@ -187,11 +183,9 @@ async function runGate(plan: GatePlan): Promise<void> {
     results.errors.push('gate: requires root on Linux');
     return;
   }
-  process.stdout.write(
-    `The gate runs ${selectedTests.length} tests for ${describeCost(selectedTests, costsAtStart)}.\n`,
-  );
+  process.stdout.write(`The gate runs ${selectedTests.length} files and suites.\n`);
   await runTests(selectedTests);
-  process.stdout.write(`\n${describePlan(plan, readCosts())}`);
+  process.stdout.write(`\n${describePlan(plan, costs)}`);
 }
 
 function selectTests(): readonly string[] {
@@ -203,8 +197,7 @@ function selectTests(): readonly string[] {
 /** Describes how this run differs from an ordinary one of the full tier. The text is empty if it does not. */
 function describeVariant(): string {
   const deviations = [
-    ...(isSoak ? ['the soak tier'] : []),
-    ...(['packaged-runc', 'debian-13', 'system-docker'] as const)
+    ...(['soak', 'packaged-runc', 'debian-13', 'system-docker'] as const)
       .filter((name) => options[name])
       .map((name) => `--${name}`),
     ...WORKLOAD_VARIABLES.filter((name) => process.env[name] !== undefined).map(
@@ -213,13 +206,6 @@ function describeVariant(): string {
     ...(requiresReferenceDocker.skip ? ['the lack of Docker 26'] : []),
   ];
   return deviations.join(' and ');
-}
-
-/** Returns the commit under which this run records its passes, or `undefined` if its costs would not be typical. */
-function commitToRecord(): string | undefined {
-  if (variant === '') return branchPoint()?.slice(0, COMMIT_LENGTH);
-  process.stdout.write(`This run records no costs, because of ${variant}.\n`);
-  return undefined;
 }
 
 async function runTests(selected: readonly string[]): Promise<void> {
@@ -232,11 +218,11 @@ async function runTests(selected: readonly string[]): Promise<void> {
     });
   markStarted(tests, takeSnapshot(), variant);
 
-  const queue = [...simulatorSuites].flatMap(([name, args]) => (tests.includes(name) ? [simulation(name, args)] : []));
-  if (tests.includes('unit'))
-    queue.unshift({ ...vitest('unit', 'vitest.config.ts', ['--maxWorkers=2', ...filesOfUnitSuite()]), isTest: true });
-  const runners = [runInBackground(queue), runInBackground(queue)];
-  const files = tests.filter((test) => test.endsWith('.test.ts'));
+  const queue = simulatorSuites.filter((name) => tests.includes(name)).map(simulation);
+  const unitFiles = tests.filter(isUnitFile);
+  if (unitFiles.length > 0) queue.unshift(vitest('unit', 'vitest.config.ts', ['--maxWorkers=2', ...unitFiles]));
+  const runners = [runQueue(queue), runQueue(queue)];
+  const files = tests.filter(isEndToEndFile);
   if (files.length > 0 && canRunOnKernel(files, await buildBundle())) {
     // A simulation takes 50% longer next to the many short-lived processes of the end-to-end tests. Those tests
     // therefore start when one of the two runners is idle, and overlap only with the end of the last simulation.
@@ -244,32 +230,22 @@ async function runTests(selected: readonly string[]): Promise<void> {
     // All files share one vitest run, so that its workers stay busy.
     await runEndToEnd('e2e', files);
   }
-  for (const output of await Promise.all(runners)) process.stdout.write(output);
+  await Promise.all(runners);
   // A leak cannot be attributed to one file, so `--resume` has to repeat all of them.
   if (!(await checkForLeaks())) clearPassed(files);
-  reportNewCosts(tests);
-}
-
-function reportNewCosts(tests: readonly string[]): void {
-  const costs = readCosts();
-  const recorded = tests.filter((test) => costs.get(test)?.time !== costsAtStart.get(test)?.time);
-  if (recorded.length === 0) return;
-  compactCosts(allSuites.flatMap(testsOfSuite));
-  process.stdout.write(`\nRecorded ${describeCost(recorded, costs)} in ${COSTS_FILE}. Commit it with your change.\n`);
 }
 
 /** Runs end-to-end tests, and then each failed file once more, alone. */
 async function runEndToEnd(name: string, filters: readonly string[]): Promise<void> {
   if (options.full && !options['system-docker']) await useReferenceEngine();
-  const { failedFiles } = await runInForeground(endToEnd(name, filters));
+  const { failedFiles } = await runStep(endToEnd(name, filters));
   if (failedFiles.length > MAX_REPEATED_FILES) {
     process.stdout.write(`More than ${MAX_REPEATED_FILES} files have failed, so they are not repeated.\n`);
     return;
   }
   // A file with random input would get other input, and its success would hide what the first run has found.
   const repeatable = failedFiles.filter((file) => !/'fast-check'|env\.SEED/.test(readFileSync(file, 'utf8')));
-  for (const [index, file] of repeatable.entries())
-    await runInForeground(endToEnd(`${name}-repeat-${index + 1}`, [file]));
+  for (const [index, file] of repeatable.entries()) await runStep(endToEnd(`${name}-repeat-${index + 1}`, [file]));
 }
 
 /** Makes the tests and their labs start a current Docker Engine, unless they ask for `SYSTEM_DOCKER`. */
@@ -282,27 +258,28 @@ async function useReferenceEngine(): Promise<void> {
   else process.env.PATH = `${await installReferenceEngine()}:${process.env.PATH}`;
 }
 
-async function runVmTier(): Promise<void> {
+async function runVmTests(): Promise<void> {
   if (!isRoot || process.arch !== 'x64') results.errors.push('vm: requires root on an x86-64 machine');
-  else if (await buildBundle())
+  else if (await buildBundle()) {
+    execFileSync(process.execPath, ['tools/setup.mjs', '--for', 'vm'], { stdio: 'inherit' });
     for (const platform of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie,arm64').split(',')) {
       const file = platform === 'arm64' ? 'test/vm/arm64.test.ts' : 'test/vm/scenario.test.ts';
       const { name, command } = vitest(`vm-${platform}`, 'test/vm/vitest.config.ts', [file], 'verbose');
-      await runInForeground({
+      await runStep({
         name,
         command: sandboxed(workDirectory, command),
         env: { DEBIAN_SUITE: platform },
         platform,
+        deadlineMinutes: VM_DEADLINE_MINUTES,
+        showsOutput: true,
       });
     }
+  }
   await checkForLeaks();
 }
 
 async function buildBundle(): Promise<boolean> {
-  const { ok } = await runInForeground({
-    name: 'bundle',
-    command: [process.execPath, 'tools/build.ts', '--if-changed'],
-  });
+  const { ok } = await runStep({ name: 'bundle', command: [process.execPath, 'tools/build.ts', '--if-changed'] });
   return ok;
 }
 
@@ -321,48 +298,35 @@ function vitest(name: string, config: string, args: readonly string[], reporter 
 
 function endToEnd(name: string, filters: readonly string[]): Step {
   const { command } = vitest(name, 'vitest.e2e.config.ts', filters);
-  return { name, command: sandboxed(workDirectory, command), env: { [LOGS_DIRECTORY]: join(logsDirectory, name) } };
+  const env = { [LOGS_DIRECTORY]: join(logsDirectory, name) };
+  return { name, command: sandboxed(workDirectory, command), env, showsOutput: options.full };
 }
 
 /** Uses one thread, because every thread compiles the code again and the other CPUs are already busy. */
-function simulation(name: string, args: string): Step {
+function simulation(name: string): Step {
   const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
-  return { name, command: [...program, '--no-shrink', '--threads', '1', ...args.split(' ')], isTest: true };
+  const args = simulatorArguments(name, options);
+  return { name, command: [...program, '--no-shrink', '--threads', '1', ...args], isTest: true };
 }
 
-/** Runs a step with its output on the terminal. */
-async function runInForeground(step: Step): Promise<StepResult> {
-  process.stdout.write(`\n=== ${step.name}\n`);
-  const result = await runStep(step, 'inherit');
-  process.stdout.write(result.footer);
-  return result;
+/** Takes steps from `queue`, which several callers may share, until it is empty. */
+async function runQueue(queue: Step[]): Promise<void> {
+  for (let step = queue.shift(); step !== undefined; step = queue.shift()) await runStep(step);
 }
 
-/** Takes steps from `queue`, which several callers may share, until it is empty. Returns their output. */
-async function runInBackground(queue: Step[]): Promise<string> {
-  let output = '';
-  for (let step = queue.shift(); step !== undefined; step = queue.shift()) {
-    process.stdout.write(`=== ${step.name}: started in the background\n`);
-    const file = join(workDirectory, `${step.name}.txt`);
-    const { footer } = await runStep(step, openSync(file, 'w'));
-    output += `\n=== ${step.name}\n${readFileSync(file, 'utf8')}${footer}`;
-  }
-  return output;
-}
-
-/** Runs a step and adds it to the results. */
-async function runStep(step: Step, output: number | 'inherit'): Promise<StepResult> {
+/** Runs a step, adds it to the results, and prints a line with its outcome. */
+async function runStep(step: Step): Promise<StepResult> {
   const { name } = step;
   const reportFile = join(workDirectory, `${name}.json`);
+  const outputFile = join(workDirectory, `${name}.txt`);
   const startedAt = performance.now();
-  const { pid, exited } = spawnStep(step, reportFile, output);
-  const isMeasured = step.isTest && recordedCommit !== undefined && pid !== undefined;
-  const [status, stopMeter] = await Promise.all([exited, isMeasured ? startCostMeter(pid) : undefined]);
-  const measurement = await stopMeter?.();
-  const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
+  const output = openSync(outputFile, 'w');
+  const status = await spawnStep(step, reportFile, step.showsOutput ? 'inherit' : output);
+  closeSync(output);
+  const seconds = Math.round((performance.now() - startedAt) / 1000);
   const ok = status === 0;
   if (ok && step.isTest) markPassed(name);
-  if (ok && measurement && recordedCommit) recordMeasurement(name, measurement, recordedCommit);
+
   const report: TestReport = existsSync(reportFile)
     ? JSON.parse(readFileSync(reportFile, 'utf8'))
     : { files: [], errors: [] };
@@ -371,12 +335,26 @@ async function runStep(step: Step, output: number | 'inherit'): Promise<StepResu
   results.errors.push(...report.errors.map((error) => `${name}: ${error}`));
   const failedFiles = report.files.filter((file) => file.failures.length > 0).map(({ path }) => path);
   const isExplained = failedFiles.length > 0 || report.errors.length > 0;
-  if (!ok && !isExplained) results.errors.push(`${name}: exit status ${status}; see its output above`);
-  return { ok, failedFiles, footer: `=== ${name}: ${ok ? 'ok' : `failed (exit status ${status})`} in ${seconds} s\n` };
+  if (!ok && !isExplained) results.errors.push(`${name}: exit status ${status}\n${readFileSync(outputFile, 'utf8')}`);
+
+  const passed = report.files.reduce((sum, file) => sum + file.passed, 0);
+  const details = [`${seconds} s`];
+  if (passed > 0) details.push(`${passed} passed`);
+  if (!ok && !step.showsOutput) details.push(`output in ${keepOutput(outputFile)}`);
+  process.stdout.write(`${ok ? 'ok    ' : 'FAILED'}  ${name.padEnd(NAME_WIDTH)}  ${details.join(', ')}\n`);
+  return { ok, failedFiles };
 }
 
-/** Starts a step. `exited` never resolves after an interruption, so that no further step starts. */
-function spawnStep({ name, command, env }: Step, reportFile: string, output: number | 'inherit'): RunningStep {
+/** Copies a file to the logs, which outlast the run, and returns the path of the copy. */
+function keepOutput(file: string): string {
+  const copy = join(logsDirectory, basename(file));
+  cpSync(file, copy);
+  return relative('.', copy);
+}
+
+/** Resolves with a step's exit status. It never resolves after an interruption, so that no further step starts. */
+function spawnStep(step: Step, reportFile: string, output: number | 'inherit'): Promise<number> {
+  const { name, command, env, deadlineMinutes = defaultDeadlineMinutes } = step;
   // The kernel kills the step if the runner is killed.
   const [program = '', ...args] = isLinux ? ['setpriv', '--pdeathsig', 'KILL', ...command] : command;
   const child = spawn(program, args, {
@@ -386,8 +364,9 @@ function spawnStep({ name, command, env }: Step, reportFile: string, output: num
       ...process.env,
       TMPDIR: scratch,
       RUCHE_TEST_TIER: tier,
+      SOAK: options.soak ? '1' : undefined,
       // vitest writes color codes to files and pipes too.
-      ...(!process.stdout.isTTY && { NO_COLOR: '1', FORCE_COLOR: undefined }),
+      ...(!(output === 'inherit' && process.stdout.isTTY) && { NO_COLOR: '1', FORCE_COLOR: undefined }),
       // The tests trust only their own CAs, and Node.js would read these certificates at every start.
       NODE_EXTRA_CA_CERTS: undefined,
       // `succeedOnline` restores them, because npm may need them to reach a mirror or a proxy.
@@ -397,11 +376,10 @@ function spawnStep({ name, command, env }: Step, reportFile: string, output: num
       // The tests start hundreds of daemons. The systemd unit uses a compile cache too.
       NODE_COMPILE_CACHE: join(workDirectory, 'compiled'),
       [REPORT_FILE]: reportFile,
-      [RECORDED_COMMIT]: recordedCommit,
       ...env,
     },
   });
-  const exited = new Promise<number>((resolve, reject) => {
+  return new Promise<number>((resolve, reject) => {
     child.on('error', reject);
     const group = child.pid;
     if (group === undefined) return;
@@ -416,7 +394,6 @@ function spawnStep({ name, command, env }: Step, reportFile: string, output: num
       if (!isInterrupted) resolve(code ?? (signal === null ? 1 : 128));
     });
   });
-  return { pid: child.pid, exited };
 }
 
 /** Records leaked files and kernel objects as failures. Returns true if nothing has leaked. */
@@ -431,22 +408,17 @@ async function checkForLeaks(): Promise<boolean> {
 }
 
 function listTests(tests: readonly string[]): void {
-  process.stdout.write(`${'CPU SECONDS'.padStart(11)}  ${'LAST PASS'.padEnd(10)}  TEST\n`);
-  for (const test of tests) {
-    const pass = costsAtStart.get(test);
-    const cost = String(pass?.cost ?? 'unknown');
-    const [date = '-'] = pass?.time.split('T') ?? [];
-    process.stdout.write(`${cost.padStart(11)}  ${date.padEnd(10)}  ${test}\n`);
-  }
-  process.stdout.write(`\nTotal: ${describeCost(tests, costsAtStart)}\n`);
+  const row = (cost: number | string, name: string) => process.stdout.write(`${String(cost).padStart(11)}  ${name}\n`);
+  row('CPU SECONDS', 'TEST');
+  for (const test of tests) row(costOf(test, costs), test);
+  row(totalCost(tests, costs), 'in total, by the estimates in test/costs.txt');
 }
 
 /** Returns the tests of a suite, or the file with this path. */
 function testsNamed(name: string): string[] {
   if (allSuites.includes(name)) return testsOfSuite(name);
   const path = relative('.', name);
-  const isRunnable = isEndToEndFile(path) || path.startsWith('test/smoke/');
-  if (isRunnable && path.endsWith('.test.ts') && existsSync(path)) return [path];
+  if (isEndToEndFile(path) && path.endsWith('.test.ts') && existsSync(path)) return [path];
   throw new Error(`"${name}" is neither an end-to-end file nor a suite; the suites are ${allSuites.join(', ')}`);
 }
 
@@ -459,6 +431,7 @@ function readArguments() {
         full: flag,
         gate: flag,
         base: { type: 'string' },
+        soak: flag,
         vm: flag,
         list: flag,
         resume: flag,
@@ -468,16 +441,18 @@ function readArguments() {
         'system-docker': flag,
       },
     });
-    const replacesPrograms = values['packaged-runc'] || values['debian-13'];
-    if (!values.full && (values.list || values.resume || values.shard || replacesPrograms || names.length > 0))
-      throw new Error('this tier takes no arguments');
+    const usesOthersThan = (...allowed: string[]) =>
+      names.length > 0 || Object.entries(values).some(([name, value]) => value !== false && !allowed.includes(name));
+    if (!values.full && usesOthersThan()) throw new Error('this tier takes no arguments');
+    if (values.vm && usesOthersThan('full', 'vm'))
+      throw new Error('--vm takes no other arguments, and is not for the gate');
     const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(ARCHITECTURE);
     if (obstacle) throw new Error(`cannot use --packaged-runc, because ${obstacle}`);
-    if (values.gate && (values.shard !== undefined || names.length > 0))
-      throw new Error('the gate chooses its own tests; to name some, use `npm run test:full`');
+    if (values.gate && (values.soak || values.shard !== undefined || names.length > 0))
+      throw new Error('the gate chooses its own tests; to choose others, use `npm run test:full`');
     if (values.base !== undefined && !values.gate) throw new Error('--base applies only to the gate');
     const changedFiles = values.gate ? changesOfBranch(values.base) : [];
-    const tests = new Set((names.length > 0 ? names : defaultSuites).flatMap(testsNamed));
+    const tests = new Set((names.length > 0 ? names : defaultSuites(values)).flatMap(testsNamed));
     return {
       ...values,
       changedFiles,

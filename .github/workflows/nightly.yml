@@ -37,9 +37,3 @@ jobs:
           name: test-logs-${{ matrix.shard }}
           path: dist/test-logs
           if-no-files-found: ignore
-      # To adopt these costs, append the file to test/costs.txt.
-      - uses: actions/upload-artifact@v6
-        if: always()
-        with:
-          name: test-costs-${{ matrix.shard }}
-          path: test/costs.txt

@@ -21,17 +21,17 @@ export function skipUnless(condition: boolean, reason: string): TestOptions {
 }
 
 /**
- * Like `skipUnless`, for a test that does not apply to a variant, such as one of the engines. The cost of a file is
- * recorded despite such a skip, but not if a prerequisite is missing.
+ * Like `skipUnless`, for a test that does not apply to a variant, such as one of the engines. `--resume` counts
+ * a file as passed despite such a skip, but not if a prerequisite is missing.
  */
 export function appliesIf(condition: boolean, reason: string): TestOptions {
   return condition ? {} : { skip: true, meta: { skipReason: reason, isInapplicable: true } };
 }
 
 /** Options for a test that repeats another one with a different fault or a longer wait. */
-export const soakOnly: TestOptions = appliesIf(isSoak, 'runs only in the soak tier');
+export const soakOnly: TestOptions = appliesIf(isSoak, 'runs only with --soak');
 
-/** Options for a test of code that is the same on both engines. Its Docker Engine variant runs only in the soak tier. */
+/** Options for a test of code that is the same on both engines. Its Docker Engine variant runs only with --soak. */
 export function engineIndependent(engine: string): TestOptions {
-  return appliesIf(engine !== 'docker' || isSoak, 'does not depend on the engine, so it runs only in the soak tier');
+  return appliesIf(engine !== 'docker' || isSoak, 'does not depend on the engine, so it runs only with --soak');
 }

@@ -1,12 +1,12 @@
-/** Whether `npm run soak` runs the tests. */
+/** Whether `npm run test:full -- --soak` runs the tests. */
 export const isSoak = process.env.SOAK === '1';
 
-/** Returns how often a test repeats its kills, seeds or changes: `count` times in the soak tier, else a tenth of that. */
+/** Returns how often a test repeats its kills, seeds or changes: `count` times with `--soak`, else a tenth of that. */
 export function repetitions(count: number): number {
   return isSoak ? count : Math.ceil(count / 10);
 }
 
-/** Returns the cases of a table that only the soak tier runs, because they repeat another case with a different fault. */
+/** Returns the cases of a table that only `--soak` runs, because they repeat another case with a different fault. */
 export function inSoakTier<Case>(cases: readonly Case[]): readonly Case[] {
   return isSoak ? cases : [];
 }

@@ -1,28 +1,26 @@
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { AREAS, areaOf, isNamedBy } from '../../tools/test-areas.ts';
-import { describeCost, readCosts, totalCost } from '../../tools/test-costs.ts';
-import { CORE, CORE_BUDGET } from '../../tools/test-gate.ts';
-import { allSuites, soakOnlySuites, testsOfSuite } from '../../tools/test-suites.ts';
+import { CORE, COSTLY_PROMISES } from '../../tools/test-gate.ts';
+import { defaultSuites, isUnitFile, testsOfSuite } from '../../tools/test-suites.ts';
 
-const tests = allSuites.filter((suite) => !soakOnlySuites.includes(suite)).flatMap(testsOfSuite);
+const tests = defaultSuites({ soak: false }).flatMap(testsOfSuite);
 const beginnings = AREAS.flatMap((area) => area.tests);
+const preferred = [...CORE, ...COSTLY_PROMISES];
 
-test('the recorded cost of the core is within its budget', () => {
-  const costs = readCosts();
-  const advice = `The core in tools/test-gate.ts costs ${describeCost(CORE, costs)}. Make one of its files cheaper.`;
-  expect(totalCost(CORE, costs), advice).toBeLessThanOrEqual(CORE_BUDGET);
+test('tools/test-suites.ts names only files that exist', () => {
+  expect(testsOfSuite('unit').filter((file) => !existsSync(file))).toEqual([]);
 });
 
 test('the core consists of tests of the full tier', () => {
-  expect(CORE.filter((file) => !tests.includes(file))).toEqual([]);
+  expect(preferred.filter((file) => !tests.includes(file))).toEqual([]);
 });
 
-test('the core has a test for each promise of the README', () => {
+test('the gate knows the test of each promise of the README', () => {
   const [, section = ''] = /^## What Ruche promises\n(.*?)^## /ms.exec(readFileSync('README.md', 'utf8')) ?? [];
   const promises = section.split(/^\d+\. /m).slice(1);
   expect(promises).not.toEqual([]);
-  expect(promises.filter((promise) => !CORE.some((file) => promise.includes(`(${file})`)))).toEqual([]);
+  expect(promises.filter((promise) => !preferred.some((file) => promise.includes(`(${file})`)))).toEqual([]);
 });
 
 test('tools/test-areas.ts has an area for each package and each area of control', () => {
@@ -30,8 +28,8 @@ test('tools/test-areas.ts has an area for each package and each area of control'
   expect(folders.filter((folder) => folder !== 'src/control' && areaOf(`${folder}/`) === undefined)).toEqual([]);
 });
 
-test('tools/test-areas.ts has an area for each test', () => {
-  expect(tests.filter((name) => !isNamedBy(beginnings, name))).toEqual([]);
+test('tools/test-areas.ts has an area for each end-to-end file and each suite of the simulator', () => {
+  expect(tests.filter((name) => !isUnitFile(name) && !isNamedBy(beginnings, name))).toEqual([]);
 });
 
 test('tools/test-areas.ts names only folders and tests that exist', () => {

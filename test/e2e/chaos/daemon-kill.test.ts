@@ -8,7 +8,7 @@ import { startService, waitForReplicas } from '../../support/services.ts';
 import { repetitions } from '../../support/tier.ts';
 
 /**
- * The soak tier makes 200 kills in total, mostly with the embedded engine, which dies with the daemon. Each kill costs
+ * A soak run makes 200 kills in total, mostly with the embedded engine, which dies with the daemon. Each kill costs
  * almost a second of CPU time.
  */
 const KILLS: Readonly<Record<EngineKind, number>> = {

@@ -10,7 +10,7 @@ import { isSoak } from '../../support/tier.ts';
 /** The tests run the commands in this README. */
 const README = 'examples/slip-poule/README.md';
 const name = `e2e-slip-${process.pid}`;
-/** The soak tier has the eight hosts of `npm start`, as `demo-networks.test.ts` does in every tier. */
+/** A soak run has the eight hosts of `npm start`, as `demo-networks.test.ts` does in every run. */
 const [managers, workers] = isSoak ? ['3', '5'] : ['1', '2'];
 const size = ['--lab', name, '--managers', managers, '--workers', workers];
 

@@ -124,7 +124,7 @@ const SOAK_FAULTS = ['unable to send', 'paused'];
 const selectedFaults = Object.entries(faults).filter(([name]) => isSoak || !SOAK_FAULTS.includes(name));
 
 test.for(selectedFaults)('service returns while the holder of the address is %s', async ([name, inject]) => {
-  // The soak tier repeats the fault on the other nodes.
+  // A soak run repeats the fault on the other nodes.
   const remaining = new Set(isSoak ? swarm.hosts : [await cluster.waitForRecovery()]);
   while (remaining.size > 0) {
     const holder = await cluster.waitForRecovery();
