@@ -2,12 +2,12 @@ import { defineConfig } from 'vitest/config';
 import { isFastTier } from './test/support/tier.ts';
 import { bundleHelpers } from './tools/bundle.ts';
 import { shareCompileCache } from './tools/compile-cache.ts';
-import { LONG_SIMULATION_FILES, SLOW_UNIT_FILES } from './tools/test-suites.ts';
+import { filesOmittedFromFastTier } from './tools/test-suites.ts';
 
 shareCompileCache();
 
 const shared = {
-  exclude: isFastTier ? [...SLOW_UNIT_FILES, ...LONG_SIMULATION_FILES] : [],
+  exclude: isFastTier ? filesOmittedFromFastTier([]) : [],
   // Many tests start programs. In a shared process, each `fork` would copy the page tables of all workers and stall them.
   pool: 'forks',
   // These deadlines only end a test that hangs. They are generous so that the tests pass on a slow, busy machine.

@@ -1,3 +1,4 @@
+// @slow
 // Runs packaging/install-client.sh with few programs on the PATH. A script takes the place of Node.js in the archives.
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';

@@ -1,7 +1,8 @@
+import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { totalCost } from './test-costs.ts';
 import { CORE, describePlan, GATE_BUDGET, type GateInput, planGate, testsOfPlan } from './test-gate.ts';
-import { isUnitFile, SLOW_UNIT_FILES, testsOfSuite } from './test-suites.ts';
+import { filesOmittedFromFastTier, slowUnitFiles, testsOfSuite } from './test-suites.ts';
 
 const INGRESS = 'test/e2e/ingress/site.test.ts';
 const DNS = 'test/e2e/network/dns.test.ts';
@@ -11,7 +12,7 @@ const SSO = 'test/e2e/dashboard/sso.test.ts';
 /** The core is free in these plans, so the other tests share the whole budget. */
 function inputOf(estimates: Record<string, number>, overrides: Partial<GateInput> = {}): GateInput {
   const costs = new Map([...CORE.map((file) => [file, 0] as const), ...Object.entries(estimates)]);
-  return { tests: [...costs.keys()], costs, changedFiles: [], seed: '', resumed: [], ...overrides };
+  return { tests: [...costs.keys()], costs, slowUnitFiles: [], changedFiles: [], seed: '', resumed: [], ...overrides };
 }
 
 const oneFits = { [INGRESS]: GATE_BUDGET, [DNS]: GATE_BUDGET, [SSO]: GATE_BUDGET };
@@ -40,12 +41,26 @@ test('assigns a file to the area with the longest folder', () => {
 });
 
 test('runs the slow unit files and all unit files of a changed package, whatever they cost', () => {
-  const files = testsOfSuite('unit');
-  const estimates = Object.fromEntries(files.map((file) => [file, GATE_BUDGET + 1]));
-  const chosen = testsOfPlan(planGate(inputOf(estimates, { changedFiles: ['src/raft/log.ts'] })));
-  const ofRaft = files.filter((file) => file.startsWith('src/raft/'));
-  expect(ofRaft).toContain('src/raft/chaos.test.ts');
-  expect(new Set(chosen.filter(isUnitFile))).toEqual(new Set([...SLOW_UNIT_FILES, ...ofRaft]));
+  const [slow, ofRaft, ofStore] = ['src/api/slow.test.ts', 'src/raft/random.test.ts', 'src/store/random.test.ts'];
+  const estimates = Object.fromEntries([slow, ofRaft, ofStore].map((file) => [file, GATE_BUDGET + 1]));
+  const plan = planGate(inputOf(estimates, { slowUnitFiles: [slow], changedFiles: ['src/raft/log/log.ts'] }));
+  expect(testsOfPlan(plan)).toEqual([...CORE, slow, ofRaft]);
+});
+
+test('runs each file that the fast tier omits for a change to its package', () => {
+  const input = inputOf({}, { tests: testsOfSuite('unit'), slowUnitFiles: slowUnitFiles() });
+  const omitted = filesOmittedFromFastTier([]);
+  expect(omitted).not.toEqual([]);
+  for (const file of omitted) {
+    const changedFiles = [join(dirname(file), 'changed.ts')];
+    expect(planGate({ ...input, changedFiles }).required).toContain(file);
+  }
+});
+
+test('the fast tier keeps a slow file if its folder has changed', () => {
+  const slow = 'test/tidy/bundle.test.ts';
+  expect(filesOmittedFromFastTier(['test/golden/golden.ts'])).toContain(slow);
+  expect(filesOmittedFromFastTier(['test/tidy/rules.ts'])).not.toContain(slow);
 });
 
 test('charges a resumed run for the tests that have passed', () => {

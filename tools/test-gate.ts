@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { testsOfAreas } from './test-areas.ts';
 import { type Costs, costOf, totalCost } from './test-costs.ts';
-import { isUnitFile, SLOW_UNIT_FILES } from './test-suites.ts';
+import { isUnitFile } from './test-suites.ts';
 
 /** Two cores offer 3,600 CPU seconds in half an hour, but the tests also wait. */
 export const GATE_BUDGET = 2900;
@@ -35,6 +35,8 @@ export interface GateInput {
   /** All tests of the full tier. */
   readonly tests: readonly string[];
   readonly costs: Costs;
+  /** The unit files with tests that are too slow for the fast tier. */
+  readonly slowUnitFiles: readonly string[];
   /** The files that the change under test touches. */
   readonly changedFiles: readonly string[];
   /** Determines the order of equally urgent tests. With the commit as the seed, each test gets its turn over time. */
@@ -58,8 +60,9 @@ export interface GatePlan {
  * Returns the required tests, and as many others as the budgets allow. Changed tests come first, and then those of the
  * changed areas.
  */
-export function planGate({ tests, costs, changedFiles, seed, resumed }: GateInput): GatePlan {
-  const required = tests.filter((test) => isRequired(test, changedFiles));
+export function planGate(input: GateInput): GatePlan {
+  const { tests, costs, changedFiles, seed, resumed } = input;
+  const required = tests.filter((test) => isRequired(test, input));
   const rank = (test: string) => hash('sha256', seed + test);
   const candidates = tests.filter((test) => !required.includes(test)).sort((a, b) => rank(a).localeCompare(rank(b)));
   const ofChangedAreas = testsOfAreas(changedFiles, candidates);
@@ -82,8 +85,8 @@ export function planGate({ tests, costs, changedFiles, seed, resumed }: GateInpu
  * The slow unit files always run, because they also find bugs in the packages that they import. A file that the fast tier
  * only shortens runs in full if its own package has changed.
  */
-function isRequired(test: string, changedFiles: readonly string[]): boolean {
-  if (CORE.includes(test) || SLOW_UNIT_FILES.includes(test)) return true;
+function isRequired(test: string, { slowUnitFiles, changedFiles }: GateInput): boolean {
+  if (CORE.includes(test) || slowUnitFiles.includes(test)) return true;
   return isUnitFile(test) && changedFiles.some((file) => packageOf(file) === packageOf(test));
 }
 

@@ -97,7 +97,12 @@ function isWhole(module: TestModule): boolean {
 
 /** Groups skipped tests under the outermost `describe` block that was skipped with a reason. */
 function skipsOf(module: TestModule): Skip[] {
-  const groups = Map.groupBy(module.children.allTests('skipped'), (test) => skippedScope(test) ?? module);
+  // Nothing is missing if the fast tier leaves a test to the gate, so its summary does not list those.
+  const isListed = (test: TestCase) => !(isFastTier && skippedScope(test)?.meta().isInapplicable);
+  const groups = Map.groupBy(
+    [...module.children.allTests('skipped')].filter(isListed),
+    (test) => skippedScope(test) ?? module,
+  );
   return Array.from(groups, ([scope, tests]) => ({
     name: scope.type === 'module' ? module.relativeModuleId : `${module.relativeModuleId} > ${scope.fullName}`,
     tests: tests.length,

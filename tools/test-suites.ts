@@ -2,7 +2,7 @@
 //
 // A test is named by the path of its file, or by a suite of the simulator.
 import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { canAffect, changesSince, type Snapshot } from './test-changes.ts';
 
 const REPOSITORY = join(import.meta.dirname, '..');
@@ -23,25 +23,14 @@ export const e2eSuites: readonly string[] = readdirSync(join(REPOSITORY, 'test/e
 /** The full tier runs these suites only with `--soak` or if they are named, because they take too long. */
 export const soakOnlySuites: readonly string[] = ['game-day', 'sim-self-test', 'sim-join-storm', 'sim-retained-tasks'];
 
-/** The fast tier leaves out these unit files, and the gate always runs them. */
-export const SLOW_UNIT_FILES: readonly string[] = [
-  'src/cli/build/inputs.test.ts',
-  'src/cli/checkout/checkout.test.ts',
-  'src/node/backup/backup.test.ts',
-  'src/node/backup/schedule.test.ts',
-  'src/node/lifecycle/busy-store.test.ts',
-  'src/node/lifecycle/certificates.test.ts',
-  'src/node/lifecycle/force-new-cluster.test.ts',
-  'src/node/lifecycle/managers.test.ts',
-  'src/node/lifecycle/worker.test.ts',
-  'test/tidy/bundle.test.ts',
-];
+/** The first line of a unit file that is too slow for the fast tier. */
+const SLOW_MARKER = '// @slow';
 
 /**
- * The fast tier leaves out these files too. They mostly test the simulators, or repeat what their suites check, so the gate
+ * The fast tier always leaves out these files. They mostly test the simulators, or repeat what their suites check, so the gate
  * runs them only for a change to their package or area, or if it has time left.
  */
-export const LONG_SIMULATION_FILES: readonly string[] = [
+const LONG_SIMULATION_FILES: readonly string[] = [
   'src/raft/mutation.test.ts',
   'test/sim/cli/soak.test.ts',
   'test/sim/failover.test.ts',
@@ -54,11 +43,31 @@ export const LONG_SIMULATION_FILES: readonly string[] = [
   'test/sim/volume-operations.test.ts',
 ];
 
+/** Returns the unit files whose text meets a condition. */
+function unitFilesWhere(condition: (text: string) => boolean): string[] {
+  const files = globSync('{src,test,bench,tools}/**/*.test.ts', { cwd: REPOSITORY }).filter(isUnitFile);
+  return files.filter((file) => condition(readFileSync(join(REPOSITORY, file), 'utf8')));
+}
+
+/**
+ * Returns the unit files that the fast tier does not run. It keeps a slow file if something in the same folder has
+ * changed, because that file is then the most likely one to fail.
+ */
+export function filesOmittedFromFastTier(changedFiles: readonly string[]): string[] {
+  const changedFolders = new Set(changedFiles.map((file) => dirname(file)));
+  const slowFiles = unitFilesWhere((text) => text.startsWith(SLOW_MARKER));
+  return [...slowFiles.filter((file) => !changedFolders.has(dirname(file))), ...LONG_SIMULATION_FILES];
+}
+
+/** Returns the unit files that are marked as slow, or have a test with the option `gateOnly`. */
+export function slowUnitFiles(): string[] {
+  return unitFilesWhere((text) => text.startsWith(SLOW_MARKER) || /\bgateOnly,/.test(text));
+}
+
 /** Returns the files of the suite `unit`, which are the unit tests that the fast tier omits or shortens. */
 function filesOfUnitSuite(): string[] {
-  const files = globSync('{src,test,bench,tools}/**/*.test.ts', { cwd: REPOSITORY, exclude: ['test/e2e/**'] });
-  const shortened = files.filter((file) => /\brandomCases\(/.test(readFileSync(join(REPOSITORY, file), 'utf8')));
-  return [...new Set([...SLOW_UNIT_FILES, ...LONG_SIMULATION_FILES, ...shortened])].sort();
+  const shortened = unitFilesWhere((text) => /\brandomCases\(/.test(text));
+  return [...new Set([...slowUnitFiles(), ...LONG_SIMULATION_FILES, ...shortened])].sort();
 }
 
 interface Simulation {

@@ -33,6 +33,7 @@ import {
   passedAt,
   simulatorArguments,
   simulatorSuites,
+  slowUnitFiles,
   testsOfSuite,
 } from './test-suites.ts';
 
@@ -172,6 +173,7 @@ function chooseGateTests(): GatePlan {
   return planGate({
     tests,
     costs: costs,
+    slowUnitFiles: slowUnitFiles(),
     changedFiles,
     seed: takeSnapshot()?.commit ?? '',
     resumed: resume ? tests.filter((test) => passedAt(test, variant) !== undefined) : [],
@@ -373,6 +375,9 @@ function spawnStep(step: Step, reportFile: string, output: number | 'inherit'): 
       RUCHE_TEST_HOST_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
       // All CPUs are busy, so additional garbage collector threads would only wait for each other.
       NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
+      // Go programs, such as tsc and esbuild, then spend less time on garbage collection.
+      GOGC: '400',
+      GOMEMLIMIT: '3GiB',
       // The tests start hundreds of daemons. The systemd unit uses a compile cache too.
       NODE_COMPILE_CACHE: join(workDirectory, 'compiled'),
       [REPORT_FILE]: reportFile,

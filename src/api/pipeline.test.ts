@@ -1,3 +1,5 @@
+// @slow
+
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import http from 'node:http';

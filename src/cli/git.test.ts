@@ -1,3 +1,5 @@
+// @slow
+
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

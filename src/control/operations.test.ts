@@ -1,3 +1,5 @@
+// @slow
+
 /** Every operation that waits for replicas, against every kind of service. */
 import { describe, expect, test } from 'vitest';
 import type { ImageBehavior } from '../../test/support/control/agents.ts';

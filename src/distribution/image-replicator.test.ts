@@ -1,3 +1,4 @@
+// @slow
 // Managers and a worker with real stores on disk and real TLS connections. They share one cluster state.
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,3 +1,5 @@
+// @slow
+
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { buildArchive, dockerSaveArchive, member, readMembers } from '../../test/support/images/archive.ts';

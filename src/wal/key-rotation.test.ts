@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { gateOnly } from '../../test/support/skip.ts';
 import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';
 import type { SyncPoint } from './disk.ts';
 import { openLog } from './open.ts';
@@ -143,20 +144,24 @@ describe('data key rotation', () => {
     expect(await log.needsOlderKeys()).toBe(true);
   });
 
-  test('after a crash at any point, the key file decrypts all acknowledged records', async () => {
+  test('after a crash at any point, the key file decrypts all acknowledged records', gateOnly, async () => {
     const faultFreeRun = await crashTwice(1, {});
     expect(faultFreeRun).toMatchObject({ isDone: true, acknowledged: 17 });
     expect(faultFreeRun.file.keys).toEqual([testKey(3)]);
     for (let haltAt = 1; haltAt < faultFreeRun.disk.operations; haltAt++) await crashTwice(haltAt, { haltAt });
   });
 
-  test('without a directory sync after removal, a crash can restore a file whose key was discarded', async () => {
-    const { operations } = (await crashTwice(1, {})).disk;
-    const skipSync: SyncPoint = 'removed-names';
-    const losses: unknown[] = [];
-    for (let seed = 1; seed <= 6 && losses.length === 0; seed++)
-      for (let haltAt = 1; haltAt < operations && losses.length === 0; haltAt++)
-        await crashTwice(seed, { haltAt, skipSync }).catch((error: unknown) => losses.push(error));
-    expect(losses).toMatchObject([{ code: 'log-wrong-key' }]);
-  });
+  test(
+    'without a directory sync after removal, a crash can restore a file whose key was discarded',
+    gateOnly,
+    async () => {
+      const { operations } = (await crashTwice(1, {})).disk;
+      const skipSync: SyncPoint = 'removed-names';
+      const losses: unknown[] = [];
+      for (let seed = 1; seed <= 6 && losses.length === 0; seed++)
+        for (let haltAt = 1; haltAt < operations && losses.length === 0; haltAt++)
+          await crashTwice(seed, { haltAt, skipSync }).catch((error: unknown) => losses.push(error));
+      expect(losses).toMatchObject([{ code: 'log-wrong-key' }]);
+    },
+  );
 });

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { type LeaderJob, putIfUnchanged } from '../../src/control/index.ts';
 import type { View } from '../../src/store/index.ts';

@@ -1,5 +1,5 @@
 import type { TestOptions } from 'vitest';
-import { isSoak } from './tier.ts';
+import { isFastTier, isSoak } from './tier.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -27,6 +27,9 @@ export function skipUnless(condition: boolean, reason: string): TestOptions {
 export function appliesIf(condition: boolean, reason: string): TestOptions {
   return condition ? {} : { skip: true, meta: { skipReason: reason, isInapplicable: true } };
 }
+
+/** Options for a unit test that takes seconds, in a file whose other tests are fast. The gate always runs it. */
+export const gateOnly: TestOptions = appliesIf(!isFastTier, 'is too slow for the fast tier');
 
 /** Options for a test that repeats another one with a different fault or a longer wait. */
 export const soakOnly: TestOptions = appliesIf(isSoak, 'runs only with --soak');

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { fence, NODE, silentLog, task, template } from '../../../test/support/agent/world.ts';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { gateOnly } from '../../../test/support/skip.ts';
 import type { Random } from '../../base/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import type { AgentStateStorage } from '../dependencies.ts';
@@ -192,7 +193,7 @@ describe('saving', () => {
     expect(decodeState(storage.content ?? new Uint8Array())).toEqual({ record: memory.snapshot(), truncatedBytes: 0 });
   });
 
-  test('keeps the file size bounded', async () => {
+  test('keeps the file size bounded', gateOnly, async () => {
     const { saver, storage, put } = setUp();
     let longest = 0;
     for (let i = 0; i < 6000; i++) {

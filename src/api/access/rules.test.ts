@@ -1,3 +1,5 @@
+// @slow
+
 import type { RequestOptions } from 'node:https';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';

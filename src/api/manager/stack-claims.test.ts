@@ -1,3 +1,5 @@
+// @slow
+
 import { hash } from 'node:crypto';
 import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';

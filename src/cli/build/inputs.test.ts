@@ -1,3 +1,4 @@
+// @slow
 // Runs the build step against a fake daemon whose builder has no cache, so that every build gives a new image.
 import { hash } from 'node:crypto';
 import * as fs from 'node:fs';

@@ -1,3 +1,4 @@
+// @slow
 // Runs `ruche deploy` from several checkouts against the real API of a manager in this process. Only images and nodes are fakes.
 
 import { once } from 'node:events';

@@ -1,3 +1,5 @@
+// @slow
+
 import { readFile } from 'node:fs/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';

@@ -5,6 +5,7 @@ import {
   type StubOptions,
   sendJson,
 } from '../../../test/support/engine/docker/stub-engine.ts';
+import { gateOnly } from '../../../test/support/skip.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { ContainerEvent } from '../interface/container.ts';
 import { EngineConnection, MAX_REQUESTS_IN_FLIGHT } from './connection.ts';
@@ -70,7 +71,7 @@ test.each([
   expect(engine.startParallelism).toBe(starts);
 });
 
-test('rejects requests beyond the in-flight limit instead of queuing them', async () => {
+test('rejects requests beyond the in-flight limit instead of queuing them', gateOnly, async () => {
   stub = await StubEngine.start({ handle: () => undefined });
   const connection = stub.connection();
   const engine = await DockerEngine.connect(connection, never);

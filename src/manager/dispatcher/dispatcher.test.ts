@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { change, description, FakeAgent, node, onNode1, setUp } from '../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../test/support/replication/fixtures.ts';
+import { gateOnly } from '../../../test/support/skip.ts';
 import { nodeObject, put, taskObject, write } from '../../../test/support/store/fixtures.ts';
 import type { NodeId, Service, Task } from '../../model/index.ts';
 import { memoryPair } from '../../rpc/index.ts';
@@ -129,41 +130,45 @@ test('splits a large change into several chained incremental updates', async () 
   expect(bases).toEqual(Array(5).fill(store.index - 2));
 });
 
-test('sends a large complete set in chunks, acknowledges heartbeats in between, and sends later changes afterward', async () => {
-  const services = Array.from({ length: 300 }, (_, at) => ({
-    id: `service${at + 1}`,
-    name: `s${at + 1}`,
-    spec: { TaskTemplate: { ContainerSpec: { Image: 'one', Env: [`LARGE=${'x'.repeat(60_000)}`] } } },
-  }));
-  const { store, connect } = setUp({ nodes: 1, services });
-  const placement = { node: 'node1', state: 'running' } as const;
-  const tasks = Array.from({ length: 20_000 }, (_, at) =>
-    taskObject(store, { ...placement, service: `service${(at % 300) + 1}` }, at + 1),
-  );
-  write(
-    store,
-    tasks.map((task) => put('task', task)),
-  );
-  const before = store.index;
-  const agent = connect();
-  agent.open();
-  await settle(3);
-  agent.send({ kind: 'heartbeat', sessionId: agent.sessionId });
-  change(store, 'task7', { DesiredState: 'shutdown' });
-  await settle(150);
-  const kinds = agent.received.map(({ kind }) => kind);
-  expect(kinds.indexOf('heartbeatAck')).toBeLessThan(kinds.length / 2);
-  const assignments = agent.received.flatMap((one) => (one.kind === 'assignments' ? [one.assignments] : []));
-  const parts = assignments.filter(({ kind }) => kind === 'complete');
-  expect(parts.map(({ chunk }) => chunk?.number)).toEqual(parts.map((_, at) => at + 1));
-  expect(parts.map(({ chunk }) => chunk?.isLast)).toEqual(parts.map((_, at) => at === parts.length - 1));
-  expect(parts.every(({ fence }) => fence.index === before)).toBe(true);
-  expect(new Set(parts.flatMap((part) => part.tasks.map(({ ID }) => ID))).size).toBe(20_000);
-  expect(parts.flatMap((part) => part.templates)).toHaveLength(300);
-  expect(assignments.slice(parts.length)).toMatchObject([
-    { kind: 'incremental', appliesTo: { index: before }, tasks: [{ ID: 'task7', DesiredState: 'shutdown' }] },
-  ]);
-});
+test(
+  'sends a large complete set in chunks, acknowledges heartbeats in between, and sends later changes afterward',
+  gateOnly,
+  async () => {
+    const services = Array.from({ length: 300 }, (_, at) => ({
+      id: `service${at + 1}`,
+      name: `s${at + 1}`,
+      spec: { TaskTemplate: { ContainerSpec: { Image: 'one', Env: [`LARGE=${'x'.repeat(60_000)}`] } } },
+    }));
+    const { store, connect } = setUp({ nodes: 1, services });
+    const placement = { node: 'node1', state: 'running' } as const;
+    const tasks = Array.from({ length: 20_000 }, (_, at) =>
+      taskObject(store, { ...placement, service: `service${(at % 300) + 1}` }, at + 1),
+    );
+    write(
+      store,
+      tasks.map((task) => put('task', task)),
+    );
+    const before = store.index;
+    const agent = connect();
+    agent.open();
+    await settle(3);
+    agent.send({ kind: 'heartbeat', sessionId: agent.sessionId });
+    change(store, 'task7', { DesiredState: 'shutdown' });
+    await settle(150);
+    const kinds = agent.received.map(({ kind }) => kind);
+    expect(kinds.indexOf('heartbeatAck')).toBeLessThan(kinds.length / 2);
+    const assignments = agent.received.flatMap((one) => (one.kind === 'assignments' ? [one.assignments] : []));
+    const parts = assignments.filter(({ kind }) => kind === 'complete');
+    expect(parts.map(({ chunk }) => chunk?.number)).toEqual(parts.map((_, at) => at + 1));
+    expect(parts.map(({ chunk }) => chunk?.isLast)).toEqual(parts.map((_, at) => at === parts.length - 1));
+    expect(parts.every(({ fence }) => fence.index === before)).toBe(true);
+    expect(new Set(parts.flatMap((part) => part.tasks.map(({ ID }) => ID))).size).toBe(20_000);
+    expect(parts.flatMap((part) => part.templates)).toHaveLength(300);
+    expect(assignments.slice(parts.length)).toMatchObject([
+      { kind: 'incremental', appliesTo: { index: before }, tasks: [{ ID: 'task7', DesiredState: 'shutdown' }] },
+    ]);
+  },
+);
 
 test('closes the session with the reason when a template exceeds the message limit', async () => {
   const spec = { TaskTemplate: { ContainerSpec: { Image: 'one', Env: ['x'.repeat(9_000_000)] } } };

@@ -1,3 +1,5 @@
+// @slow
+
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
 import { initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { once } from 'node:events';
 import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../../test/support/replication/driver.ts';
 import { settle } from '../../../test/support/replication/fixtures.ts';
+import { gateOnly } from '../../../test/support/skip.ts';
 import { nodeObject, put } from '../../../test/support/store/fixtures.ts';
 import { SimulatedDisk } from '../../../test/support/wal/simulated/index.ts';
 import { type Entry, encodeEntry } from '../../store/index.ts';
@@ -207,22 +208,26 @@ test('a lagging follower installs a snapshot and keeps it across a restart', asy
   expect(restarted.log.status().configuration.voters).toEqual(['n1', 'n2', 'n3']);
 });
 
-test('a follower with a full disk retries the snapshot slowly, and installs it once there is space', async () => {
-  const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
-  cluster.network.partitioned.add('n3');
-  for (let number = 1; number <= 600; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));
-  const { disk, logger, store } = cluster.get('n3');
-  disk.faults = { capacityBytes: disk.usedBytes };
-  cluster.network.partitioned.clear();
-  // Cap the chunks so that a retransmission storm fails the test instead of hanging it.
-  cluster.network.shouldDeliver = () => cluster.network.sent.bulk < 1_000;
-  await cluster.advance(10_000);
-  expect(logger.events).toContain('warn failed to install snapshot');
-  expect(cluster.network.sent.bulk).toBeLessThan(100);
-  disk.faults = {};
-  await cluster.advance(10_000);
-  expect(store.count('node')).toBe(600);
-});
+test(
+  'a follower with a full disk retries the snapshot slowly, and installs it once there is space',
+  gateOnly,
+  async () => {
+    const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
+    cluster.network.partitioned.add('n3');
+    for (let number = 1; number <= 600; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));
+    const { disk, logger, store } = cluster.get('n3');
+    disk.faults = { capacityBytes: disk.usedBytes };
+    cluster.network.partitioned.clear();
+    // Cap the chunks so that a retransmission storm fails the test instead of hanging it.
+    cluster.network.shouldDeliver = () => cluster.network.sent.bulk < 1_000;
+    await cluster.advance(10_000);
+    expect(logger.events).toContain('warn failed to install snapshot');
+    expect(cluster.network.sent.bulk).toBeLessThan(100);
+    disk.faults = {};
+    await cluster.advance(10_000);
+    expect(store.count('node')).toBe(600);
+  },
+);
 
 test('a member that lost its disk receives the whole log again', async () => {
   const cluster = await startCluster(['n1', 'n2', 'n3']);
@@ -320,7 +325,7 @@ test('rejects removing a voter if the quorum would then need a member with a ful
   expect(log.status().configuration.voters).toEqual(['n1', 'n2']);
 });
 
-test('abandons a stalled incoming snapshot and deletes its partial file', async () => {
+test('abandons a stalled incoming snapshot and deletes its partial file', gateOnly, async () => {
   const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
   cluster.network.partitioned.add('n3');
   for (let number = 1; number <= 600; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));

@@ -1,3 +1,5 @@
+// @slow
+
 import { hash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { formatPlan } from '../cli/report.ts';
 import { clusterPlan, defaultPlan, generateScenario, parsePlan, withoutMixes } from '../plan/index.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { type AccessApi, bearer, PASSWORD, startAccessApi } from '../../../../test/support/access.ts';
 import { type CiSystem, GITHUB_CLAIMS, startCiSystem } from '../../../../test/support/ci-system.ts';

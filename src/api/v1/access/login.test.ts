@@ -1,3 +1,5 @@
+// @slow
+
 import { X509Certificate } from 'node:crypto';
 import type { RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';

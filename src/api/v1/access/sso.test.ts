@@ -1,3 +1,5 @@
+// @slow
+
 import { hash } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, startAccessApi } from '../../../../test/support/access.ts';

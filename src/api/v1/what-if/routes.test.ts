@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startApi } from '../../../../test/conformance/harness/start-api.ts';
 import { type AccessApi, startAccessApi } from '../../../../test/support/access.ts';
+import { gateOnly } from '../../../../test/support/skip.ts';
 import { cluster } from '../../../../test/support/store/fixtures.ts';
 import { resilienceSchema, whatIfSchema } from '../../../contract/index.ts';
 import { findViolation } from '../../../model/index.ts';
@@ -65,7 +66,7 @@ test('scales an autoscaled service within its bounds', async () => {
   });
 });
 
-test('answers a scenario while others wait for the loss of each node to be tried', async () => {
+test('answers a scenario while others wait for the loss of each node to be tried', gateOnly, async () => {
   const get = await serve(150, 300);
   const finished: string[] = [];
   const paths = ['resilience', 'resilience', 'nodes/node1/drain-preview'];

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, type RequestedService, StackWorld, service } from '../../../../test/support/control/stack-world.ts';

@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { globalWeb, toImage, toReplicas, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
+import { gateOnly } from '../../../../test/support/skip.ts';
 import { cluster } from '../../../../test/support/store/fixtures.ts';
 import { randomCases } from '../../../../test/support/tier.ts';
 import {
@@ -181,7 +182,7 @@ function randomCluster(seed: number) {
   return { world, services, victims, isDrain: random.below(4) === 0 };
 }
 
-test('matches the real failure in random clusters', () => {
+test('matches the real failure in random clusters', gateOnly, () => {
   const mismatches: string[] = [];
   const clusters = randomCases(200);
   let clustersWithLosses = 0;

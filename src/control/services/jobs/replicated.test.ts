@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { job, seconds } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
+import { gateOnly } from '../../../../test/support/skip.ts';
 import { assert } from '../../../base/index.ts';
 import type { Node, RestartPolicy, Service, ServiceId, ServiceSpec, Task } from '../../../model/index.ts';
 
@@ -249,7 +250,7 @@ test('recreates a deleted task', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([0, 1]);
 });
 
-test('completes a job with more than a thousand concurrent tasks', () => {
+test('completes a job with more than a thousand concurrent tasks', gateOnly, () => {
   const world = new World();
   world.addNodes(3, { cpus: 1_000, memoryMiB: 1_000_000 });
   world.agents.setBehavior('web:1', { exitsAfterMs: 1_000 });

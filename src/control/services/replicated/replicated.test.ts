@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { toReplicas, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
+import { gateOnly } from '../../../../test/support/skip.ts';
 import { encodeTransaction } from '../../../store/index.ts';
 import { MAX_CHANGES_PER_PASS } from '../../runtime/worklist.ts';
 
@@ -114,7 +115,7 @@ test('recreates a deleted task', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([1, 2]);
 });
 
-test('scales to more than a thousand tasks and back in passes of bounded size', () => {
+test('scales to more than a thousand tasks and back in passes of bounded size', gateOnly, () => {
   const world = new World();
   world.addNodes(3, { cpus: 1_000, memoryMiB: 1_000_000 });
   const { ID } = world.createService(web(0));

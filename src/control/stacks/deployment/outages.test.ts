@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../../test/support/control/route-world.ts';
 import { Labels, type RequestedService, service } from '../../../../test/support/control/stack-world.ts';

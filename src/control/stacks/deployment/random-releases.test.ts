@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { imageOf, ReleaseWorld } from '../../../../test/support/control/release-world.ts';
 import {

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { toReplicas } from '../../../../test/support/control/specs.ts';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';

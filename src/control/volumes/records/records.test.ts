@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { only } from '../../../../test/support/control/drain-scenario.ts';
 import { toReplicas } from '../../../../test/support/control/specs.ts';

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { eachRecord } from '../../../../test/support/engine/log-records.ts';
+import { gateOnly } from '../../../../test/support/skip.ts';
 import { findLogEnd, type LogFile } from './files.ts';
 import { readLog, readOutput } from './reader.ts';
 import { LogRotator } from './rotator.ts';
@@ -143,7 +144,7 @@ test.each([2, 3, 4, 5, 6, 7])('raw output fails if %i later files have displaced
   await expect(frames.next()).rejects.toThrow('the output is incomplete');
 });
 
-test('compresses rotated files, and readers still get every retained line once', async () => {
+test('compresses rotated files, and readers still get every retained line once', gateOnly, async () => {
   const { rotator, source, write, end, readRemaining } = createFollowedLog(30, { compress: true });
   const lines = Array.from({ length: 30 }, (_, line) => line);
   const compressed = () => readdirSync(directory).filter((name) => name.endsWith('.gz')).length;
