@@ -44,7 +44,7 @@ export interface VolumesPort {
     paths: readonly string[],
     signal: AbortSignal,
   ): Promise<ReadonlyArray<{ Name: string; IsEmpty: boolean }>>;
-  /** Returns the highest hard limit that a node allows, for each ulimit that has a known one. It needs `LEVEL_0_5`. */
+  /** Returns the highest hard limit that a node allows, for each ulimit that has a known one. */
   ulimitCeilings(nodeId: NodeId, signal: AbortSignal): Promise<Readonly<Record<string, number>>>;
   /** Has a node give the anonymous volume of a container a name. Returns whether there is such a volume. */
   adoptAnonymous(

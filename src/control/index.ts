@@ -362,7 +362,6 @@ export {
   implicitMounts,
   isLeftBehind,
   isLoadingDump,
-  legacyOperations,
   listOperations,
   locateData,
   nameOfReplica,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
-import { LEVEL_0_5, STACK_LABEL } from '../model/index.ts';
+import { STACK_LABEL } from '../model/index.ts';
 import { ingressProblems } from './ingress.ts';
 
 test('a route without a working task is a problem of its stack, but a route that is moving is not', () => {
@@ -49,7 +49,6 @@ test('a route that a proxy has left out is one problem of its stack', () => {
 
 test('a deployment needs the authentication service of a route, and its later removal is an outage', () => {
   const world = new RouteWorld();
-  world.setFeatureLevel(LEVEL_0_5);
   world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
   const problems = () => ingressProblems(world.view, world.view, { now: 0, sha256: (text) => text });
   const web = routed('web', 'only:80', ['a.test/'], { Labels: { 'ruche.http.r0.forward-auth': 'http://auth/' } });

@@ -3,7 +3,7 @@ import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
 import { service } from '../../test/support/control/stack-world.ts';
 import { acceptStackRequest, decideSubmission, proposeRequest, putIfUnchanged } from '../control/index.ts';
 import { runToCompletion } from '../control/runtime/steps.ts';
-import { LEVEL_0_5, type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
+import { type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
 import { findingsOf } from './findings.ts';
 
@@ -12,7 +12,6 @@ const staysOnNode = { Labels: { 'ruche.unreachable.timeout': '1h' } };
 class Site extends RouteWorld {
   constructor(services = [routed('app', 'app:1', ['a.test/'], staysOnNode), service('db', 'db:1', staysOnNode)]) {
     super();
-    this.setFeatureLevel(LEVEL_0_5);
     this.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
     this.deploy(services);
   }

@@ -2,9 +2,7 @@ import { formatList } from '../base/index.ts';
 import { visibleView } from '../control/index.ts';
 import {
   findHostUserOption,
-  hasFeatureLevel,
   hasUserNamespace,
-  LEVEL_0_5,
   type Node,
   nameOf,
   type Permissions,
@@ -85,7 +83,6 @@ function gapWarnings(nodes: readonly Node[]): string[] {
 
 /** An operator can run any code in these services, and none of their options shows that it runs as the node's root. */
 function olderServiceWarnings(view: View): string[] {
-  if (!hasFeatureLevel(view, LEVEL_0_5)) return [];
   const older = [...view.list('service')].filter(
     ({ Spec }) => predatesUserNamespaces(Spec) && findHostUserOption(Spec) === undefined,
   );

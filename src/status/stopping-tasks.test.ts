@@ -1,13 +1,12 @@
 import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
-import { LEVEL_0_5, Permissions, STACK_LABEL } from '../model/index.ts';
+import { Permissions, STACK_LABEL } from '../model/index.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
 
 /** Removes a service whose task takes an hour to stop. */
 function removeSlowService() {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   const node = world.addNode();
   world.agents.setBehavior('web:1', { stopMs: 3_600_000 });
   const { ID } = world.createService(web(1, { Labels: { [STACK_LABEL]: 'shop' } }));

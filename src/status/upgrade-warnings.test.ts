@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
 import { cluster, clusterObject, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import { HOLD_LABEL, LEVEL_0_4, LEVEL_0_5 } from '../model/index.ts';
+import { featureLevels, HOLD_LABEL } from '../model/index.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
 
-const OLD = { Version: '0.4.0', OldestLevel: 3, NewestLevel: LEVEL_0_4 };
-const NEW = { Version: '0.5.0', OldestLevel: 3, NewestLevel: LEVEL_0_5 };
+const { OldestLevel, NewestLevel } = featureLevels;
+
+const OLD = { Version: '0.5.0', OldestLevel, NewestLevel: OldestLevel };
+const NEW = { Version: '0.6.0', OldestLevel, NewestLevel };
 
 type NodeInput = NonNullable<Parameters<typeof nodeObject>[0]>;
 
@@ -23,24 +25,24 @@ function warningsAt(FeatureLevel: number, inputs: readonly NodeInput[], Labels =
 
 test('reports nothing if all members run one version', () => {
   const departed = running(OLD, { state: 'down', internal: { HasLeft: true } });
-  expect(warningsAt(LEVEL_0_5, [running(NEW), running(NEW), departed])).toEqual([]);
+  expect(warningsAt(NewestLevel, [running(NEW), running(NEW), departed])).toEqual([]);
 });
 
 test('names the nodes of each version, including a manager that is down', () => {
   const nodes = [running(NEW), running(OLD, { role: 'manager', state: 'down' }), running(NEW)];
-  expect(warningsAt(LEVEL_0_4, nodes)).toEqual([
-    'nodes run different versions of Ruche: 0.4.0 (node2), 0.5.0 (node1, node3). To finish the upgrade, run "ruche cluster upgrade"',
+  expect(warningsAt(OldestLevel, nodes)).toEqual([
+    'nodes run different versions of Ruche: 0.5.0 (node2), 0.6.0 (node1, node3). To finish the upgrade, run "ruche cluster upgrade"',
   ]);
 });
 
 test('names a worker that was down while the level rose', () => {
-  expect(warningsAt(LEVEL_0_5, [running(NEW), running(OLD, { state: 'down' })])).toEqual([
-    expect.stringMatching(/cannot reconnect.*: upgrade node2 \(0\.4\.0\)$/),
+  expect(warningsAt(NewestLevel, [running(NEW), running(OLD, { state: 'down' })])).toEqual([
+    expect.stringMatching(/cannot reconnect.*: upgrade node2 \(0\.5\.0\)$/),
   ]);
 });
 
 test('recommends the upgrade before the end of a hold', () => {
-  expect(warningsAt(LEVEL_0_4, [running(NEW), running(OLD)], { [HOLD_LABEL]: 'true' })).toEqual([
+  expect(warningsAt(OldestLevel, [running(NEW), running(OLD)], { [HOLD_LABEL]: 'true' })).toEqual([
     expect.stringContaining('run "ruche cluster upgrade"'),
     expect.stringContaining('when it is complete, run "ruche cluster release"'),
   ]);

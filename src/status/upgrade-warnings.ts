@@ -1,13 +1,5 @@
 import { formatList } from '../base/index.ts';
-import { legacyOperations } from '../control/index.ts';
-import {
-  featureLevelError,
-  hasOperationEnded,
-  isFeatureLevelHeld,
-  nameOf,
-  nameOfOperation,
-  rucheVersionOf,
-} from '../model/index.ts';
+import { featureLevelError, isFeatureLevelHeld, nameOf, rucheVersionOf } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 const HOLD_WARNING =
@@ -46,7 +38,5 @@ export function upgradeWarnings(view: View): string[] {
     );
   }
   if (isFeatureLevelHeld(cluster)) warnings.push(HOLD_WARNING);
-  for (const operation of legacyOperations(view).filter((one) => !hasOperationEnded(one)))
-    warnings.push(`the feature level cannot rise until ${nameOfOperation(operation)} has ended`);
   return warnings;
 }

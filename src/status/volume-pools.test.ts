@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import { LEVEL_0_4 } from '../model/index.ts';
 import { conversionFindings, poolProblems } from './volume-pools.ts';
 
 test('a broken pool is a problem, and only those who see all stacks learn its cause', () => {
@@ -16,7 +15,6 @@ test('a broken pool is a problem, and only those who see all stacks learn its ca
 
 test('warns about a conversion that waits', () => {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_4);
   world.addNode();
   const Mounts = [{ Type: 'volume' as const, Source: 'data', Target: '/data' }];
   const { ID } = world.createService(web(1, { TaskTemplate: { ContainerSpec: { Image: 'web:1', Mounts } } }));

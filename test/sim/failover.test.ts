@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { LEVEL_0_5 } from '../../src/model/index.ts';
 import { generateScenario } from './plan/index.ts';
 import type { Plan, ScenarioEvent } from './plan/plan.ts';
 import { runScenario } from './run.ts';
@@ -12,12 +11,10 @@ import {
   lossWithOldCopy,
   READY_MS,
 } from './workload/failovers.ts';
-import { initialVersion } from './world/versions.ts';
 
 /** Runs a plan under all invariants, with the first seed whose set-up succeeds, and expects these numbers of promotions. */
 async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handovers = 0, drains = 0 }): Promise<void> {
   await searchSeeds('a move uses the standby', async (seed) => {
-    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
     expect(failure).toBeUndefined();
     if (!counts.has('branch move through the standby')) return false;
@@ -54,7 +51,6 @@ test('after a quick second failure, the service waits for the node with the newe
 
 test('a primary that returns during the failover keeps its data', async () => {
   await searchSeeds('the failover is abandoned', async (seed) => {
-    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
     // The managers do not notice so short a partition, but it delays the steps on the standby.
     const events = [
       lossOfPrimary('powerLoss', 0, 38_000 + 500 * seed),

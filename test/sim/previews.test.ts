@@ -1,10 +1,8 @@
 import { expect, test } from 'vitest';
-import { LEVEL_0_5 } from '../../src/model/index.ts';
 import { generateScenario, withoutMixes } from './plan/index.ts';
 import { stackPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { generatePreviewActions } from './workload/stacks.ts';
-import { initialVersion } from './world/versions.ts';
 
 const TTL_SECONDS = 40;
 const LAST_REQUEST_MS = 120_000;
@@ -13,7 +11,6 @@ const SEEDS = Number(process.env.PREVIEW_SEEDS ?? 6);
 test('every preview disappears with its volumes, although deployments race with removals and faults', async () => {
   const total = new Map<string, number>();
   for (let seed = 1, runs = 0; runs < SEEDS; seed++) {
-    if (initialVersion(seed).NewestLevel < LEVEL_0_5) continue;
     runs++;
     const plan = {
       ...withoutMixes(stackPlan),

@@ -1,11 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { LEVEL_0_5 } from '../../src/model/index.ts';
 import { generateScenario } from './plan/index.ts';
 import { dataPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { searchSeeds } from './seed-search.ts';
 import { failedRelease, lifeOfStandby, operationUnderFault, poolOperationUnderFault } from './workload/data.ts';
-import { initialVersion } from './world/versions.ts';
 
 const faults = [
   { kind: 'crash', node: 'leader', forMs: 2_000 },
@@ -53,7 +51,6 @@ describe.each([
 
 test.each(faults)('a failed release returns with all acknowledged entries after a $kind of $node', async (fault) => {
   await searchSeeds('both the automatic and the manual rollback restore the data', async (seed) => {
-    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
     const workload = { everyMs: 1_000_000, services: 0 };
     // The run outlasts the time within which all holds must end.
     const plan = { ...dataPlan, faultPhaseMs: 300_000, workload, faults: [], events: failedRelease(fault, 700 * seed) };
@@ -67,7 +64,6 @@ test.each(
   faults,
 )('a standby follows moves and a restore, and ends with its label, after a $kind of $node', async (fault) => {
   await searchSeeds('the standby gets each generation', async (seed) => {
-    if (initialVersion(seed).NewestLevel < LEVEL_0_5) return false;
     const workload = { everyMs: 1_000_000, services: 0 };
     // The run outlasts the time within which all holds must end.
     const plan = { ...dataPlan, faultPhaseMs: 340_000, workload, faults: [], events: lifeOfStandby(fault) };

@@ -15,10 +15,8 @@ import {
   DOCKER_SOCKETS,
   type Grant,
   grantableNames,
-  hasFeatureLevel,
   isClusterWide,
   isPredefinedNetwork,
-  LEVEL_0_5,
   LOG_ATTRIBUTE_OPTIONS,
   labelPrivileges,
   type Mount,
@@ -130,8 +128,8 @@ function* containerNameRequirements({ view, permissions }: Views, spec: ServiceS
  *
  * @param current Absent if the service does not exist.
  */
-export function* olderSpecRequirements(view: View, spec: ServiceSpec, current?: ServiceSpec): Generator<Requirement> {
-  if (!hasFeatureLevel(view, LEVEL_0_5) || !predatesUserNamespaces(spec)) return;
+export function* olderSpecRequirements(spec: ServiceSpec, current?: ServiceSpec): Generator<Requirement> {
+  if (!predatesUserNamespaces(spec)) return;
   if (current === undefined || !predatesUserNamespaces(current)) yield 'host-namespace:user';
 }
 

@@ -105,7 +105,7 @@ function checkOperator(
     const current = live.get(Spec.Name ?? '')?.Spec;
     const requirements = [
       ...serviceRequirements(authority, Spec, false, Spec),
-      ...olderSpecRequirements(view, Spec, current),
+      ...olderSpecRequirements(Spec, current),
     ];
     (current ? check : checkNew)(authority, `service ${Spec.Name}`, Spec, requirements);
   }

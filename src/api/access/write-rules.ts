@@ -141,7 +141,7 @@ export const updateService: Guard = async (context) => {
   if (context.exchange.query.get('rollback') === 'previous' && previous !== undefined) {
     const what = 'the previous spec of the service';
     checkService(context, what, previous);
-    check(context, what, previous, olderSpecRequirements(context.view(), previous, stored.Spec));
+    check(context, what, previous, olderSpecRequirements(previous, stored.Spec));
   } else {
     checkRegistry(context, stored, submitted);
     checkAutomaticRollback(context, stored, submitted);

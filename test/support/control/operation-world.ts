@@ -9,13 +9,7 @@ import {
   repositoryUpdate,
   restoredStateChanges,
 } from '../../../src/control/index.ts';
-import {
-  type BackupSnapshot,
-  CLUSTER_RESTORE_ID,
-  DEFAULT_RETENTION,
-  LEVEL_0_5,
-  timestamp,
-} from '../../../src/model/index.ts';
+import { type BackupSnapshot, CLUSTER_RESTORE_ID, DEFAULT_RETENTION, timestamp } from '../../../src/model/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { operationJob } from './operation-job.ts';
 import { RouteWorld } from './route-world.ts';
@@ -27,7 +21,6 @@ const Credentials = { Password: 'x' };
 export class OperationWorld extends RouteWorld {
   constructor() {
     super();
-    this.setFeatureLevel(LEVEL_0_5);
     const Spec = { Location: '/backups', Retention: DEFAULT_RETENTION };
     this.commit(repositoryUpdate(this.view, { Spec, Credentials }, this.now));
   }

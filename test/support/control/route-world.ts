@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { allRecords } from '../../../src/manager/dispatcher/endpoints/records.ts';
-import { checkedPortOf, LEVEL_0_4, type ServiceSpec } from '../../../src/model/index.ts';
+import { checkedPortOf, type ServiceSpec } from '../../../src/model/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { StackWorld, service } from './stack-world.ts';
 
@@ -32,9 +32,6 @@ export class RouteWorld extends StackWorld {
 
   constructor(seed?: number) {
     super(seed);
-    const cluster = this.view.cluster() ?? expect.unreachable('no cluster');
-    const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_4 } };
-    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
     this.createNetwork({ Name: 'ingress', Ingress: true });
     for (const port of [80, 81]) this.agents.setBehavior(`only:${port}`, { ports: [port] });
   }

@@ -2,7 +2,6 @@ import { expect } from 'vitest';
 import { repositoryUpdate } from '../../../src/control/index.ts';
 import {
   DEFAULT_RETENTION,
-  LEVEL_0_5,
   type NodeId,
   STACK_LABEL,
   type StandbyResponses,
@@ -21,7 +20,6 @@ export class StandbyWorld extends World {
 
   constructor(labels: Record<string, string> = AUTOMATIC_FAILOVER) {
     super();
-    this.setFeatureLevel(LEVEL_0_5);
     this.primary = this.addNode().ID;
     this.addWriter('shop', 'db', labels);
     this.standby = this.addNode().ID;

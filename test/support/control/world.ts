@@ -9,6 +9,7 @@ import { rollBackSpec, updateSpec } from '../../../src/control/services/update/i
 import {
   type Cluster,
   type ClusterId,
+  featureLevels,
   type GenericResource,
   isTerminal,
   type Network,
@@ -361,8 +362,10 @@ export class World {
 
   #createCluster(): void {
     const createdAt = timestamp(this.clock.now());
+    const initial = clusterObject();
     const cluster: Cluster = {
-      ...clusterObject(),
+      ...initial,
+      Internal: { ...initial.Internal, FeatureLevel: featureLevels.NewestLevel },
       ID: newId(this.random) as ClusterId,
       CreatedAt: createdAt,
       UpdatedAt: createdAt,

@@ -5,13 +5,12 @@ import {
   fixedTimestampOf,
   hasHttpRoutes,
   isIngressNode,
-  LEVEL_0_5,
   type NodeId,
   parseInstant,
   proxySettings,
   type Service,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { NodeLog } from './select.ts';
 
@@ -24,7 +23,6 @@ function servicesNamed(view: View, names: readonly string[]): Service[] {
 
 /** @throws {RucheError} If the proxies log no request of these services. */
 export function checkAccessLogs(visible: View, names: readonly string[]): void {
-  requireFeature(visible, { name: 'a search of access logs', level: LEVEL_0_5 });
   const invalid = (reason: string) => apiError('log-search-invalid', { reason });
   const settings = proxySettings(visible.cluster()?.Spec);
   if (settings === undefined || settings.AccessLog === 'off')

@@ -35,7 +35,7 @@ export function fitChecker(ports: ApiPorts): FitChecker {
       const { unplaced, stopsFirst, lostData, locations, startChecks } = await withTimeout(clock, deadline, (inner) =>
         forecasts.run(() => predict(decision, inner), inner),
       );
-      const starts = checkStarts(startChecks, await readHostState(ports, decision.view, startChecks, signal));
+      const starts = checkStarts(startChecks, await readHostState(ports, startChecks, signal));
       const Unplaced = [...Array.from(unplaced, ([Service, Reason]) => ({ Service, Reason })), ...starts.unplaced];
       const stateIfPlaced = starts.doubts.length === 0 ? 'fits' : 'unknown';
       const Fit = {

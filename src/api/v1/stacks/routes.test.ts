@@ -4,7 +4,8 @@ import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
-import { isInProgress, LEVEL_0_4, LEVEL_0_5 } from '../../../model/index.ts';
+import { withoutUserNamespaces } from '../../../../test/support/store/older-specs.ts';
+import { isInProgress } from '../../../model/index.ts';
 
 const SHOP = '/ruche/v1/stacks/shop';
 const Labels = inStack('shop');
@@ -37,20 +38,11 @@ async function deployAsRoot(body: object) {
   expect(await finish()).toMatchObject({ State: 'succeeded' });
 }
 
-async function setFeatureLevel(FeatureLevel: number) {
-  const manager = api.swarm.manager() ?? expect.unreachable('no manager');
-  const cluster = manager.view().cluster() ?? expect.unreachable('no cluster');
-  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel } };
-  const changes = [{ kind: 'put', table: 'cluster', object, newVersion: true }] as const;
-  await manager.update(() => ({ preconditions: [], changes }), new AbortController().signal);
-}
-
 test('an operator cannot leave the user namespace by a rollback to a spec from before version 0.5', async () => {
   const revision = (container = {}) => ({ Services: [{ Spec: stackService('shop_older', container) }] });
-  await setFeatureLevel(LEVEL_0_4);
   await deployAsRoot(revision());
   await deployAsRoot(revision({ User: 'nobody' }));
-  await setFeatureLevel(LEVEL_0_5);
+  await api.swarm.manager()?.update((view) => withoutUserNamespaces(view, 'shop'), new AbortController().signal);
   const rollBackStack = (client: RequestOptions) => api.send(client, 'POST', `${SHOP}/rollback?dry-run=true`, {});
   const rollBackService = async (client: RequestOptions) => {
     const { Version } = await api.root('GET', '/services/shop_older');

@@ -8,8 +8,7 @@ import {
   type StartCheck,
   startObstacles,
 } from '../../../control/index.ts';
-import { hasFeatureLevel, LEVEL_0_5, type Node, type NodeId, nameOf } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { type Node, type NodeId, nameOf } from '../../../model/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -31,7 +30,6 @@ interface StartFindings {
  */
 export async function readHostState(
   { volumes, clock }: ApiPorts,
-  view: View,
   checks: readonly StartCheck[],
   signal: AbortSignal,
 ): Promise<ReadonlyMap<NodeId, HostState>> {
@@ -40,7 +38,7 @@ export async function readHostState(
     const relevant = checks.filter(({ nodes }) => nodes.some(({ ID }) => ID === node.ID));
     const paths = new Set(relevant.flatMap((check) => check.paths));
     const found = await volumes.findPaths(node.ID, [...paths], inner);
-    const needsCeilings = hasFeatureLevel(view, LEVEL_0_5) && relevant.some(({ ulimits }) => ulimits.length > 0);
+    const needsCeilings = relevant.some(({ ulimits }) => ulimits.length > 0);
     return {
       missingPaths: paths.difference(new Set(found.map(({ Name }) => Name))),
       ulimitCeilings: needsCeilings ? await volumes.ulimitCeilings(node.ID, inner) : {},
@@ -71,7 +69,7 @@ export async function readHostsForColocation(
     ...check,
     paths: check.paths.filter((path) => mayProbe(identity?.permissions, stack, path)),
   }));
-  return readHostState(ports, view, checks, signal);
+  return readHostState(ports, checks, signal);
 }
 
 /** Decides which services cannot start. A service is rejected only if every node that it may get has refused it or its group. */

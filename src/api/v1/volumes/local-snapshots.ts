@@ -11,11 +11,9 @@ import {
 } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
-  hasFeatureLevel,
   hasSnapshots,
   isHostPath,
   isJob,
-  LEVEL_0_5,
   type Node,
   type NodeId,
   nameOf,
@@ -49,9 +47,7 @@ export function localSnapshotHandlers(ports: ApiPorts) {
 /** Returns the local snapshots that the caller may see, oldest first. It asks all nodes, because a move leaves the history behind. */
 export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: Exchange) {
   const view = await consistentView(ports.swarm, signal);
-  const nodes = hasFeatureLevel(view, LEVEL_0_5)
-    ? [...view.list('node')].filter((node) => mayHaveSnapshots(view, node))
-    : [];
+  const nodes = [...view.list('node')].filter((node) => mayHaveSnapshots(view, node));
   const permits = new Semaphore(MAX_CONCURRENT_NODES);
   const Missing: Array<{ NodeID: string; Hostname: string; Reason: string }> = [];
   const listOn = async (node: Node) => {

@@ -21,8 +21,6 @@ import {
 import {
   describeVolumes,
   expectedVolumeOf,
-  hasFeatureLevel,
-  LEVEL_0_5,
   type Node,
   nameOf,
   type Permissions,
@@ -137,7 +135,7 @@ async function describeHistoryLoss(
   name: string,
   signal: AbortSignal,
 ): Promise<string[]> {
-  if (!hasFeatureLevel(view, LEVEL_0_5) || !mayHaveSnapshots(view, node)) return [];
+  if (!mayHaveSnapshots(view, node)) return [];
   const hostname = nameOf('node', node);
   const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'listing the snapshots', signal };
   const [listing] = await Promise.allSettled([

@@ -165,7 +165,7 @@ async function projectFileWarnings(
         warning(
           'file-conflict',
           Name,
-          `the project's files in ${directory.Path} return to their state of ${formatTimestamp(Snapshot.Time)}, because the backup of ${Name} does not list them, as with version 0.4; a deployment sends such a file again only after you change it`,
+          `the project's files in ${directory.Path} return to their state of ${formatTimestamp(Snapshot.Time)}, because the backup of ${Name} does not list them; a deployment sends such a file again only after you change it`,
         ),
       );
     } catch (error) {

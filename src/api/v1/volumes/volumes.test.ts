@@ -61,7 +61,7 @@ const volumes: VolumesPort = {
   ],
   openRepository: async () => true,
   listSnapshots: async () => snapshots,
-  listsProjectFiles: async (_access, { ID }) => ID !== 'of-0.4',
+  listsProjectFiles: async (_access, { ID }) => ID !== 'without-list',
   async *readSnapshot(_access, { ID }) {
     yield Buffer.from(`content of ${ID}`);
   },
@@ -341,8 +341,8 @@ describe('a dead node with required data', () => {
   });
 
   test.each([
-    ['of-0.5', []],
-    ['of-0.4', [expect.stringContaining("the project's files in ./site return to their state of")]],
+    ['with-list', []],
+    ['without-list', [expect.stringContaining("the project's files in ./site return to their state of")]],
   ])('has a plan that warns only if the snapshot %s brings back old files', async (ID, Warnings) => {
     const [own = expect.unreachable()] = snapshots;
     snapshots.push({ ...own, ID, Time: '2030-01-01T00:00:00Z', NodeID: 'dead', Volume: 'shop_files' });

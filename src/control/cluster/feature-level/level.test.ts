@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
 import { World } from '../../../../test/support/control/world.ts';
-import { HOLD_LABEL, type Node, type NodeId } from '../../../model/index.ts';
+import { featureLevels, HOLD_LABEL, type Node, type NodeId } from '../../../model/index.ts';
+
+/** The level at which the clusters of these tests start. */
+const OLD = featureLevels.OldestLevel;
 
 /** Makes a node report a version that supports the given range of feature levels. */
 function install(
@@ -27,55 +30,56 @@ function createCluster(
   workers: number,
 ): { world: World; managers: readonly Node[]; workers: readonly Node[] } {
   const world = new World();
+  world.setFeatureLevel(OLD);
   return { world, managers: world.addNodes(managers, { role: 'manager' }), workers: world.addNodes(workers) };
 }
 
 test('raises the level when the last node is upgraded, and records the version that supports it', () => {
   const { world, managers, workers } = createCluster(3, 2);
-  for (const node of [...managers, ...workers].slice(0, -1)) install(world, node, '0.5.0', [3, 4]);
-  expect(levelOf(world)).toEqual([3, undefined]);
-  install(world, workers[1] as Node, '0.5.1', [3, 4]);
-  expect(levelOf(world)).toEqual([4, '0.5.0']);
+  for (const node of [...managers, ...workers].slice(0, -1)) install(world, node, '0.5.0', [OLD, OLD + 1]);
+  expect(levelOf(world)).toEqual([OLD, undefined]);
+  install(world, workers[1] as Node, '0.5.1', [OLD, OLD + 1]);
+  expect(levelOf(world)).toEqual([OLD + 1, '0.5.0']);
 });
 
 test('a down manager blocks the level from rising, but a down worker does not', () => {
   const { world, managers, workers } = createCluster(3, 1);
   const [first, second, third] = managers as [Node, Node, Node];
   const [worker] = workers as [Node];
-  for (const node of [first, second]) install(world, node, '0.5.0', [3, 4]);
+  for (const node of [first, second]) install(world, node, '0.5.0', [OLD, OLD + 1]);
   for (const { ID } of [third, worker]) world.setState(ID, 'down');
   world.run(0);
-  expect(levelOf(world)).toEqual([3, undefined]);
+  expect(levelOf(world)).toEqual([OLD, undefined]);
   world.removeNode(third.ID);
   world.run(0);
-  expect(levelOf(world)).toEqual([4, '0.5.0']);
+  expect(levelOf(world)).toEqual([OLD + 1, '0.5.0']);
 });
 
 test('raises the level to the highest that all nodes support, and never lowers it', () => {
   const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
-  install(world, first, '0.8.0', [4, 7]);
-  install(world, second, '0.6.0', [3, 5]);
-  expect(levelOf(world)).toEqual([5, '0.6.0']);
-  install(world, second, '0.4.0', [3, 3]);
-  expect(levelOf(world)).toEqual([5, '0.6.0']);
+  install(world, first, '0.8.0', [OLD + 1, OLD + 4]);
+  install(world, second, '0.6.0', [OLD, OLD + 2]);
+  expect(levelOf(world)).toEqual([OLD + 2, '0.6.0']);
+  install(world, second, '0.4.0', [OLD, OLD]);
+  expect(levelOf(world)).toEqual([OLD + 2, '0.6.0']);
 });
 
 test('a new leader determines the supported levels from the store', () => {
   const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
-  install(world, first, '0.5.0', [3, 4]);
+  install(world, first, '0.5.0', [OLD, OLD + 1]);
   world.changeLeader();
-  install(world, second, '0.5.0', [3, 4]);
-  expect(levelOf(world)).toEqual([4, '0.5.0']);
+  install(world, second, '0.5.0', [OLD, OLD + 1]);
+  expect(levelOf(world)).toEqual([OLD + 1, '0.5.0']);
 });
 
 test('does not raise the level if a manager is downgraded concurrently', () => {
   const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
-  install(world, first, '0.5.0', [3, 4]);
+  install(world, first, '0.5.0', [OLD, OLD + 1]);
   const node = world.node(second.ID);
-  const Ruche = { Version: '0.5.0', OldestLevel: 3, NewestLevel: 4 };
+  const Ruche = { Version: '0.5.0', OldestLevel: OLD, NewestLevel: OLD + 1 };
   world.changeNode(second.ID, () => ({ ...node, Description: { Internal: { Ruche } } }));
   const decided = world.decide();
   expect(decided).toHaveLength(1);
@@ -84,7 +88,7 @@ test('does not raise the level if a manager is downgraded concurrently', () => {
   world.apply(decided);
   expect(world.dropped).toBe(1);
   world.run(1);
-  expect(levelOf(world)).toEqual([3, undefined]);
+  expect(levelOf(world)).toEqual([OLD, undefined]);
 });
 
 function setHold(world: World, value: string): void {
@@ -97,10 +101,10 @@ function setHold(world: World, value: string): void {
 test('keeps a held level across a change of leader, and raises it when the hold ends', () => {
   const { world, managers, workers } = createCluster(3, 1);
   setHold(world, 'true');
-  for (const node of [...managers, ...workers]) install(world, node, '0.6.0', [3, 4]);
+  for (const node of [...managers, ...workers]) install(world, node, '0.6.0', [OLD, OLD + 1]);
   world.changeLeader();
   world.run(0);
-  expect(levelOf(world)).toEqual([3, undefined]);
+  expect(levelOf(world)).toEqual([OLD, undefined]);
   setHold(world, 'false');
-  expect(levelOf(world)).toEqual([4, '0.6.0']);
+  expect(levelOf(world)).toEqual([OLD + 1, '0.6.0']);
 });

@@ -1,6 +1,5 @@
 import {
   type Cluster,
-  hasOperationEnded,
   isFeatureLevelHeld,
   type Node,
   type NodeId,
@@ -10,7 +9,6 @@ import {
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from '../../runtime/loop.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { legacyOperations } from '../../volumes/records/index.ts';
 import { affectsMembership } from '../members/index.ts';
 
 /**
@@ -55,7 +53,7 @@ export function featureLevelLoop(): Loop {
       isStarting = true;
       return undefined;
     },
-    dependsOn: ({ table }) => ['node', 'cluster', 'volumeMove', 'volumeRestore'].includes(table),
+    dependsOn: ({ table }) => table === 'node' || table === 'cluster',
     mark(commit) {
       for (const changed of commit.changes) if (affectsLevel(changed)) marked.add(changed.id as NodeId);
     },
@@ -71,8 +69,6 @@ export function featureLevelLoop(): Loop {
       const level = Math.min(...newest.keys());
       if (cluster === undefined || managers.size === 0) return [];
       if (isFeatureLevelHeld(cluster) || level <= cluster.Internal.FeatureLevel) return [];
-      // The store's index of locks does not cover the operations in the format of version 0.4.
-      if (!legacyOperations(view).every(hasOperationEnded)) return [];
       return [raise(view, cluster, level, [...managers])];
     },
     nextDeadline: () => (marked.size > 0 || isStarting ? Number.NEGATIVE_INFINITY : undefined),

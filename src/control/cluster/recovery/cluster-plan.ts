@@ -2,13 +2,11 @@ import { formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   type ClusterRestore,
-  hasFeatureLevel,
   isClusterEncrypted,
   isHostPath,
   isJob,
   isNodeLocal,
   isScheduled,
-  LEVEL_0_5,
   type Mount,
   nameOf,
   proxySettings,
@@ -89,7 +87,7 @@ export function planClusterRestore(
   const unsavedImages = [...current].filter(([id]) => !archives.has(id));
   const warnings = [
     ...dataWarnings,
-    ...completedGlobalJobs(view).map((job) => globalJobWarning(view, job)),
+    ...completedGlobalJobs(view).map(globalJobWarning),
     ...unsavedImages.map(([, name]) =>
       warning('backup-missing', name, `the image ${name} has no backup, so build or upload it again`),
     ),
@@ -182,21 +180,14 @@ export function completedGlobalJobs(view: View): Service[] {
     );
 }
 
-/** Marks a global job so that it does not run on the new nodes. Returns `undefined` if the feature level has no such mark. */
-export function withoutNewRuns(view: View, job: Service): Service | undefined {
+/** Marks a global job so that it does not run on the new nodes. */
+export function withoutNewRuns(job: Service): Service {
   if (job.JobStatus !== undefined) return { ...job, JobStatus: { ...job.JobStatus, IsSkipped: true } };
-  if (!hasFeatureLevel(view, LEVEL_0_5)) return undefined;
   return { ...job, Internal: { ...job.Internal, CompletedBeforeRestore: true } };
 }
 
-function globalJobWarning(view: View, job: Service): Warning {
+function globalJobWarning(job: Service): Warning {
   const name = nameOf('service', job);
-  if (withoutNewRuns(view, job) === undefined)
-    return warning(
-      'job-repeated',
-      name,
-      `the global service ${name} had completed, and runs again on each new machine`,
-    );
   const advice = `if they need it, run: docker service update --force ${name}`;
   return warning(
     'job-not-repeated',

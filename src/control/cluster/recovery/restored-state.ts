@@ -18,7 +18,7 @@ import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { isScheduledJob, momentOf, withResult } from '../../services/cron/index.ts';
 import { stopDeployment } from '../../stacks/deployment/index.ts';
-import { findVolumeLocations, OPERATION_TABLES } from '../../volumes/records/index.ts';
+import { findVolumeLocations } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
 import {
   type ClusterRestorePlan,
@@ -30,7 +30,7 @@ import {
 import { recoveryCreation, recoveryRetry } from './writes.ts';
 
 /** These objects describe operations and copies on the lost machines. */
-const OBSOLETE_TABLES = [...OPERATION_TABLES, 'volumeHold', 'recovery', 'replicatedImage'] as const;
+const OBSOLETE_TABLES = ['volumeOperation', 'volumeHold', 'recovery', 'replicatedImage'] as const;
 const INTERRUPTION = 'the cluster was restored from a backup';
 
 function* removals(table: WritableTable, objects: Iterable<{ readonly ID: string }>): Generator<Transaction> {
@@ -80,7 +80,7 @@ export function* restoredStateChanges(
  */
 function* interruptions(view: View, context: WriteContext): Generator<Transaction> {
   const { now } = context;
-  const globalJobs = completedGlobalJobs(view).flatMap((job) => withoutNewRuns(view, job) ?? []);
+  const globalJobs = completedGlobalJobs(view).map(withoutNewRuns);
   for (const job of globalJobs) yield putIfUnchanged('service', job);
   const completions = new Set(
     [...view.list('service')].flatMap((service) => completionsOf(view, service)).map(({ ID }) => ID),

@@ -1,14 +1,13 @@
 import { expect, test } from 'vitest';
 import { web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { type BackupSnapshot, LEVEL_0_5 } from '../../../model/index.ts';
+import type { BackupSnapshot } from '../../../model/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
 import { nodeRecovery, planNodeRecovery } from './node-plan.ts';
 
 /** Loses a node with two independent services. Their backups are newer than their copies by `backupLeadMs`. */
 function loseNode({ backupLeadMs = -1_000, generation = 1, isStandbyDown = false } = {}) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   const primary = world.addNode().ID;
   for (const Name of ['db', 'files']) {
     const ContainerSpec = { Image: 'web:1', Mounts: [{ Type: 'volume', Source: Name, Target: '/data' } as const] };

@@ -6,7 +6,6 @@ import {
   type BackupSnapshot,
   type ContainerId,
   DEFAULT_RETENTION,
-  LEVEL_0_5,
   type Node,
   type NodeId,
   type ServiceSpec,
@@ -50,7 +49,6 @@ function database(Labels: Record<string, string> = {}, replicas = 1, Source = 'd
 
 function start(spec: ServiceSpec) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   const nodes = world.addNodes(2);
   const now = () => world.clock.now();
   const apply = (transaction: Transaction | undefined) => world.apply(transaction === undefined ? [] : [transaction]);

@@ -1,5 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
-import { hasFeatureLevel, LEVEL_0_5, newId } from '../../../model/index.ts';
+import { newId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isRolling } from '../../replicas/tasks/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
@@ -43,7 +43,7 @@ export function conversionLoop(): Loop {
 
 function decide(view: View, id: string, { now, random }: LoopContext): Decision {
   const service = view.get('service', id);
-  if (service === undefined || !hasFeatureLevel(view, LEVEL_0_5)) return settled;
+  if (service === undefined) return settled;
   const conversion = conversionState(view, service);
   if (conversion.state === 'done') return settled;
   const waiting = { transactions: [], recheckAt: now + STEP_INTERVAL_MS };

@@ -2,13 +2,7 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import {
-  LEVEL_0_4,
-  LEVEL_0_5,
-  type OperationPhase,
-  type ServiceId,
-  type VolumeOperation,
-} from '../../../model/index.ts';
+import type { OperationPhase, ServiceId, VolumeOperation } from '../../../model/index.ts';
 import { withConversion } from '../../stacks/deployment/conversions.ts';
 import { runCreation } from '../../stacks/run/index.ts';
 import { findVolumeRecord, listOperations, volumeCheckJob, volumeReset } from '../../volumes/records/index.ts';
@@ -23,7 +17,6 @@ const TaskTemplate = {
 
 function start(labels: Record<string, string> = PLAIN) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   const node = world.addNode();
   const db = world.createService(web(1, { Name: 'db', Labels: labels, TaskTemplate })).ID;
   world.run(10);
@@ -131,13 +124,6 @@ test('waits with the service running while a job uses the data', () => {
   expect(readiness().message).toMatch(/until task \w+ ends/);
   expect(readiness()).not.toHaveProperty('suspendsDeadline');
   reach('complete');
-});
-
-test('does not start while a manager may run version 0.4', () => {
-  const { world, begin, operations } = start();
-  world.setFeatureLevel(LEVEL_0_4);
-  begin();
-  expect(operations()).toEqual([]);
 });
 
 test('a service with snapshots gets new and moved volumes in the pool', () => {

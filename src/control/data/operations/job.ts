@@ -4,7 +4,7 @@ import type { Commit, Transaction, View } from '../../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { changedOperation, findOperation, listOperations, operationPut } from '../../volumes/records/index.ts';
+import { changedOperation, findOperation, listOperations } from '../../volumes/records/index.ts';
 import { storedError } from '../backups/index.ts';
 import type { StepInput, StepResult, VolumeOperationIo } from './steps.ts';
 import { transitionOf } from './transitions.ts';
@@ -115,10 +115,8 @@ function recordSuccess(
       return abandonment(view, operation, action.reason, context);
     case 'discard':
       return statusUpdate(view, operation, { ...operation.Status, NeedsCleanup: false }, context.now);
-    case 'expire': {
-      const { table } = operationPut(view, operation);
-      return { preconditions: [], changes: [{ kind: 'remove', table, id: operation.ID }] };
-    }
+    case 'expire':
+      return { preconditions: [], changes: [{ kind: 'remove', table: 'volumeOperation', id: operation.ID }] };
     default:
       return unreachable(action);
   }

@@ -6,8 +6,6 @@ import { baseError } from '../../../base/index.ts';
 import {
   DEFAULT_RETENTION,
   hasOperationEnded,
-  LEVEL_0_4,
-  LEVEL_0_5,
   type Mount,
   type Node,
   nameOf,
@@ -51,7 +49,6 @@ const lostConnection = () => baseError('deadline-exceeded', { what: 'the transfe
  */
 function start(...specs: ServiceSpec[]) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   const source = world.addNode();
   const [db = expect.unreachable(), ...others] = specs.map((spec) => world.createService(spec).ID);
   world.run(10);
@@ -151,12 +148,9 @@ function start(...specs: ServiceSpec[]) {
 
 const phases = ['staging', 'stopping', 'finishing', 'swapping', 'starting'] as const;
 
-const cases = phases.flatMap((phase) => [LEVEL_0_4, LEVEL_0_5].map((level) => ({ phase, level })));
-
-describe.each(cases)('a move that is $phase at feature level $level', ({ phase, level }) => {
+describe.each(phases)('a move that is %s', (phase) => {
   async function reach() {
     const context = start(stateful('db'));
-    context.world.setFeatureLevel(level);
     context.begin();
     await context.reachPhase(phase);
     return context;

@@ -10,8 +10,8 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
-import { activeOperations, findOperation, operationPut, requireUnlocked } from '../../volumes/records/index.ts';
-import { findRepository, requireRepository } from '../backups/index.ts';
+import { activeOperations, findOperation, requireUnlocked } from '../../volumes/records/index.ts';
+import { requireRepository } from '../backups/index.ts';
 import { withStorage } from './conversion.ts';
 import { impossible, operationError } from './errors.ts';
 import type { OperationPlan, Status } from './steps.ts';
@@ -42,10 +42,9 @@ export function operationCreation(
     Status: { Phase: 'staging', ...(Spec.Source.Kind === 'upload' && { UploadDeadline: now + UPLOAD_LEASE_MS }) },
     Internal: { Revision: 0, QuotaLock },
   };
-  const put = operationPut(view, operation);
+  const put = { kind: 'put', table: 'volumeOperation', object: operation } as const;
   // Rewriting the repository makes a concurrent change of its location fail.
   const repository = isReadingSnapshots(operation) ? requireRepository(view) : undefined;
-  if (put.table !== 'volumeOperation') return allOf([...legacyGuard(view), { preconditions: [], changes: [put] }]);
   return allOf([
     ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),
     { preconditions: [{ kind: 'locksFree', table: put.table, locks: [...locks, QuotaLock] }], changes: [put] },
@@ -63,13 +62,6 @@ function freeQuotaLock(view: View, stack = ''): string {
   const free = locks.find((lock) => !taken.includes(lock));
   if (free === undefined) throw operationError('volume-operation-too-many', { limit: MAX_ACTIVE_OPERATIONS });
   return free;
-}
-
-/** Version 0.4 has no locks. Rewriting these objects conflicts with any other creation, and with a rise of the feature level. */
-function* legacyGuard(view: View): Generator<Transaction> {
-  const [cluster, repository] = [view.cluster(), findRepository(view)];
-  if (cluster !== undefined) yield putIfUnchanged('cluster', cluster);
-  if (repository !== undefined) yield putIfUnchanged('backupRepository', repository);
 }
 
 /**

@@ -3,7 +3,6 @@ import {
   type BackupSnapshot,
   describeVolumes,
   isJob,
-  LEVEL_0_5,
   type Mount,
   matchesConstraints,
   type Node,
@@ -17,7 +16,7 @@ import {
   type VolumeSource,
   volumeAffinityOf,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
@@ -130,7 +129,6 @@ function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
 function sourceOf(view: View, first: BackupSnapshot, snapshots: readonly BackupSnapshot[]): VolumeSource {
   if (first.Local === undefined)
     return { Kind: 'snapshot', Snapshots: snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes })) };
-  requireFeature(view, { name: 'restoring a local snapshot', level: LEVEL_0_5 });
   const node = view.get('node', first.NodeID);
   if (node === undefined) throw impossible(`${first.Hostname}, which had the snapshot, was removed`);
   return { Kind: 'local-snapshot', NodeID: node.ID, SnapshotIDs: snapshots.map(({ ID }) => ID) };
@@ -354,7 +352,7 @@ function warningsFor(replica: Replica, node: Node, names: readonly string[], { K
   }
   const afterward =
     Kind !== 'upload'
-      ? 'later releases are applied again, except to files that the application had changed, and to snapshots of Ruche 0.4'
+      ? 'later releases are applied again, except to files that the application had changed'
       : 'a deployment sends such a file again only after you change it';
   for (const { Path, Volume, Image } of projectDirectories(replica.service.Spec.TaskTemplate))
     if (Kind !== 'dump' && Image !== undefined && names.includes(Volume))

@@ -13,7 +13,6 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
-import { operationPut } from '../../volumes/records/index.ts';
 import { storedError } from '../backups/index.ts';
 import { recordReversal } from './dump.ts';
 import { holdChanges } from './holds.ts';
@@ -31,7 +30,8 @@ export function statusUpdate(
   const { Error: _repeated, ...kept } = operation.Status;
   const changed = { ...operation, Status: { ...kept, ...change } };
   const isNewPhase = changed.Status.Phase !== kept.Phase;
-  const put = operationPut(view, isNewPhase ? { ...changed, Status: statusOnEntry(view, changed, now) } : changed);
+  const object = isNewPhase ? { ...changed, Status: statusOnEntry(view, changed, now) } : changed;
+  const put = { kind: 'put', table: 'volumeOperation', object } as const;
   // The new version separates the tasks that are created from now on from the earlier ones.
   const isStop = isNewPhase && change.Phase === 'stopping';
   return {

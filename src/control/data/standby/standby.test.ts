@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { globalWeb, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { acceptServiceSpec, LEVEL_0_5, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
+import { acceptServiceSpec, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
 import { dataRelocation, findVolumeRecord, volumeCheckJob } from '../../volumes/records/index.ts';
 import {
@@ -40,7 +40,6 @@ function specOf(
 /** Starts services on the only node. The first one has the volume `data`. */
 function start(first = specOf('db', STANDBY, [volume('data')]), ...others: ServiceSpec[]) {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   const primary = world.addNode({ labels: { disk: 'ssd' } }).ID;
   const db = world.createService(first).ID;
   for (const spec of others) world.createService(spec);

@@ -1,14 +1,7 @@
 import { expect, test } from 'vitest';
 import { globalWeb, toReplicas, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import {
-  ENCRYPTION_LABEL,
-  LEVEL_0_5,
-  type Node,
-  type NodeId,
-  type ServiceSpec,
-  type Task,
-} from '../../../model/index.ts';
+import { ENCRYPTION_LABEL, type Node, type NodeId, type ServiceSpec, type Task } from '../../../model/index.ts';
 import { explainNode } from './explain.ts';
 
 const MIB = 2 ** 20;
@@ -170,7 +163,6 @@ test('schedules tasks of an encrypted network only on nodes that support encrypt
 
 test("follows the cluster's encryption for services that it has scheduled before", () => {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   world.addNodes(1);
   const network = world.createNetwork({ Name: 'net', Driver: 'overlay' });
   const TaskTemplate = { Networks: [{ Target: network.ID }] };

@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import { hasFeatureLevel, isStopping, LEVEL_0_5, SLOW_STOP_MS, type Task, type TaskId } from '../../../model/index.ts';
+import { isStopping, SLOW_STOP_MS, type Task, type TaskId } from '../../../model/index.ts';
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
@@ -58,7 +58,7 @@ export class SlowStops {
 
   #decideTask(view: View, id: TaskId, now: Instant): Decision {
     const task = view.get('task', id);
-    const isWatched = task !== undefined && isUnrecorded(task) && hasFeatureLevel(view, LEVEL_0_5);
+    const isWatched = task !== undefined && isUnrecorded(task);
     if (!isWatched || view.get('node', task.NodeID ?? '')?.Status.State !== 'ready') {
       this.#since.delete(id);
       return settled;

@@ -11,7 +11,6 @@ export {
   isCompletedOneShot,
   jobsToRepeat,
   jobWarnings,
-  mayKeepCompletion,
   staysCompleted,
 } from './jobs.ts';
 export { replicasOf, slotsOf } from './service.ts';

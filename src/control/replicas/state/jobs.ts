@@ -2,12 +2,10 @@
 import {
   clockOffsetMs,
   hasCompleted,
-  hasFeatureLevel,
   haveSameContainers,
   type ImagePin,
   isJob,
   isScheduled,
-  LEVEL_0_5,
   pinDigest,
   pinOf,
   restartPolicy,
@@ -38,11 +36,6 @@ export function isCompletedOneShot(view: View, service: Service): boolean {
   return completed > 0 && completed >= slotsOf(view, service).desired;
 }
 
-/** Reports whether a write can set `KeepsCompletion`, so that it does not run a one-shot service again. */
-export function mayKeepCompletion(view: View, service: Service): boolean {
-  return hasFeatureLevel(view, LEVEL_0_5) && isCompletedOneShot(view, service);
-}
-
 /**
  * Reports whether a rollback treats a service as a job, and so does not run it. Only the last tasks of the older
  * version tell that. The present version may be a one-shot service that has failed, or a server whose bad release has
@@ -53,7 +46,7 @@ export function staysCompleted(
   live: Service,
   { Spec, Pin }: { readonly Spec: ServiceSpec; readonly Pin?: ImagePin | undefined },
 ): boolean {
-  if (isJob(live.Spec) || !hasFeatureLevel(view, LEVEL_0_5)) return false;
+  if (isJob(live.Spec)) return false;
   const hasOlderVersion = (task: Task) => {
     const template = view.template(live.ID, task.Internal.SpecVersion);
     const pin = pinOf(template?.Image);

@@ -1,12 +1,4 @@
-import {
-  hasFeatureLevel,
-  LEVEL_0_5,
-  markPortClaims,
-  markVolumeClaims,
-  type Permissions,
-  type ServiceSpec,
-} from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { markPortClaims, markVolumeClaims, type Permissions, type ServiceSpec } from '../../../model/index.ts';
 
 /**
  * Marks the volumes and ports that a user takes without a privilege, because only the nodes can tell whether they have another owner.
@@ -15,11 +7,10 @@ import type { View } from '../../../store/index.ts';
  * @param current The stored spec that `spec` replaces.
  */
 export function markClaims(
-  view: View,
   spec: ServiceSpec,
   permissions: Permissions | undefined,
   current?: ServiceSpec,
 ): ServiceSpec {
   const marked = markVolumeClaims(spec, permissions, current);
-  return hasFeatureLevel(view, LEVEL_0_5) ? markPortClaims(marked, permissions, current) : marked;
+  return markPortClaims(marked, permissions, current);
 }

@@ -112,12 +112,11 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
   const accepted = request.isAccepted
     ? request.spec
     : withUserNamespace(
-        view,
         acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor)),
         request.origin,
       );
   if (isTaken(name)) throw controlError('service-name-taken', { name });
-  const resolved = resolveSpec(view, markClaims(view, accepted, request.permissions), undefined, request);
+  const resolved = resolveSpec(view, markClaims(accepted, request.permissions), undefined, request);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
   const image = chooseImage(undefined, spec, request, context.random);
@@ -158,8 +157,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const accepted = request.isAccepted
     ? validated
     : withUserNamespace(
-        view,
-        acceptContainerLabels(markClaims(view, validated, request.permissions, service.Spec), service.Spec),
+        acceptContainerLabels(markClaims(validated, request.permissions, service.Spec), service.Spec),
         service.Spec,
       );
   const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);

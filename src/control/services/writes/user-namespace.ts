@@ -4,9 +4,7 @@ import {
   containerLabelValue,
   equalCanonical,
   findHostUserOption,
-  hasFeatureLevel,
   hasUserNamespace,
-  LEVEL_0_5,
   nameOf,
   predatesUserNamespaces,
   type ServiceSpec,
@@ -18,10 +16,10 @@ import type { View } from '../../../store/index.ts';
  *
  * @param origin The stored spec from which `spec` derives. If that is from before version 0.5, only the label can change how it runs.
  */
-export function withUserNamespace(view: View, spec: ServiceSpec, origin?: ServiceSpec): ServiceSpec {
+export function withUserNamespace(spec: ServiceSpec, origin?: ServiceSpec): ServiceSpec {
   const hasLabel = containerLabelValue(spec.TaskTemplate?.ContainerSpec, 'ruche.container.userns') !== undefined;
   const isOlder = origin !== undefined && predatesUserNamespaces(origin);
-  if (!hasFeatureLevel(view, LEVEL_0_5) || (isOlder && !hasLabel)) return spec;
+  if (isOlder && !hasLabel) return spec;
   return chooseUserNamespace(spec);
 }
 

@@ -6,9 +6,7 @@
 import {
   type Author,
   equalCanonical,
-  hasFeatureLevel,
   imageReferenceOf,
-  LEVEL_0_5,
   type ProjectDirectory,
   payloadOf,
   pinDigest,
@@ -27,7 +25,7 @@ import { buildKey, findKeptPayload, inputRevision, inputStackOf } from './previe
 import type { InheritedInput, ProposedRevision } from './proposed-revision.ts';
 import { invalidStack } from './request.ts';
 
-/** Stands for a user who supplied content through version 0.4 or the Docker API, which record no author. */
+/** Stands for a user who supplied content through the Docker API, which records no author. */
 export const UNKNOWN_AUTHORS: readonly Author[] = [{ Name: 'unknown', Grants: [] }];
 
 export const variableKey = ({ Name, Generation }: StackVariable): string => `variable ${Name} ${Generation}`;
@@ -59,7 +57,7 @@ export function withAuthors(
   // The services that a partial deployment leaves out still have the earlier values.
   const generation = kept?.size ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
   const Inputs = { Groups, VariablesGeneration: generation ?? 0 };
-  return { ...proposed, inherited, content: hasFeatureLevel(view, LEVEL_0_5) ? { ...content, Inputs } : content };
+  return { ...proposed, inherited, content: { ...content, Inputs } };
 }
 
 class Attribution {

@@ -5,11 +5,9 @@
 import { compareText } from '../../../base/index.ts';
 import {
   desiredReplicas,
-  hasFeatureLevel,
   hasGroupNode,
   hasRequiredData,
   isJob,
-  LEVEL_0_5,
   mountsApiSocket,
   type Node,
   type NodeId,
@@ -63,7 +61,6 @@ export function withColocation(
   hosts: ReadonlyMap<NodeId, HostState> = new Map(),
 ): ProposedRevision {
   const { view, stack, content, kept } = proposed;
-  if (!hasFeatureLevel(view, LEVEL_0_5)) return proposed;
   const specs = content.Services.map(({ Spec }) => Spec);
   const needs = findNeeds(specs);
   const isCluster = view.count('node') > 1;

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { LEVEL_0_4, type ServiceSpec } from '../../../model/index.ts';
+import type { ServiceSpec } from '../../../model/index.ts';
 import { snapshotHoldJob } from '../../data/operations/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
@@ -181,11 +181,6 @@ test('a failed release does not become the good revision when its rollback fails
   expect(world.deploy([db('crash:1')]).State).not.toBe('succeeded');
   expect(world.stack.Current).toBe(1);
   expect(world.held).toContain('[db:1]');
-});
-
-test('the plan rejects the label until the whole cluster supports it', () => {
-  const world = new StackWorld(undefined, LEVEL_0_4);
-  expect(() => world.start([db('db:1')])).toThrow('ruche.volume.snapshots is not available');
 });
 
 test('a restore that fails leaves the current version running', () => {

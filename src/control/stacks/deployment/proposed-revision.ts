@@ -3,13 +3,11 @@ import {
   acceptContainerLabels,
   type CheckoutRecord,
   equalCanonical,
-  hasFeatureLevel,
   haveSameContainers,
   type ImagePin,
   imageReferenceOf,
   isMutableReference,
   isPredefinedNetwork,
-  LEVEL_0_5,
   type Network,
   type NetworkSpec,
   type PayloadKind,
@@ -117,8 +115,8 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
-      const labeled = acceptContainerLabels(markClaims(view, resolved, context.permissions, live?.Spec), live?.Spec);
-      const accepted = withUserNamespace(view, labeled, live?.Spec);
+      const labeled = acceptContainerLabels(markClaims(resolved, context.permissions, live?.Spec), live?.Spec);
+      const accepted = withUserNamespace(labeled, live?.Spec);
       const Spec = live
         ? keepDeclaredLocations(view, live, keepContainers({ ...service, Spec: accepted }, live, needsNames))
         : accepted;
@@ -127,13 +125,11 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
       const desired = { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
       // A service from before version 0.5 gets its user namespace when its tasks are replaced anyway.
       const keepsTasks = live && haveSameContainers(live.Spec, specFor(live, desired)) && hasPin(live, desired);
-      return keepsTasks ? desired : { ...desired, Spec: withUserNamespace(view, Spec) };
+      return keepsTasks ? desired : { ...desired, Spec: withUserNamespace(Spec) };
     }),
   );
   const checkout = request.checkout ?? baseRevision(view, stack)?.content.Checkout;
-  const proposed = hasFeatureLevel(view, LEVEL_0_5)
-    ? { ...resolver.proposed('deploy', Services, checkout), source: request.source }
-    : resolver.proposed('deploy', Services);
+  const proposed = { ...resolver.proposed('deploy', Services, checkout), source: request.source };
   return request.isPartial ? withOtherServices(proposed, request.unselected) : proposed;
 }
 
@@ -203,7 +199,7 @@ export function proposeRollback(
         keepImplicitVolumes(view, service.Spec, live?.Spec, { keepsNested }),
         (id) => networkNames.get(id) ?? id,
       );
-      const Spec = markClaims(view, resolver.withNetworkIds(named), context.permissions, live?.Spec);
+      const Spec = markClaims(resolver.withNetworkIds(named), context.permissions, live?.Spec);
       // The credentials of an old revision may have expired.
       const Credentials = (live && reusableCredentials(live, Spec)) ?? service.Credentials;
       return { ...service, Spec, ...(Credentials && { Credentials }) };

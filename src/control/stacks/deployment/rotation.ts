@@ -17,7 +17,7 @@ import {
 } from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
-import { mayKeepCompletion } from '../../replicas/state/index.ts';
+import { isCompletedOneShot } from '../../replicas/state/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { type Warning, type WriteContext, withNamedSubject } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
@@ -247,7 +247,7 @@ function rotatedService(view: View, service: Service, spec: ServiceSpec, context
   // run instead.
   const withoutRun = (updated: Service): Service => {
     if (isJob(spec) && JobStatus) return { ...updated, JobStatus };
-    return mayKeepCompletion(view, service)
+    return isCompletedOneShot(view, service)
       ? { ...updated, Internal: { ...updated.Internal, KeepsCompletion: true } }
       : updated;
   };

@@ -3,12 +3,10 @@ import {
   type Deployment,
   desiredReplicas,
   equalCanonical,
-  hasFeatureLevel,
   hasHttpRoutes,
   isJob,
   isScheduled,
   KEPT_REVISIONS,
-  LEVEL_0_5,
   labelValue,
   type RevisionContent,
   type RevisionRecord,
@@ -189,7 +187,6 @@ export function decideSubmission(proposed: ProposedRevision, options: SubmitOpti
       ...data.deployment,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
     },
-    Volumes: [],
     ...(TracksDataSince !== undefined && { TracksDataSince }),
     ...previews,
     Internal: { Revision: 0 },
@@ -238,8 +235,7 @@ function planData(
     const note = 'All services of the stack stop while the data is restored. The replaced data is kept.';
     return { record: {}, deployment: { Data }, notes: [note] };
   }
-  if (origin !== 'deploy' || fallback === undefined || !hasFeatureLevel(view, LEVEL_0_5))
-    return { record: {}, deployment: {}, notes: [] };
+  if (origin !== 'deploy' || fallback === undefined) return { record: {}, deployment: {}, notes: [] };
   // The data that a failed release has left does not belong to the revision that a rollback returns to.
   const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
   const Snapshots = runsFallback ? planSnapshots(view, stack) : [];

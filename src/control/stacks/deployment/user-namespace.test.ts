@@ -1,13 +1,8 @@
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { cluster } from '../../../../test/support/store/fixtures.ts';
-import {
-  type ContainerSpec,
-  chooseUserNamespace,
-  hasUserNamespace,
-  LEVEL_0_4,
-  LEVEL_0_5,
-} from '../../../model/index.ts';
+import { withoutUserNamespaces } from '../../../../test/support/store/older-specs.ts';
+import { type ContainerSpec, chooseUserNamespace, hasUserNamespace } from '../../../model/index.ts';
 import { serviceUpdate } from '../../services/writes/index.ts';
 import { userNamespaceWarnings } from '../../services/writes/user-namespace.ts';
 import { runCreation } from '../run/index.ts';
@@ -15,11 +10,13 @@ import { runCreation } from '../run/index.ts';
 const isPrivate = (world: StackWorld, key = 'web') => hasUserNamespace(world.named(key).Spec);
 const contextOf = (world: StackWorld) => ({ now: world.clock.now(), random: world.random });
 
-/** Returns a cluster of version 0.5 with a service that was deployed at `level`. */
-function deployedAt(level: number): StackWorld {
-  const world = new StackWorld(undefined, level);
+/** Returns a cluster with the service `web`. The spec of an `older` service was stored before there were user namespaces. */
+function deployed(age: 'older' | 'current'): StackWorld {
+  const world = new StackWorld();
   world.deploy([service('web', 'web:1')]);
-  world.setFeatureLevel(LEVEL_0_5);
+  if (age === 'current') return world;
+  world.apply([withoutUserNamespaces(world.view, 'shop')]);
+  world.run(30);
   return world;
 }
 
@@ -38,7 +35,7 @@ function update(world: StackWorld, change: ContainerSpec): string[] {
 }
 
 test('a deployment restarts no older service just to give it a user namespace', () => {
-  const world = deployedAt(LEVEL_0_4);
+  const world = deployed('older');
   const tasks = world.taskIds('web');
   world.deploy([service('web', 'web:1', { Labels: { team: 'a' } }), service('new', 'new:1')]);
   expect(world.taskIds('web')).toEqual(tasks);
@@ -46,7 +43,7 @@ test('a deployment restarts no older service just to give it a user namespace', 
 });
 
 test('an older service switches in a release that says so, and a rollback undoes that', () => {
-  const world = deployedAt(LEVEL_0_4);
+  const world = deployed('older');
   const { warnings } = world.start([service('web', 'web:1')], {}, { 'web:1': `sha256:${'1'.repeat(64)}` });
   expect(warnings.map(({ code }) => code)).toContain('user-namespace');
   world.finish();
@@ -56,7 +53,7 @@ test('an older service switches in a release that says so, and a rollback undoes
 });
 
 test('an update without a plan switches an older service only with the label', () => {
-  const world = deployedAt(LEVEL_0_4);
+  const world = deployed('older');
   update(world, { Image: 'web:2' });
   expect(isPrivate(world)).toBe(false);
   update(world, { Labels: { 'ruche.container.userns': 'auto' } });
@@ -64,7 +61,7 @@ test('an update without a plan switches an older service only with the label', (
 });
 
 test('a new service lacks its user namespace only while an option rules it out', () => {
-  const world = deployedAt(LEVEL_0_5);
+  const world = deployed('current');
   expect(update(world, { CapabilityAdd: ['NET_ADMIN'] })).toContain('user-namespace');
   expect(isPrivate(world)).toBe(false);
   update(world, {});
@@ -72,7 +69,7 @@ test('a new service lacks its user namespace only while an option rules it out',
 });
 
 test('a request for a user namespace that an option rules out gets a warning', () => {
-  const world = deployedAt(LEVEL_0_5);
+  const world = deployed('current');
   const CapabilityAdd = ['NET_ADMIN'];
   update(world, { CapabilityAdd });
   expect(update(world, { CapabilityAdd, Image: 'web:2' })).not.toContain('user-namespace');
@@ -94,11 +91,11 @@ test('a change of the placement repeats the warning about nodes without user nam
   expect(userNamespaceWarnings(view, moved, before)).toEqual([expect.stringContaining('no user namespaces on edge')]);
 });
 
-test.each([LEVEL_0_4, LEVEL_0_5])('a one-off task runs like its service from level %i', (level) => {
-  const world = deployedAt(level);
+test.each(['older', 'current'] as const)('a one-off task runs like its %s service', (age) => {
+  const world = deployed(age);
   const request = { command: ['true'], env: [], hasTerminal: false, hasInput: false };
   const { id, transaction } = runCreation(world.view, world.named('web'), request, contextOf(world));
   world.apply([transaction]);
   const run = world.view.get('service', id) ?? expect.unreachable('no run');
-  expect(hasUserNamespace(run.Spec)).toBe(level === LEVEL_0_5);
+  expect(hasUserNamespace(run.Spec)).toBe(age === 'current');
 });

@@ -48,10 +48,7 @@ export {
   findLockHolder,
   findOperation,
   isLoadingDump,
-  legacyOperations,
   listOperations,
-  OPERATION_TABLES,
-  operationPut,
   requireUnlocked,
 } from './operations.ts';
 export {

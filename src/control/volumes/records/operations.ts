@@ -1,21 +1,12 @@
-/**
- * Finds volume operations, which are moves, restores and imports. Version 0.4 stored moves and restores in tables of
- * their own, so these functions read those tables too.
- */
+/** Finds volume operations, which are moves, restores and imports. */
 import {
   changesNode,
-  fromLegacyMove,
-  fromLegacyRestore,
-  hasFeatureLevel,
   isChangingData,
   isDumpPhase,
-  LEVEL_0_5,
   locksOf,
   type OperationPhase,
   STACK_LABEL,
   type Task,
-  toLegacyMove,
-  toLegacyRestore,
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
@@ -24,22 +15,14 @@ import { slotKeyOf } from '../../replicas/tasks/index.ts';
 import { isForeign, mountsOfTask, namedAfter } from './mounts.ts';
 import { recordsOfSlot } from './records.ts';
 
-export const OPERATION_TABLES = ['volumeOperation', 'volumeMove', 'volumeRestore'] as const;
-
-export function legacyOperations(view: View): VolumeOperation[] {
-  const moves = Array.from(view.list('volumeMove'), fromLegacyMove);
-  return [...moves, ...Array.from(view.list('volumeRestore'), fromLegacyRestore)];
-}
-
 /** Returns the operations that are in progress or have ended within a day. */
 export function listOperations(view: View): VolumeOperation[] {
   // This is called for each task, and there are usually none.
-  if (OPERATION_TABLES.every((table) => view.count(table) === 0)) return [];
-  return [...legacyOperations(view), ...view.list('volumeOperation')];
+  return view.count('volumeOperation') === 0 ? [] : [...view.list('volumeOperation')];
 }
 
 export function findOperation(view: View, id: string): VolumeOperation | undefined {
-  return view.get('volumeOperation', id) ?? legacyOperations(view).find(({ ID }) => ID === id);
+  return view.get('volumeOperation', id);
 }
 
 /**
@@ -47,21 +30,7 @@ export function findOperation(view: View, id: string): VolumeOperation | undefin
  * object.
  */
 export function changedOperation({ table, before, after }: Changed) {
-  if (table === 'volumeMove')
-    return { before: before && fromLegacyMove(before), after: after && fromLegacyMove(after) };
-  if (table === 'volumeRestore')
-    return { before: before && fromLegacyRestore(before), after: after && fromLegacyRestore(after) };
   return table === 'volumeOperation' ? { before, after } : undefined;
-}
-
-/** Returns the change that stores an operation. It stays in the table in which it was created. */
-export function operationPut(view: View, operation: VolumeOperation) {
-  const { Source } = operation.Spec;
-  const isLegacy = !hasFeatureLevel(view, LEVEL_0_5) || legacyOperations(view).some(({ ID }) => ID === operation.ID);
-  if (!isLegacy) return { kind: 'put', table: 'volumeOperation', object: operation } as const;
-  if (Source.Kind === 'node')
-    return { kind: 'put', table: 'volumeMove', object: toLegacyMove(operation, Source) } as const;
-  return { kind: 'put', table: 'volumeRestore', object: toLegacyRestore(operation) } as const;
 }
 
 /** Returns the operations that can still change data. */

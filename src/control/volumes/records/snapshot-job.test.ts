@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { acceptServiceSpec, LEVEL_0_5, type Mount, type ServiceSpec } from '../../../model/index.ts';
+import { acceptServiceSpec, type Mount, type ServiceSpec } from '../../../model/index.ts';
 import { serviceWarnings } from '../../services/writes/service-warnings.ts';
 import { snapshotJob } from './snapshot-job.ts';
 
@@ -16,7 +16,6 @@ function specOf(Name: string, Labels: Record<string, string>, ...Mounts: Mount[]
 
 function start() {
   const world = new World();
-  world.setFeatureLevel(LEVEL_0_5);
   return { world, node: world.addNode() };
 }
 

@@ -9,7 +9,6 @@ import {
   isClusterEncrypted,
   isClusterWide,
   isEncrypted,
-  LEVEL_0_5,
   type Node,
   newId,
   type PortProbe,
@@ -20,7 +19,6 @@ import {
   withProbedMtu,
 } from '../../../../model/index.ts';
 import { callNode, matching, type NodeMethod } from '../../../../rpc/index.ts';
-import { requireFeature } from '../../../../store/index.ts';
 import { apiError } from '../../../errors.ts';
 import { nodeRoute } from '../../../http/node-route.ts';
 import type { Route } from '../../../http/route.ts';
@@ -118,7 +116,6 @@ export async function verifyEncryption(
   signal: AbortSignal,
 ): Promise<SwarmSpec> {
   const view = requireManager(ports.swarm).view();
-  requireFeature(view, { name: `the label ${ENCRYPTION_LABEL}`, level: LEVEL_0_5 });
   const needsAllNodes = isClusterEncrypted(spec) && !isClusterEncrypted(before.Spec);
   const nodes = [...view.list('node')];
   const ready = nodes.filter(canBeProbed);
