@@ -3,7 +3,7 @@ import { operationJob } from '../../../../test/support/control/operation-job.ts'
 import { job, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import type { OperationPhase, ServiceId, VolumeOperation } from '../../../model/index.ts';
-import { withConversion } from '../../stacks/deployment/conversions.ts';
+import { withConversion } from '../../stacks/deployment/rollout/volume-conversions.ts';
 import { runCreation } from '../../stacks/run/index.ts';
 import { findVolumeRecord, listOperations, volumeCheckJob, volumeReset } from '../../volumes/records/index.ts';
 import { withStorage } from './conversion.ts';

@@ -1,4 +1,4 @@
-/** Decides which routes a service serves when its labels change. `stacks/deployment/route-transfer.ts` completes the transfer. */
+/** Decides which routes a service serves when its labels change. `stacks/deployment/rollout/route-transfer.ts` completes the transfer. */
 import {
   filterRouteAddresses,
   type HttpRoute,

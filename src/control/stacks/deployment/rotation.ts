@@ -24,10 +24,10 @@ import { unchanged } from '../../runtime/writes.ts';
 import { contentDigest, isReplaced, type Payload, referenceTo, replacePayload } from '../../services/rotated/index.ts';
 import { mayKeepPreviousSpec } from '../../services/update/index.ts';
 import { payloadCreation, payloadRemoval, serviceUpdate } from '../../services/writes/index.ts';
-import { Batch } from './batch.ts';
-import { contentOf, latestRecord, nameOfSpec, stackOfSpec } from './find.ts';
-import { nextVersionName, seriesName } from './payloads.ts';
-import { about } from './request.ts';
+import { about } from './revisions/errors.ts';
+import { contentOf, latestRecord, nameOfSpec, stackOfSpec } from './revisions/lookup.ts';
+import { nextVersionName, seriesName } from './revisions/payload-versions.ts';
+import { Batch } from './rollout/write-batch.ts';
 
 /** Everything that a rotation changes, now or through a later rollback. */
 export interface RotationScope {

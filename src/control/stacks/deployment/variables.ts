@@ -17,9 +17,9 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { recordedAuthors, UNKNOWN_AUTHORS, variableFileKey, variableKey } from './authors.ts';
-import { baseRevision } from './find.ts';
-import { invalidStack } from './request.ts';
+import { recordedAuthors, UNKNOWN_AUTHORS, variableFileKey, variableKey } from './plan/input-authors.ts';
+import { invalidStack } from './revisions/errors.ts';
+import { baseRevision } from './revisions/lookup.ts';
 
 const DOTENV = '.env';
 /** The names that a `.env` file can have. */

@@ -1,0 +1,37 @@
+import {
+  COMPOSE_SERVICE_LABEL,
+  CONTAINER_NAME_LABEL,
+  DERIVED_CONTAINER_LABELS,
+  mountsApiSocket,
+  type RevisionService,
+  type Service,
+  type ServiceSpec,
+} from '../../../../model/index.ts';
+
+const labelsOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Labels ?? {};
+const isDerived = ([label]: readonly [string, string]) => DERIVED_CONTAINER_LABELS.includes(label);
+
+/** Reports whether a deployment gives a stack its first service with the API socket. */
+export function addsSocketUser(live: Iterable<Service>, requested: readonly RevisionService[]): boolean {
+  const hasSocket = ({ Spec }: Service | RevisionService) => mountsApiSocket(Spec);
+  return requested.some(hasSocket) && ![...live].some(hasSocket);
+}
+
+/**
+ * Returns `spec` with the derived container labels of the live service. The caller uses it unless the containers change anyway, so
+ * that a database is not restarted for labels that the user has not written.
+ *
+ * @param needsNames Whether a new service may look for the containers by their `container_name`, which cannot wait.
+ */
+export function withLiveDerivedLabels(spec: ServiceSpec, live: ServiceSpec, needsNames: boolean): ServiceSpec {
+  // If both specs have the labels, a difference comes from the file, such as from `expose`.
+  const areBothLabeled = [spec, live].every((each) => COMPOSE_SERVICE_LABEL in labelsOf(each));
+  if (areBothLabeled || (needsNames && CONTAINER_NAME_LABEL in labelsOf(spec))) return spec;
+  if (![spec, live].some((each) => Object.entries(labelsOf(each)).some(isDerived))) return spec;
+  const written = Object.entries(labelsOf(spec)).filter((entry) => !isDerived(entry));
+  const Labels = Object.fromEntries([...written, ...Object.entries(labelsOf(live)).filter(isDerived)]);
+  return {
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Labels } },
+  };
+}

@@ -1,0 +1,229 @@
+/** What a deployment does about data that is already on the nodes. */
+
+import { formatList } from '../../../../base/index.ts';
+import {
+  describeVolumes,
+  desiredReplicas,
+  isHostPath,
+  type NodeId,
+  recordedMounts,
+  type ServiceSpec,
+  type VolumeRecord,
+} from '../../../../model/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
+import { controlError } from '../../../errors.ts';
+import { StagedView } from '../../../runtime/staged-view.ts';
+import type { WriteContext } from '../../../runtime/write-context.ts';
+import {
+  activeDumpRestores,
+  copiesOf,
+  describeRecordProblem,
+  describeSplit,
+  type ExpandedMount,
+  findVolumeRecord,
+  hasRun,
+  hostnameOfData,
+  isForeign,
+  isLeftBehind,
+  locateReplica,
+  mayHaveData,
+  mountsOfReplica,
+  namedAfter,
+  placeOf,
+  RecordWrites,
+  satisfiesConstraints,
+} from '../../../volumes/records/index.ts';
+import type { ServiceChange } from '../revisions/compare.ts';
+import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { checkedSlots } from '../revisions/stack-volumes.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
+
+/** A volume that a node has reported. */
+export interface FoundVolume {
+  readonly NodeID: NodeId;
+  readonly Name: string;
+  readonly Stack?: string;
+  /** It is a plugin's volume or a network volume. */
+  readonly IsShared?: boolean;
+  /** It is a host path without files. */
+  readonly IsEmpty?: boolean;
+}
+
+export interface VolumeInventory {
+  readonly volumes: readonly FoundVolume[];
+  /** The hostnames of the nodes that have not responded. */
+  readonly unreachable: readonly string[];
+}
+
+interface VolumeLookup {
+  readonly spec: ServiceSpec;
+  readonly mount: ExpandedMount;
+  /** The number of replicas that mount this name. */
+  readonly replicas: number;
+  readonly isDeployed: boolean;
+}
+
+/**
+ * Returns the volumes to look up on the nodes: those that may exist without a record, and external ones that several
+ * replicas use.
+ */
+export function volumesToLookUp(view: View, stack: string, specs: readonly ServiceSpec[]): VolumeLookup[] {
+  const liveServices = servicesOfStack(view, stack);
+  // A name that depends on the node is not known before the task has one.
+  const hasFixedNames = (spec: ServiceSpec) =>
+    !recordedMounts(spec).some(({ Source = '' }) => /\.(Node\.|Service\.ID)/.test(Source));
+  const mountsOfSpec = (Spec: ServiceSpec) =>
+    checkedSlots(Spec).flatMap((slot) => mountsOfReplica({ Spec }, slot, undefined));
+  return specs.filter(hasFixedNames).flatMap((spec) => {
+    const live = liveServices.get(nameOfSpec(spec));
+    // A service that has run needs no lookup. Its data gets records on the nodes of its tasks, once the service has
+    // `ruche.volume.affinity=require`.
+    const hasHistory = live !== undefined && [...view.tasksOfService(live.ID)].some(hasRun);
+    const deployed = hasHistory ? mountsOfSpec({ ...live.Spec, Labels: spec.Labels ?? {} }) : [];
+    return [...Map.groupBy(mountsOfSpec(spec), ({ name }) => name).values()].flatMap(([mount, ...others]) => {
+      if (mount === undefined) return [];
+      const isDeployed = deployed.some(({ name }) => name === mount.name);
+      const isKnown = knownCopies(view, mount).length > 0;
+      const needsLookup =
+        mount.stack === undefined ? !isKnown || others.length > 0 : !isKnown && !isDeployed && mount.isWritable;
+      return needsLookup ? [{ spec, mount, replicas: others.length + 1, isDeployed }] : [];
+    });
+  });
+}
+
+/** Adds records for the volumes that the nodes already have to the writes that commit before a proposed revision. */
+export function withExistingVolumes(
+  proposed: ProposedRevision,
+  inventory: VolumeInventory,
+  context: WriteContext,
+): ProposedRevision {
+  const view = new StagedView(proposed.view);
+  const preparations = [...proposed.preparations];
+  const warnings = [...proposed.warnings];
+  let { conflict } = proposed;
+  for (const lookup of volumesToLookUp(
+    view,
+    proposed.stack,
+    proposed.content.Services.map(({ Spec }) => Spec),
+  )) {
+    const { spec, mount } = lookup;
+    const found = inventory.volumes.filter((volume) => volume.Name === mount.name && !isForeign(volume, mount));
+    if (found.some(({ IsShared }) => IsShared)) continue;
+    const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
+    const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
+    warnings.push(...describeUncheckedNodes(view, lookup, copies, inventory));
+    if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
+    // A path that has files on every node is probably shared storage, or has been prepared on all of them.
+    const isEverywhere =
+      isHostPath(mount.name) &&
+      found.length + inventory.unreachable.length >= view.count('node') &&
+      copies.length === usable.length;
+    const ambiguity =
+      knownCopies(view, mount).length === 0 ? describeAmbiguity(view, lookup, copies, inventory) : undefined;
+    if (ambiguity !== undefined) {
+      if (lookup.isDeployed || isEverywhere) warnings.push(ambiguity);
+      else conflict ??= ambiguity;
+      continue;
+    }
+    for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, context))) {
+      view.add(transaction);
+      preparations.push(transaction);
+    }
+  }
+  return { ...proposed, view, preparations, warnings, conflict };
+}
+
+function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {
+  const record = findVolumeRecord(view, volume.NodeID, volume.Name);
+  if (record !== undefined && (record.State === 'new' || isLeftBehind(record))) return false;
+  const declared = spec.Labels?.['ruche.volume.nodes']?.split(',').map((name) => name.trim());
+  const hostname = hostnameOfData(view, { ...volume, Hostname: '' });
+  return satisfiesConstraints(view, spec, volume) && (declared?.includes(hostname) ?? true);
+}
+
+/** Warns if a service is about to start empty while a node that may have its data cannot be queried. */
+function describeUncheckedNodes(
+  view: View,
+  { spec, mount }: VolumeLookup,
+  copies: readonly FoundVolume[],
+  { unreachable }: VolumeInventory,
+): string[] {
+  // A volume without a stack is external. If it is missing, the deployment fails, so it needs no warning.
+  if (mount.stack === undefined || copies.some(({ IsEmpty }) => !IsEmpty)) return [];
+  const candidates = unreachable.filter((hostname) =>
+    view.byName('node', hostname).some(({ ID }) => isUsableCopy(view, spec, { NodeID: ID, Name: mount.name })),
+  );
+  if (candidates.length === 0) return [];
+  return [
+    `${spec.Name}: the ${describeVolumes([mount.name])} starts empty, but ${formatList(candidates)} did not respond and may have data there; if so, wait for that node, or name it in the service label ruche.volume.nodes`,
+  ];
+}
+
+function describeAmbiguity(
+  view: View,
+  { spec, mount, replicas }: VolumeLookup,
+  copies: readonly FoundVolume[],
+  { unreachable }: VolumeInventory,
+): string | undefined {
+  if (copies.length > replicas) {
+    const hostnames = formatList(copies.map((copy) => hostnameOfData(view, { ...copy, Hostname: '' })).sort());
+    return `${spec.Name}: the ${describeVolumes([mount.name])} exists on ${hostnames}; name the node that has the right data in the service label ruche.volume.nodes`;
+  }
+  if (copies.length > 0 || mount.stack !== undefined) return undefined;
+  const exception =
+    unreachable.length === 0 ? '' : `, unless it is on ${formatList(unreachable)}, which did not respond`;
+  return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${mount.name}"`;
+}
+
+function adoptCopy(view: View, mount: ExpandedMount, copy: FoundVolume, context: WriteContext): Transaction[] {
+  const node = view.get('node', copy.NodeID);
+  if (node === undefined) return [];
+  const writes = new RecordWrites(view, context);
+  // An existing volume belongs to this stack only if the node says so. Mounting it does not transfer its ownership.
+  const names = namedAfter({
+    name: mount.name,
+    stack: copy.Stack === mount.stack || isHostPath(mount.name) ? mount.stack : undefined,
+  });
+  const record =
+    findVolumeRecord(view, node.ID, mount.name) ??
+    writes.create({ ...names, ...placeOf(node), State: 'unmarked', IsRequired: true });
+  if (mount.stack === undefined) writes.update(record, { IsExternal: true });
+  return writes.transactions();
+}
+
+function knownCopies(view: View, mount: ExpandedMount): VolumeRecord[] {
+  return copiesOf(view, mount).filter((record) => mayHaveData(view, record) && !isLeftBehind(record));
+}
+
+/** @throws {RucheError} `stack-conflict` if a deployment would stop tasks whose replacements cannot get their data. */
+export function checkDataIsUsable({ view, conflict }: ProposedRevision, changes: readonly ServiceChange[]): void {
+  if (conflict !== undefined) throw controlError('stack-conflict', { reason: conflict });
+  for (const { name, live, desired, startsTasks } of changes) {
+    if (desired === undefined || !startsTasks || desiredReplicas(desired.Spec) === 0) continue;
+    const slots = checkedSlots(desired.Spec);
+    for (const slot of slots) {
+      const data = locateReplica(view, { ID: live?.ID, Spec: desired.Spec }, slot);
+      if (data.kind === 'split')
+        throw controlError('stack-conflict', { reason: `${name}: ${describeSplit(view, data)}` });
+      // One lost member must not block the releases of a replicated database.
+      const records = data.kind === 'node' && slots.length === 1 ? data.records : [];
+      const [problem] = records.flatMap((record) => describeRecordProblem(view, record) ?? []);
+      if (problem !== undefined) throw controlError('stack-conflict', { reason: `${name}: ${problem}` });
+    }
+  }
+}
+
+/** @throws {RucheError} `stack-conflict` while a dump is restored in a stack, because none of its tasks could start. */
+export function checkNoDumpRestore(view: View, stack: string): void {
+  const restore = activeDumpRestores(view).find(({ Spec }) => Spec.Stack === stack);
+  if (restore === undefined) return;
+  const reason = `a dump is being restored in the stack ${stack}; wait for that, or run: ruche volume restore --cancel ${restore.ID}`;
+  throw controlError('stack-conflict', { reason });
+}
+
+/** @throws {RucheError} `stack-conflict` while a stack waits for lost data, because its new tasks could not start. */
+export function checkNoRecovery(view: View, stack: string): void {
+  if ([...view.find('recovery', 'stack', stack)].length === 0) return;
+  const reason = `the stack ${stack} is waiting for its data; to see what is missing, run: ruche status`;
+  throw controlError('stack-conflict', { reason });
+}

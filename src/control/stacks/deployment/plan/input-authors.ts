@@ -1,0 +1,288 @@
+/**
+ * Follows who has supplied each file, built image and variable of a stack. A deployment can take such an input from the cluster, and
+ * its user then has not seen the content. See docs/design/checkouts.md.
+ */
+
+import {
+  type Author,
+  equalCanonical,
+  imageReferenceOf,
+  type ProjectDirectory,
+  payloadOf,
+  pinDigest,
+  projectDirectories,
+  type RevisionContent,
+  type RevisionInputs,
+  type ServiceSpec,
+  type StackRequest,
+  type StackVariable,
+  stackVariablesId,
+} from '../../../../model/index.ts';
+import { payloadsOf } from '../../../services/rotated/index.ts';
+import { invalidStack } from '../revisions/errors.ts';
+import { nameOfSpec } from '../revisions/lookup.ts';
+import { seriesName } from '../revisions/payload-versions.ts';
+import { buildKey, findKeptPayload, inputRevision, inputStackOf } from './previews.ts';
+import type { InheritedInput, ProposedRevision } from './proposed-revision.ts';
+
+/** Stands for a user who supplied content through the Docker API, which records no author. */
+export const UNKNOWN_AUTHORS: readonly Author[] = [{ Name: 'unknown', Grants: [] }];
+
+export const variableKey = ({ Name, Generation }: StackVariable): string => `variable ${Name} ${Generation}`;
+export const variableFileKey = (path: string): string => `file ${path}`;
+const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Path} ${Image}`;
+
+/** Returns the authors of a revision's inputs by their keys. */
+export function recordedAuthors(content: RevisionContent | undefined): ReadonlyMap<string, readonly Author[]> {
+  return new Map(content?.Inputs?.Groups.flatMap(({ Authors, Keys }) => Keys.map((key) => [key, Authors] as const)));
+}
+
+/**
+ * Records the authors of a deployment's inputs, and lists those that come from the cluster for the authorization.
+ *
+ * The request says which inputs it has kept. A false claim gains nothing, because its user becomes an author of whatever differs
+ * from the base revision.
+ *
+ * @param request The request as it was sent, in which kept secrets and configs have no data.
+ * @param user It is undefined for an administrator.
+ */
+export function withAuthors(
+  proposed: ProposedRevision,
+  request: StackRequest,
+  user: Author | undefined,
+): ProposedRevision {
+  const { view, stack, content, kept } = proposed;
+  const base = inputRevision(view, stack)?.content;
+  const { Groups, inherited } = new Attribution(proposed, base, request, user).run();
+  // The services that a partial deployment leaves out still have the earlier values.
+  const generation = kept?.size ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
+  const Inputs = { Groups, VariablesGeneration: generation ?? 0 };
+  return { ...proposed, inherited, content: { ...content, Inputs } };
+}
+
+class Attribution {
+  readonly #proposed: ProposedRevision;
+  readonly #base: RevisionContent | undefined;
+  readonly #request: StackRequest;
+  readonly #user: readonly Author[];
+  readonly #keptPaths: ReadonlySet<string>;
+  readonly #trusted: ReadonlySet<string>;
+  /** The services of the request, without those that a partial deployment leaves as they are. */
+  readonly #specs: readonly ServiceSpec[];
+  readonly #before: ReadonlyMap<string, readonly Author[]>;
+  readonly #after = new Map<string, readonly Author[]>();
+  readonly #inherited: InheritedInput[] = [];
+
+  constructor(
+    proposed: ProposedRevision,
+    base: RevisionContent | undefined,
+    request: StackRequest,
+    user: Author | undefined,
+  ) {
+    this.#proposed = proposed;
+    this.#base = base;
+    this.#request = request;
+    this.#user = user === undefined ? [] : [user];
+    this.#keptPaths = new Set(request.KeptPaths);
+    this.#trusted = new Set(request.TrustedUsers);
+    this.#specs = specsOf(proposed.content).filter((spec) => !proposed.kept?.has(nameOfSpec(spec)));
+    this.#before = recordedAuthors(base);
+  }
+
+  run(): { Groups: RevisionInputs['Groups']; inherited: readonly InheritedInput[] } {
+    // The order matters, because the files of variables take on the authors that have been found before them.
+    this.#addStoredVariables();
+    this.#addVariableFiles();
+    this.#addPayloads();
+    this.#addDirectories();
+    this.#addBuilds();
+    const groups = new Map<string, { Authors: readonly Author[]; Keys: string[] }>();
+    for (const [key, authors] of this.#after) {
+      const Authors = distinct(authors);
+      const id = JSON.stringify(Authors);
+      const group = groups.get(id) ?? { Authors, Keys: [] };
+      group.Keys.push(key);
+      groups.set(id, group);
+    }
+    return { Groups: [...groups.values()], inherited: this.#inherited };
+  }
+
+  #addStoredVariables(): void {
+    const { view, stack } = this.#proposed;
+    const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)))?.Internal.Variables;
+    const byName = new Map(stored?.map((variable) => [variable.Name, variable]));
+    for (const name of new Set(this.#request.Variables?.Names)) {
+      const variable = byName.get(name);
+      if (variable === undefined) throw invalidStack(`the stack has no variable ${name}; run the command again`);
+      const key = variableKey(variable);
+      const authors = this.#before.get(key) ?? variable.Authors;
+      this.#after.set(key, this.#inherit({ kind: 'variables', name: `the variable ${name}`, authors }));
+    }
+  }
+
+  #addVariableFiles(): void {
+    const earlierFiles = new Map(Object.entries(this.#base?.Checkout?.VariableFiles ?? {}));
+    const files = Object.entries(this.#proposed.content.Checkout?.VariableFiles ?? {}).map(([path, values]) => ({
+      path,
+      key: variableFileKey(path),
+      isUnchanged: Object.entries(values).every(([name, value]) => earlierFiles.get(path)?.[name] === value),
+    }));
+    if (this.#request.Checkout === undefined) {
+      for (const { key } of files) this.#after.set(key, this.#authorsBefore(key));
+      return;
+    }
+    for (const { path, key, isUnchanged } of files.filter((file) => this.#keptPaths.has(file.path))) {
+      const authors = this.#inherit({ kind: 'variables', name: `the file ${path}`, authors: this.#authorsBefore(key) });
+      this.#after.set(key, isUnchanged ? authors : [...authors, ...this.#user]);
+    }
+    // A local file can refer to variables from the cluster, and it is recorded with their values.
+    const referenced = distinct(this.#inherited.flatMap(({ authors }) => authors));
+    for (const { key, isUnchanged } of files.filter((file) => !this.#keptPaths.has(file.path)))
+      this.#after.set(key, isUnchanged && this.#isByAdministrator(key) ? [] : [...this.#user, ...referenced]);
+  }
+
+  #addPayloads(): void {
+    const { view, stack, content } = this.#proposed;
+    const idsOf = (spec: ServiceSpec) => payloadsOf(view, spec).map(({ ID }) => ID);
+    const readers = indexSpecs(this.#specs, idsOf);
+    const earlierReaders = indexSpecs(specsOf(this.#base), idsOf);
+    for (const { Kind, ID, Name, External } of content.Payloads) {
+      const object = External ? undefined : view.get(Kind, ID);
+      if (object === undefined) continue;
+      const key = `${Kind} ${ID}`;
+      const requested = Kind === 'secret' ? this.#request.Secrets : this.#request.Configs;
+      if (requested?.find((spec) => spec.Name === seriesName(object))?.Data === payloadOf(object).Data) {
+        this.#addSent(key);
+        continue;
+      }
+      // A preview has a copy of its stack's object, with the same authors.
+      const wanted = { kind: Kind, name: seriesName(object) };
+      const isPreview = inputStackOf(stack) !== stack;
+      const inherited = isPreview ? findKeptPayload(view, stack, this.#base, this.#request, wanted) : undefined;
+      const original = inherited && payloadOf(inherited).Data === payloadOf(object).Data ? inherited : object;
+      const { Rotation } = original.Internal;
+      const rotatedBy = Rotation && (Rotation.Author === undefined ? [] : [Rotation.Author]);
+      const authors = this.#inherit({
+        kind: 'files',
+        name: `the ${Kind} ${Name}`,
+        authors: this.#before.get(`${Kind} ${original.ID}`) ?? rotatedBy ?? UNKNOWN_AUTHORS,
+        readers: readers.get(ID) ?? [],
+        earlierReaders: earlierReaders.get(ID) ?? [],
+      });
+      this.#after.set(key, authors);
+    }
+  }
+
+  #addDirectories(): void {
+    const readers = indexSpecs(this.#specs, (spec) => directoriesOf(spec).map(({ Path }) => Path));
+    const earlierReaders = indexSpecs(specsOf(this.#base), (spec) => directoriesOf(spec).map(directoryKey));
+    const earlierVersions = versionsByPath(specsOf(this.#base));
+    // These remain for the services that a partial deployment leaves out.
+    for (const key of specsOf(this.#proposed.content).flatMap(directoriesOf).map(directoryKey))
+      this.#after.set(key, this.#authorsBefore(key));
+
+    for (const [path, keys] of versionsByPath(this.#specs)) {
+      if (!this.#keptPaths.has(path)) {
+        for (const key of keys) this.#addSent(key);
+        continue;
+      }
+      // Services can have different versions of a directory, and a client keeps the files of all of them.
+      const sources = earlierVersions.get(path);
+      if (sources === undefined)
+        throw invalidStack(`the running revision has no directory ${path}; run the command again`);
+      const authors = [...sources].flatMap((source) =>
+        this.#inherit({
+          kind: 'files',
+          name: `files in ${path}`,
+          authors: this.#authorsBefore(source),
+          readers: readers.get(path) ?? [],
+          earlierReaders: earlierReaders.get(source) ?? [],
+        }),
+      );
+      for (const key of keys) this.#after.set(key, sources.has(key) ? authors : [...authors, ...this.#user]);
+    }
+  }
+
+  /** A build record is trusted only as much as its author, because the inputs of an image cannot be verified. */
+  #addBuilds(): void {
+    const { content, kept } = this.#proposed;
+    const keptImages = new Set(this.#request.KeptImages);
+    const earlierBuilds = buildsOf(this.#base);
+    for (const [name, { record, running }] of buildsOf(content)) {
+      const key = buildKey(name);
+      const earlier = earlierBuilds.get(name);
+      const isReplaced = Boolean(running?.ids && earlier?.running?.ids && running.ids !== earlier.running.ids);
+      const isUnchanged = !isReplaced && equalCanonical(record, earlier?.record);
+      const isDeployed = running !== undefined && this.#request.Checkout !== undefined && !kept?.has(name);
+      if (!isDeployed) {
+        this.#after.set(key, [...this.#authorsBefore(key), ...(isUnchanged ? [] : this.#user)]);
+      } else if (!keptImages.has(name)) {
+        this.#after.set(key, isUnchanged && this.#isByAdministrator(key) ? [] : this.#user);
+      } else {
+        if (!isUnchanged) throw invalidStack(`the image of ${name} was replaced after its build; deploy with --build`);
+        const authors = this.#inherit({
+          kind: 'files',
+          name: `the image of ${name} (which --build replaces)`,
+          authors: this.#authorsBefore(key),
+          readers: [running.spec],
+          earlierReaders: earlier?.running ? [earlier.running.spec] : [],
+        });
+        this.#after.set(key, authors);
+      }
+    }
+  }
+
+  /** Attributes content that the request itself has. The key must identify that content. */
+  #addSent(key: string): void {
+    this.#after.set(key, this.#isByAdministrator(key) ? [] : this.#user);
+  }
+
+  /** Lists an input for the authorization, and returns its authors. The user takes the place of those whom they trust. */
+  #inherit(input: InheritedInput): readonly Author[] {
+    const authors = input.authors.flatMap((author) => (this.#trusted.has(author.Name) ? this.#user : author));
+    this.#inherited.push({ ...input, authors });
+    return authors;
+  }
+
+  #authorsBefore(key: string): readonly Author[] {
+    return this.#before.get(key) ?? UNKNOWN_AUTHORS;
+  }
+
+  #isByAdministrator(key: string): boolean {
+    return this.#authorsBefore(key).length === 0;
+  }
+}
+
+const specsOf = (content: RevisionContent | undefined) => content?.Services.map(({ Spec }) => Spec) ?? [];
+const directoriesOf = (spec: ServiceSpec) => projectDirectories(spec.TaskTemplate);
+
+/** Returns the recorded builds by service. `running` is undefined if the service has another image, as after a manual update. */
+function buildsOf(content: RevisionContent | undefined) {
+  const services = new Map(content?.Services.map((service) => [nameOfSpec(service.Spec), service]));
+  const builds = Object.entries(content?.Checkout?.Builds ?? {}).map(([name, record]) => {
+    const service = services.get(name);
+    const hasImage = service !== undefined && imageReferenceOf(service.Spec) === record.Image;
+    const running = hasImage ? { spec: service.Spec, ids: service.Pin && pinDigest(service.Pin) } : undefined;
+    return [name, { record, running }] as const;
+  });
+  return new Map(builds);
+}
+
+/** Returns the keys of the versions of each mounted directory. */
+function versionsByPath(specs: readonly ServiceSpec[]): Map<string, Set<string>> {
+  const byPath = Map.groupBy(specs.flatMap(directoriesOf), ({ Path }) => Path);
+  return new Map(Array.from(byPath, ([path, versions]) => [path, new Set(versions.map(directoryKey))]));
+}
+
+function indexSpecs(
+  specs: readonly ServiceSpec[],
+  keysOf: (spec: ServiceSpec) => string[],
+): Map<string, ServiceSpec[]> {
+  const index = new Map<string, ServiceSpec[]>();
+  for (const spec of specs) for (const key of new Set(keysOf(spec))) index.set(key, [...(index.get(key) ?? []), spec]);
+  return index;
+}
+
+function distinct(authors: readonly Author[]): Author[] {
+  return [...new Map(authors.map((author) => [JSON.stringify(author), author])).values()];
+}

@@ -1,0 +1,145 @@
+import {
+  affinityRules,
+  affinityTargetNames,
+  desiredReplicas,
+  hasRequiredData,
+  isAutoscaled,
+  MAX_AFFINITY_TARGETS,
+  type NodeId,
+  pinnedHostname,
+  runsOnAnyNode,
+  type Service,
+  type ServiceSpec,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { locateInStore } from '../../../placement/affinity/index.ts';
+import { findVolumeLocations, hostnameOfData, locateReplica } from '../../../volumes/records/index.ts';
+import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { checkedSlots } from '../revisions/stack-volumes.ts';
+import { isGlobal, usesHostNetwork, usesSwarmApi } from './single-host-needs.ts';
+
+/** Services that run on one node. All members share one object. */
+export type NodeGroup = readonly ServiceSpec[];
+
+/** Divides the specs of a proposed revision into groups. It starts with those that the specs declare, as for shared volumes. */
+export class NodeGroups {
+  readonly #view: View;
+  readonly #specs: readonly ServiceSpec[];
+  readonly #byName: ReadonlyMap<string, ServiceSpec>;
+  readonly #live: ReadonlyMap<string, Service>;
+  readonly #groups = new Map<ServiceSpec, NodeGroup>();
+  /** The services on either side of a rule that keeps them apart. */
+  readonly #keptApart = new Set<ServiceSpec>();
+  readonly #obstacles: ReadonlyMap<ServiceSpec, string | undefined>;
+  readonly #dataHosts: ReadonlyMap<ServiceSpec, readonly string[]>;
+  readonly #locate: ReturnType<typeof locateInStore>;
+
+  constructor(view: View, stack: string, specs: readonly ServiceSpec[]) {
+    this.#view = view;
+    this.#specs = specs;
+    this.#byName = new Map(specs.map((spec) => [nameOfSpec(spec), spec]));
+    this.#live = servicesOfStack(view, stack);
+    this.#locate = locateInStore(view);
+    for (const spec of specs) this.#groups.set(spec, [spec]);
+    for (const spec of specs) {
+      for (const other of this.targetsOf(spec, 'apart')) this.#keptApart.add(spec).add(other);
+      if (this.#declaresGroup(spec)) for (const other of this.targetsOf(spec, 'with')) this.#merge(spec, other);
+    }
+    this.#obstacles = new Map(specs.map((spec) => [spec, this.#findObstacle(spec)]));
+    this.#dataHosts = new Map(specs.map((spec) => [spec, this.#findDataHosts(spec)]));
+  }
+
+  of(spec: ServiceSpec): NodeGroup {
+    return this.#groups.get(spec) ?? [spec];
+  }
+
+  liveSpec(spec: ServiceSpec): ServiceSpec | undefined {
+    return this.#live.get(nameOfSpec(spec))?.Spec;
+  }
+
+  /** Returns the nodes on which a service has tasks now. */
+  nodesOf(spec: ServiceSpec): NodeId[] {
+    const live = this.#live.get(nameOfSpec(spec));
+    return live === undefined ? [] : this.#locate(live.ID).map(({ node }) => node.ID);
+  }
+
+  /** Returns the hostnames of the nodes that have data of a group. */
+  dataHostsOf(group: NodeGroup): string[] {
+    return [...new Set(group.flatMap((spec) => this.#dataHosts.get(spec) ?? []))];
+  }
+
+  /** Returns the services that the required rules of a spec name. A rule to be together counts only if it means one node. */
+  targetsOf(spec: ServiceSpec, kind: 'with' | 'apart'): ServiceSpec[] {
+    return affinityRules(spec)
+      .filter((rule) => rule.kind === kind && rule.isRequired && (kind === 'apart' || rule.topology === undefined))
+      .flatMap((rule) =>
+        affinityTargetNames(spec, rule)
+          .flatMap((name) => this.#byName.get(name) ?? [])
+          .slice(0, 1),
+      );
+  }
+
+  /** Returns a clause that says why a deployment must not choose the node of a service, if there is a reason. */
+  obstacleOf(spec: ServiceSpec): string | undefined {
+    return this.#obstacleOfGroup(this.of(spec));
+  }
+
+  /** Puts two services into one group, or returns a clause that says why they stay apart. */
+  join(a: ServiceSpec, b: ServiceSpec): string | undefined {
+    if (this.of(a) === this.of(b)) return undefined;
+    const obstacle = this.#obstacleOfGroup([...this.of(a), ...this.of(b)]);
+    if (obstacle === undefined) this.#merge(a, b);
+    return obstacle;
+  }
+
+  #obstacleOfGroup(group: NodeGroup): string | undefined {
+    if (group.length > MAX_AFFINITY_TARGETS) return `a group can have at most ${MAX_AFFINITY_TARGETS} services`;
+    const blocked = group.find((spec) => this.#obstacles.get(spec) !== undefined);
+    if (blocked !== undefined) return `${blocked.Name} ${this.#obstacles.get(blocked)}`;
+    const dataHosts = this.dataHostsOf(group);
+    if (dataHosts.length > 1)
+      return `the data is on ${dataHosts.sort().join(' and ')}, until "ruche volume move" brings it together`;
+    const chosenHosts = new Set(group.flatMap((spec) => pinnedHostname(spec) ?? []));
+    return chosenHosts.size > 1 ? 'the labels ruche.placement.node name different nodes' : undefined;
+  }
+
+  #merge(a: ServiceSpec, b: ServiceSpec): void {
+    if (this.of(a) === this.of(b)) return;
+    const merged = [...this.of(a), ...this.of(b)];
+    for (const spec of merged) this.#groups.set(spec, merged);
+  }
+
+  /** Reports whether all rules of a service say that it shares one node with itself and with others. */
+  #declaresGroup(spec: ServiceSpec): boolean {
+    const isForOneNode = affinityRules(spec).every(
+      ({ kind, isRequired, topology }) => kind === 'with' && isRequired && topology === undefined,
+    );
+    return isForOneNode && this.targetsOf(spec, 'with').includes(spec);
+  }
+
+  #findObstacle(spec: ServiceSpec): string | undefined {
+    if (isGlobal(spec)) return 'is global';
+    if (usesSwarmApi(spec, this.#specs)) return 'uses the Swarm API';
+    const { Constraints = [], Preferences = [], MaxReplicas } = spec.TaskTemplate?.Placement ?? {};
+    const hasOwnRules = this.#keptApart.has(spec) || (affinityRules(spec).length > 0 && !this.#declaresGroup(spec));
+    if (Constraints.length > 0 || Preferences.length > 0 || MaxReplicas || hasOwnRules || runsOnAnyNode(spec))
+      return 'has its own placement';
+    const maySpread = (desiredReplicas(spec) > 1 || isAutoscaled(spec)) && !this.#declaresGroup(spec);
+    if (!maySpread) return undefined;
+    const hasHostPort = spec.EndpointSpec?.Ports?.some((port) => port.PublishMode === 'host' && port.PublishedPort);
+    if (hasHostPort || usesHostNetwork(spec)) return 'has replicas that need the same port';
+    return hasRequiredData(spec) ? 'has replicas with their own data' : undefined;
+  }
+
+  #findDataHosts(Spec: ServiceSpec): string[] {
+    const view = this.#view;
+    const ID = this.#live.get(nameOfSpec(Spec))?.ID;
+    const used = ID === undefined ? [] : findVolumeLocations(view, ID);
+    const expected = checkedSlots(Spec)
+      .map((slot) => locateReplica(view, { ID, Spec }, slot))
+      .flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
+    const hostnames = [...used, ...expected].map((location) => hostnameOfData(view, location));
+    const declared = Spec.Labels?.['ruche.volume.nodes']?.split(',').map((name) => name.trim()) ?? [];
+    return hostnames.length > 0 ? hostnames : declared;
+  }
+}

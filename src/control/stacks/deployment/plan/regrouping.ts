@@ -1,0 +1,123 @@
+/** Finds the running tasks that a revision ties to each other or to a node. It reads only the specs, so it covers rollbacks too. */
+import { compareText, formatList } from '../../../../base/index.ts';
+import { hasGroupNode, isJob, nameOf, pinnedHostname, type ServiceSpec } from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { locateInStore, type Presence } from '../../../placement/affinity/index.ts';
+import { type Warning, warningsAbout } from '../../../runtime/write-context.ts';
+import type { GroupMove, ServiceChange } from '../revisions/compare.ts';
+import { nameOfSpec } from '../revisions/lookup.ts';
+import { type NodeGroup, NodeGroups } from './node-groups.ts';
+import { findNeeds, listensOnHost, listNames } from './single-host-needs.ts';
+
+/** A member of a group that has active tasks. */
+interface RunningMember {
+  readonly change: ServiceChange;
+  readonly spec: ServiceSpec;
+  readonly liveSpec: ServiceSpec;
+  readonly presences: readonly Presence[];
+}
+
+/** Adds `move` to the changes of the services whose tasks join their group. A warning with the code `regrouped` needs confirmation. */
+export function planRegrouping(
+  view: View,
+  stack: string,
+  changes: readonly ServiceChange[],
+): { readonly changes: readonly ServiceChange[]; readonly warnings: readonly Warning[] } {
+  const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
+  if (view.count('node') < 2 || !specs.some(hasGroupNode)) return { changes, warnings: [] };
+  const groups = new NodeGroups(view, stack, specs);
+  const running = runningMembers(view, changes);
+  // A user who names the node of any other service has asked for the move.
+  const assumingOneMachine = new Set(findNeeds(specs).flatMap((need) => need.specs));
+  const moves = new Map<string, GroupMove>();
+  const regrouped: string[] = [];
+  for (const group of new Set(specs.filter(hasGroupNode).map((spec) => groups.of(spec)))) {
+    const members = running.filter(({ spec }) => group.includes(spec));
+    const hostname = groups.dataHostsOf(group)[0] ?? group.map(pinnedHostname).find((name) => name !== undefined);
+    const tied = members.filter((member) => getsNewTie(groups, member, members, hostname));
+    if (tied.length === 0) continue;
+    for (const [name, move] of movesOf(members, hostname)) moves.set(name, move);
+    if (group.some((spec) => assumingOneMachine.has(spec))) regrouped.push(describeTies(tied, group, hostname, moves));
+  }
+  const placement = describeOverriddenPins(groups, specs);
+  return {
+    changes: changes.map((change) => {
+      const move = moves.get(change.name);
+      return move === undefined ? change : { ...change, move };
+    }),
+    warnings: warningsAbout(stack, { regrouped, outage: describeAbandonedPorts(running, moves), placement }),
+  };
+}
+
+function runningMembers(view: View, changes: readonly ServiceChange[]): RunningMember[] {
+  const locate = locateInStore(view);
+  return changes.flatMap((change) => {
+    const { live, desired } = change;
+    if (live === undefined || desired === undefined || isJob(live.Spec)) return [];
+    const presences = locate(live.ID);
+    return presences.length === 0 ? [] : { change, spec: desired.Spec, liveSpec: live.Spec, presences };
+  });
+}
+
+function getsNewTie(
+  groups: NodeGroups,
+  { change, spec, liveSpec, presences }: RunningMember,
+  members: readonly RunningMember[],
+  hostname: string | undefined,
+): boolean {
+  if (change.action === 'none') return false;
+  const running = members.map((member) => member.spec);
+  const companions = groups.targetsOf(liveSpec, 'with');
+  const isSpread = presences.length > 1;
+  if (running.some((other) => (other !== spec || isSpread) && !companions.includes(other))) return true;
+  const isPinnedAnew = pinnedHostname(spec) !== undefined && pinnedHostname(spec) !== pinnedHostname(liveSpec);
+  if (hostname === undefined || !isPinnedAnew) return false;
+  return !groups.dataHostsOf(running).includes(hostname);
+}
+
+/** Without a hostname, the group gathers on the node with most of its tasks, as in `AffinityCheck`. */
+function movesOf(members: readonly RunningMember[], to: string | undefined): Array<[string, GroupMove]> {
+  const all = members.flatMap(({ presences }) => presences);
+  const tasksOn = ({ node }: Presence) => countTasks(all.filter((other) => other.node.ID === node.ID));
+  const [busiest] = all.toSorted((a, b) => tasksOn(b) - tasksOn(a) || compareText(a.node.ID, b.node.ID));
+  const isHome = ({ node }: Presence) =>
+    to === undefined ? node.ID === busiest?.node.ID : node.Description?.Hostname === to;
+  return members.flatMap(({ change, presences }): Array<[string, GroupMove]> => {
+    const away = presences.filter((presence) => !isHome(presence));
+    const from = away.map(({ node }) => nameOf('node', node)).sort();
+    return away.length === 0 ? [] : [[change.name, { tasks: countTasks(away), from, to }]];
+  });
+}
+
+function countTasks(presences: readonly Presence[]): number {
+  return presences.reduce((sum, { tasks }) => sum + tasks, 0);
+}
+
+function describeTies(
+  tied: readonly RunningMember[],
+  group: NodeGroup,
+  hostname: string | undefined,
+  moves: ReadonlyMap<string, GroupMove>,
+): string {
+  const moving = group.filter((spec) => moves.has(nameOfSpec(spec)));
+  const effect =
+    moving.length === 0 ? 'no task has to move' : `tasks of ${listNames(moving)} stop, and start again there`;
+  return `${listNames(tied.map(({ spec }) => spec))}: from now on kept on ${hostname ?? 'one node'}; ${effect}`;
+}
+
+function describeAbandonedPorts(running: readonly RunningMember[], moves: ReadonlyMap<string, GroupMove>): string[] {
+  return running.flatMap(({ change: { name }, liveSpec }) => {
+    const move = moves.get(name);
+    if (move === undefined || !listensOnHost(liveSpec)) return [];
+    return `${name}: its ports on the loopback address or the host network of ${formatList(move.from)} stop answering`;
+  });
+}
+
+function describeOverriddenPins(groups: NodeGroups, specs: readonly ServiceSpec[]): string[] {
+  return specs.flatMap((spec) => {
+    const written = pinnedHostname(spec);
+    const [dataHost] = groups.dataHostsOf(groups.of(spec));
+    if (written === undefined || dataHost === undefined || dataHost === written) return [];
+    return `${spec.Name} stays with the data on ${dataHost}, although ruche.placement.node names ${written}; move the data with "ruche volume move"`;
+  });
+}

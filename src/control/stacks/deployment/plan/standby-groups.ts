@@ -1,0 +1,241 @@
+/** Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md. */
+import { formatList, formatMs, messageOf } from '../../../../base/index.ts';
+import {
+  COPIED_VOLUME_LABEL,
+  checkExclusiveSpec,
+  couldUseStandby,
+  countsAsWritable,
+  desiredReplicas,
+  hasSnapshots,
+  hasStandby,
+  isExclusive,
+  isHostPath,
+  isIgnoredMount,
+  isJob,
+  labelValue,
+  localVolumeMounts,
+  type Mount,
+  parentStackOf,
+  potentialDataMounts,
+  projectDirectories,
+  recordedMounts,
+  type ServiceSpec,
+  STACK_LABEL,
+  standbyObstacle,
+  TASK_LEASE_MS,
+} from '../../../../model/index.ts';
+import { warning } from '../../../runtime/write-context.ts';
+import { invalidStack } from '../revisions/errors.ts';
+import { nameOfSpec } from '../revisions/lookup.ts';
+import { NodeGroups } from './node-groups.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
+import { isGlobal, listNames } from './single-host-needs.ts';
+
+const LABEL = 'ruche.volume.standby';
+const ACTION_LABEL = 'ruche.unreachable.action';
+const MANUAL_ADVICE = `to fail over only by hand, set the service label ${ACTION_LABEL}=keep`;
+/** With fewer managers, the failure of one would end every lease. */
+const MIN_MANAGERS_FOR_LEASES = 3;
+
+/**
+ * Gives the label to each service with data that shares its node with one that has the label, which puts its volumes into the pool.
+ * With three managers, it also gives all members of such a group leases, unless one of them has `ruche.unreachable.action=keep`.
+ * Call it after `withColocation`.
+ *
+ * @throws {RucheError} `stack-invalid` if a standby could not have the data of such a service, or the service cannot have a lease.
+ */
+export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision {
+  const { view, stack, content, kept, placement } = proposed;
+  const specs = content.Services.map(({ Spec }) => Spec).filter((spec) => !isGlobal(spec));
+  const intervalOf = (spec: ServiceSpec) => labelValue(spec, LABEL) ?? 0;
+  const labeled = specs.filter(hasStandby).sort((a, b) => intervalOf(a) - intervalOf(b));
+  if (labeled.length === 0) return proposed;
+
+  const groups = new NodeGroups(view, stack, specs);
+  const targets = new Map(specs.map((spec) => [spec, groups.targetsOf(spec, 'with')]));
+  const intervals = new Map<ServiceSpec, string>();
+  const leased = new Set<ServiceSpec>();
+  const notes: string[] = [];
+  const followers = new Set<ServiceSpec>();
+  /** The member that claims each volume which its group only reads, by the name of the volume. */
+  const claimants = new Map<string, ServiceSpec>();
+  const isKept = (spec: ServiceSpec) => kept?.has(nameOfSpec(spec)) === true;
+  const managers = [...view.list('node')].filter(({ Spec }) => Spec.Role === 'manager').length;
+  for (const origin of labeled) {
+    const companions = companionsOf(origin, targets);
+    for (const spec of companions) {
+      followers.add(spec);
+      const obstacle = standbyObstacle(spec);
+      if (obstacle !== undefined)
+        throw invalidStack(`${origin.Name} has the label ${LABEL} and must run beside ${spec.Name}, which ${obstacle}`);
+    }
+    const added = companions.filter(
+      (spec) => hasVolumeData(spec) && !hasStandby(spec) && !intervals.has(spec) && !isKept(spec),
+    );
+    for (const spec of added) intervals.set(spec, origin.Labels?.[LABEL] ?? '');
+    if (added.length > 0) notes.push(`${listNames(added)}: also given ${LABEL}, to stay beside ${origin.Name}`);
+
+    for (const [name, spec] of chooseClaimants(proposed, [origin, ...companions])) claimants.set(name, spec);
+
+    const members = [origin, ...companions].filter((spec) => !isJob(spec));
+    if (managers < MIN_MANAGERS_FOR_LEASES || members.some(({ Labels }) => Labels?.[ACTION_LABEL] === 'keep')) continue;
+    const unleased = members.filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec));
+    for (const spec of unleased) leased.add(spec);
+    const isNew = unleased.some((spec) => !isExclusive(groups.liveSpec(spec)?.Labels));
+    if (isNew) notes.push(describeLeases(unleased));
+  }
+  const Services = content.Services.map((service) => {
+    const interval = intervals.get(service.Spec);
+    const claiming = withClaims(service.Spec, claimants);
+    const Spec = leased.has(service.Spec) ? withLease(claiming) : claiming;
+    return { ...service, Spec: interval === undefined ? Spec : withLabel(Spec, LABEL, interval) };
+  });
+  // A service with snapshots gets this warning from its own spec.
+  const unlabeled = [...followers].filter((spec) => !hasSnapshots(spec) && !intervals.has(spec));
+  const warnings = [
+    ...unlabeled.flatMap(uncopiedVolumeWarnings),
+    ...readOnlyVolumeWarnings([...labeled, ...followers], claimants),
+  ];
+  return {
+    ...proposed,
+    content: { ...content, Services },
+    placement: {
+      notes: [...(placement?.notes ?? []), ...notes],
+      warnings: [...(placement?.warnings ?? []), ...warnings],
+    },
+  };
+}
+
+/** Names the label in the plan that creates a service with data, if the cluster is large enough for a failover. */
+export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision {
+  const { view, stack, content, placement } = proposed;
+  const isNew = (spec: ServiceSpec) => [...view.byName('service', nameOfSpec(spec))].length === 0;
+  const unprotected = content.Services.map(({ Spec }) => Spec).filter((spec) => couldUseStandby(spec) && isNew(spec));
+  if (unprotected.length === 0 || parentStackOf(stack) !== undefined) return proposed;
+  const nodes = [...view.list('node')];
+  const withPool = nodes.filter(({ Description }) => !Description?.Internal?.PoolUnsupported);
+  if (nodes.length < MIN_MANAGERS_FOR_LEASES || withPool.length < 2) return proposed;
+  const advice = `${listNames(unprotected)}: the data is on one node; to survive its failure, add the service label ${LABEL}=10s`;
+  return {
+    ...proposed,
+    placement: { notes: [...(placement?.notes ?? []), advice], warnings: placement?.warnings ?? [] },
+  };
+}
+
+/** Names the volumes of plugins and the network volumes of a service that follows a failover. */
+function uncopiedVolumeWarnings(spec: ServiceSpec) {
+  const local = localVolumeMounts(spec.TaskTemplate);
+  const targets = mountsOf(spec)
+    .filter((mount) => mount.VolumeOptions?.DriverConfig !== undefined && !local.includes(mount))
+    .filter((mount) => mount.ReadOnly !== true && !isIgnoredMount(spec, mount))
+    .map(({ Target = '' }) => Target);
+  if (targets.length === 0) return [];
+  const message = `${spec.Name}: the standby gets no copy of ${formatList(targets)}, so its volume driver must provide that data there`;
+  return [warning('data-left-behind', nameOfSpec(spec), message)];
+}
+
+function mountsOf(spec: ServiceSpec): readonly Mount[] {
+  return spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+}
+
+/** Returns the local volumes that a service mounts, except for the read-only directories of a project, which every node fetches itself. */
+function neededVolumes(spec: ServiceSpec): Mount[] {
+  const fetched = projectDirectories(spec.TaskTemplate).flatMap(({ Kind, Volume }) =>
+    Kind === 'content' ? Volume : [],
+  );
+  // With required affinity, these include the mounts that are only read.
+  const mounts = recordedMounts(withLabel(spec, 'ruche.volume.affinity', 'require'));
+  return mounts.filter(({ Source = '' }) => !isHostPath(Source) && !fetched.includes(Source));
+}
+
+/**
+ * Chooses a member to claim each volume that a group only reads, because a standby gets only claimed volumes. A claimed volume leaves its
+ * node with the group, so it must be a plain volume of the stack that no other service mounts.
+ */
+function chooseClaimants(
+  { stack, content, kept }: ProposedRevision,
+  members: readonly ServiceSpec[],
+): Map<string, ServiceSpec> {
+  const specs = content.Services.map(({ Spec }) => Spec);
+  const otherMounts = specs.flatMap((spec) =>
+    mountsOf(spec).filter((mount) => !members.includes(spec) || countsAsWritable(mount)),
+  );
+  const unavailable = new Set(otherMounts.map(({ Source }) => Source));
+  const candidates = specs.filter(
+    (spec) =>
+      members.includes(spec) && hasVolumeData(spec) && desiredReplicas(spec) <= 1 && !kept?.has(nameOfSpec(spec)),
+  );
+  const claimants = new Map<string, ServiceSpec>();
+  for (const spec of candidates) {
+    for (const { Source = '', VolumeOptions: { Labels, DriverConfig } = {} } of neededVolumes(spec)) {
+      const isPlain = Object.keys(DriverConfig?.Options ?? {}).length === 0;
+      if (isPlain && Labels?.[STACK_LABEL] === stack && !unavailable.has(Source)) claimants.set(Source, spec);
+    }
+  }
+  return claimants;
+}
+
+function withClaims(spec: ServiceSpec, claimants: ReadonlyMap<string, ServiceSpec>): ServiceSpec {
+  const isClaimed = ({ Source = '' }: Mount) => claimants.get(Source) === spec;
+  if (!mountsOf(spec).some(isClaimed)) return spec;
+  const Mounts = mountsOf(spec).map((mount) => {
+    const Labels = { ...mount.VolumeOptions?.Labels, [COPIED_VOLUME_LABEL]: 'true' };
+    return isClaimed(mount) ? { ...mount, VolumeOptions: { ...mount.VolumeOptions, Labels } } : mount;
+  });
+  const { TaskTemplate } = spec;
+  return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate?.ContainerSpec, Mounts } } };
+}
+
+function readOnlyVolumeWarnings(members: readonly ServiceSpec[], claimants: ReadonlyMap<string, ServiceSpec>) {
+  const written = members.flatMap(potentialDataMounts).map(({ Source }) => Source);
+  return [...new Set(members)].flatMap((spec) => {
+    const uncopied = neededVolumes(spec).filter(
+      ({ Source = '' }) => !written.includes(Source) && !claimants.has(Source),
+    );
+    return uncopied.map(({ Source, Target }) => {
+      const message = `${spec.Name}: the standby gets no copy of volume ${Source}, which is only read, so there is no automatic failover; mount it writable, or list ${Target} in the label ruche.volume.ignore`;
+      return warning('data-left-behind', nameOfSpec(spec), message);
+    });
+  });
+}
+
+function withLabel(spec: ServiceSpec, label: string, value: string): ServiceSpec {
+  return { ...spec, Labels: { ...spec.Labels, [label]: value } };
+}
+
+/** A slot with a lease never has two tasks, so its updates and rollbacks must stop the old one first. */
+function withLease(spec: ServiceSpec): ServiceSpec {
+  const { UpdateConfig, RollbackConfig } = spec;
+  const leased: ServiceSpec = {
+    ...withLabel(spec, ACTION_LABEL, 'stop'),
+    ...(UpdateConfig?.Order === 'start-first' && { UpdateConfig: { ...UpdateConfig, Order: 'stop-first' } }),
+    ...(RollbackConfig?.Order === 'start-first' && { RollbackConfig: { ...RollbackConfig, Order: 'stop-first' } }),
+  };
+  try {
+    checkExclusiveSpec(leased);
+  } catch (error) {
+    throw invalidStack(`${spec.Name} needs a lease to fail over: ${messageOf(error)}; ${MANUAL_ADVICE}`);
+  }
+  return leased;
+}
+
+function describeLeases(specs: readonly ServiceSpec[]): string {
+  const effects = `tasks stop after ${formatMs(TASK_LEASE_MS)} without a quorum of managers, and updates stop the old task first`;
+  return `${listNames(specs)}: given ${ACTION_LABEL}=stop for the failover, so ${effects}; ${MANUAL_ADVICE}`;
+}
+
+function hasVolumeData(spec: ServiceSpec): boolean {
+  const volumes = localVolumeMounts(spec.TaskTemplate);
+  return potentialDataMounts(spec).some((mount) => volumes.includes(mount));
+}
+
+/** Follows the rules in both directions, because neither side of one can change its node alone. */
+function companionsOf(origin: ServiceSpec, targets: ReadonlyMap<ServiceSpec, readonly ServiceSpec[]>): ServiceSpec[] {
+  const members = new Set([origin]);
+  // The iterator also visits the members that the loop adds.
+  for (const member of members) {
+    for (const target of targets.get(member) ?? []) members.add(target);
+    for (const [owner, named] of targets) if (named.includes(member)) members.add(owner);
+  }
+  return [...members].filter((spec) => spec !== origin);
+}

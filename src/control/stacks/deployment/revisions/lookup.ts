@@ -1,0 +1,61 @@
+import { assert, compareText } from '../../../../base/index.ts';
+import {
+  type RevisionContent,
+  type RevisionRecord,
+  type RevisionSource,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { withRotations } from '../../../services/rotated/index.ts';
+
+export const nameOfSpec = (spec: ServiceSpec): string => spec.Name ?? '';
+
+export function stackOfSpec(spec: Pick<ServiceSpec, 'Labels'>): string | undefined {
+  return spec.Labels?.[STACK_LABEL];
+}
+
+/** Returns the services with a stack's label, by name and in the order of their names. One-off tasks do not count. */
+export function servicesOfStack(view: View, stack: string): ReadonlyMap<string, Service> {
+  const services = [...view.find('service', 'stack', stack)].filter(({ Internal }) => Internal.Run === undefined);
+  const entries = services.map((each) => [nameOfSpec(each.Spec), each] as const);
+  return new Map(entries.sort(([a], [b]) => compareText(a, b)));
+}
+
+/** Returns the history entry that the stack's deployment belongs to. */
+export function latestRecord(stack: StoredStack): RevisionRecord {
+  const record = stack.History.at(-1);
+  assert(record !== undefined, 'a stack has a revision', { id: stack.ID });
+  return record;
+}
+
+export function withLatestRecord(stack: StoredStack, fields: Partial<RevisionRecord>): StoredStack {
+  return { ...stack, History: stack.History.with(-1, { ...latestRecord(stack), ...fields }) };
+}
+
+/**
+ * Returns the content of a revision in the stack's history. Secrets and configs that have been rotated since are
+ * replaced with their new versions.
+ */
+export function contentOf(view: View, stack: StoredStack, number: number): RevisionContent {
+  const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number));
+  assert(revision !== undefined, 'a kept revision has its content', { id: stack.ID, number });
+  return withRotations(view, revision.Internal.Content);
+}
+
+/** Returns the revision that a new one builds on. That is the running one, or the latest if none has succeeded yet. */
+export function baseRevision(view: View, name: string): { number: number; content: RevisionContent } | undefined {
+  const stack = view.get('stack', stackId(name));
+  if (stack === undefined) return undefined;
+  const number = stack.Current ?? latestRecord(stack).Number;
+  return { number, content: contentOf(view, stack, number) };
+}
+
+/** Returns the commit from which a revision was deployed, if it is known. */
+export function sourceOf(stack: StoredStack | undefined, number: number | undefined): RevisionSource | undefined {
+  return stack?.History.find((record) => record.Number === number)?.Source;
+}

@@ -1,0 +1,194 @@
+// @slow
+
+import { expect, test } from 'vitest';
+import { operationJob } from '../../../../../test/support/control/operation-job.ts';
+import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
+import type { ServiceSpec } from '../../../../model/index.ts';
+import { snapshotHoldJob } from '../../../data/operations/index.ts';
+import type { LeaderJob } from '../../../runtime/leader-job.ts';
+import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { listOperations } from '../../../volumes/records/index.ts';
+import { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
+
+const container = {
+  Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
+} as const;
+const db = (image: string, spec: ServiceSpec = {}) =>
+  service('db', image, { container, Labels: { 'ruche.volume.snapshots': '1h' }, ...spec });
+const web = (image: string) =>
+  service('web', image, {
+    after: { db: 'healthy' },
+    Mode: { Replicated: { Replicas: 3 } },
+    UpdateConfig: { Order: 'start-first', Parallelism: 1 },
+  });
+const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
+const holdJob = snapshotHoldJob(() => expect.unreachable());
+
+/** The ID of each snapshot lists the images that were running when it was taken. */
+class DataWorld extends StackWorld {
+  failingJob: LeaderJob | undefined;
+
+  constructor(services = [db('db:1')]) {
+    super();
+    this.agents.setBehavior('unready:1', { exitsAfterMs: 0, exitCode: 1 });
+    this.deploy(services);
+    for (const record of [...this.view.list('volumeRecord')])
+      this.apply([putIfUnchanged('volumeRecord', { ...record, State: 'marked', IsPooled: true })]);
+  }
+
+  get startedImages(): string[] {
+    const started = [...this.view.list('task')].filter(({ Status }) => ['starting', 'running'].includes(Status.State));
+    const templates = started.map(({ ServiceID, Internal }) => this.view.template(ServiceID, Internal.SpecVersion));
+    return [...new Set(templates.map((template) => template?.Spec.ContainerSpec?.Image ?? ''))].sort();
+  }
+
+  get restored(): string[] {
+    return listOperations(this.view).flatMap(({ Spec: { Source } }) =>
+      Source.Kind === 'local-snapshot' ? Source.SnapshotIDs : [],
+    );
+  }
+
+  /** Returns the snapshots that the leader asks the nodes to hold. */
+  get held(): string[] {
+    const inputs = Array.from(this.view.list('node'), ({ ID }) => holdJob.input(this.view, ID));
+    return [...new Set(inputs.flatMap((input) => input?.holders.flatMap(({ ids }) => ids) ?? []))].sort();
+  }
+
+  override finish(eachSecond?: () => void) {
+    const record = super.finish(() => {
+      this.attempt(snapshotJob, [`[${this.startedImages}]`]);
+      this.attempt(operationJob, {});
+      eachSecond?.();
+    });
+    expect(this.view.count('volumeHold')).toBe(0);
+    return record;
+  }
+
+  attempt(leaderJob: LeaderJob, result: unknown): void {
+    const context = { now: this.clock.now(), random: this.random };
+    const failure = { kind: 'failed', error: new Error('the disk is full'), failures: 9 } as const;
+    const outcome = leaderJob === this.failingJob ? failure : ({ kind: 'succeeded', result } as const);
+    for (const key of leaderJob.keys(this.view)) {
+      if ((leaderJob.dueAt(this.view, key, undefined) ?? Infinity) > context.now) continue;
+      const write = leaderJob.record(this.view, key, outcome, context);
+      if (write !== undefined) this.apply([write]);
+    }
+  }
+}
+
+test('a release that was never ready returns to the data from after the stop, each time it is tried', () => {
+  const world = new DataWorld();
+  for (const restored of [['[]'], ['[]', '[]']]) {
+    expect(world.start([db('unready:1')]).dataNotes?.join()).toContain('it returns by itself');
+    expect(world.finish().State).toBe('rolled-back');
+    expect(world.restored).toEqual(restored);
+    expect(world.startedImages).toEqual(['db:1']);
+  }
+});
+
+test.each([
+  ['was ready', 'crash:1', 'failed'],
+  ['never started', 'missing:1', 'rolled-back'],
+  ['works', 'db:2', 'succeeded'],
+])('a release that %s keeps the data', (_case, image, state) => {
+  const world = new DataWorld();
+  expect(world.deploy([db(image)]).State).toBe(state);
+  expect(world.restored).toEqual([]);
+});
+
+test('a task that becomes ready after the decision to roll back keeps its data', () => {
+  const world = new DataWorld();
+  world.start([db('slow:1')]);
+  const { State } = world.finish(() => {
+    const task = [...world.view.list('task')].find(({ Status }) => Status.State === 'starting');
+    if (task === undefined || world.record.State !== 'deploying') return;
+    world.cancel();
+    world.agents.setReady(task, true);
+  });
+  expect(State).toBe('rollback-failed');
+  expect(world.restored).toEqual([]);
+  expect(world.images).toEqual({ db: 'slow:1' });
+});
+
+test.each([
+  ['on its host', [db('unready:1', { EndpointSpec: { Ports: [{ TargetPort: 80, PublishMode: 'host' }] } })]],
+  ['another service or job', [job('migrate', 'job:1', { container }), db('unready:1')]],
+])('the plan says why the data does not return: %s', (reason, services) => {
+  const world = new DataWorld();
+  expect(world.start(services).dataNotes?.join()).toContain(reason);
+  expect(world.finish().State).toBe('failed');
+  expect(world.restored).toEqual([]);
+});
+
+test('a release without its snapshots continues, says so, and is not undone with older ones', () => {
+  const world = new DataWorld();
+  world.deploy([db('missing:1')]);
+  world.failingJob = snapshotJob;
+  expect(world.deploy([db('db:2')])).toMatchObject({
+    State: 'succeeded',
+    Notes: [expect.stringContaining('disk is full')],
+  });
+  expect(() => world.startDataRollback()).toThrow('revision 3 has no snapshot');
+});
+
+test('rollback --data undoes a migration, and no task of the release runs with the restored data', () => {
+  const world = new DataWorld([db('db:1'), job('migrate', 'job:1'), web('web:1')]);
+  world.deploy([db('db:1'), job('migrate', 'job:2'), web('web:2'), service('added', 'added:1')]);
+  world.startDataRollback();
+  const seen = new Set<string>();
+  const { State, Notes } = world.finish(() => {
+    if (world.restored.length > 0) seen.add(world.startedImages.join());
+    if (world.stack.Deployment.Data?.Phase === 'restoring') expect(() => world.cancel()).toThrow('is restoring');
+  });
+  expect(State).toBe('succeeded');
+  expect(Notes?.join()).not.toContain('does not undo');
+  expect(() => dataRollbackTarget(world.stack, world.stack.History[1])).toThrow('was replaced by a rollback');
+  expect(world.restored).toEqual(['[db:1,web:1]']);
+  expect([...seen].filter((images) => images !== 'db:1')).toEqual(['', 'db:1,web:1']);
+});
+
+test('rollback --data skips the data that a failed release has left for its fix', () => {
+  const world = new DataWorld();
+  world.deploy([db('crash:1')]);
+  expect(world.deploy([db('unready:1')]).State).toBe('failed');
+  world.startDataRollback();
+  expect(world.finish().State).toBe('succeeded');
+  expect(world.restored).toEqual(['[db:1]']);
+});
+
+test('the snapshots of a release are held until the stack runs a good revision, or is removed', () => {
+  const world = new DataWorld();
+  const seen = new Set<string>();
+  world.start([db('unready:1')]);
+  world.finish(() => seen.add(world.held.join(' ')));
+  expect(seen).toContain('[] [db:1]');
+  expect(world.held).toEqual([]);
+
+  for (const image of ['crash:1', 'unready:1']) {
+    expect(world.deploy([db(image)]).State).toBe('failed');
+    expect(world.held).toEqual(['[db:1]']);
+  }
+  world.remove();
+  expect(world.held).toEqual([]);
+});
+
+test('a failed release does not become the good revision when its rollback fails too', () => {
+  const world = new DataWorld();
+  world.deploy([db('crash:1')]);
+  world.failingJob = operationJob;
+  world.startDataRollback();
+  expect(world.finish().State).toBe('failed');
+  expect(world.deploy([db('crash:1')]).State).not.toBe('succeeded');
+  expect(world.stack.Current).toBe(1);
+  expect(world.held).toContain('[db:1]');
+});
+
+test('a restore that fails leaves the current version running', () => {
+  const world = new DataWorld();
+  world.deploy([db('db:2')]);
+  world.failingJob = operationJob;
+  world.startDataRollback();
+  expect(world.finish().Failure?.Message).toContain('no data was changed');
+  world.run(10);
+  expect(world.startedImages).toEqual(['db:2']);
+});

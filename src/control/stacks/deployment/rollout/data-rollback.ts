@@ -1,0 +1,127 @@
+/**
+ * Restores snapshots before a rollback writes its services. A hold keeps each service stopped from before the restore until it has only
+ * tasks of the older revision, so neither version runs with the data of the other.
+ */
+import { type Instant, plainMessageOf, RucheError } from '../../../../base/index.ts';
+import {
+  type DataRollback,
+  describeVolumes,
+  isTerminal,
+  newId,
+  type StoredStack,
+  type TakenSnapshot,
+  undoCommandOf,
+  type VolumeOperation,
+  volumesOfOperation,
+  volumesOfSnapshot,
+} from '../../../../model/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
+import { isDirty, isLive, slotKeyOf } from '../../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../../runtime/write-context.ts';
+import { holdCreation, holdReduction, holdStatus } from '../../../volumes/holds/index.ts';
+import { findOperation } from '../../../volumes/records/index.ts';
+import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { stopDeployment, withNote } from './fail-deployment.ts';
+import { describeUnusable, observeCheckpoints } from './pre-release-snapshots.ts';
+import { activeProgress, withDeployment, withPause } from './progress.ts';
+import type { Batch } from './write-batch.ts';
+
+/** Returns the creation of the volume operation `id`, or throws a `RucheError` that says why there can be none. */
+export type RestoreCreation = (
+  view: View,
+  request: { readonly id: string; readonly stack: string; readonly snapshot: TakenSnapshot },
+  now: Instant,
+) => Transaction;
+
+interface Step extends WriteContext {
+  readonly view: View;
+  readonly batch: Batch;
+  readonly restoreCreation: RestoreCreation;
+}
+
+/** Advances a data rollback that is not done. */
+export function advanceDataRollback(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
+  if (data.Phase === 'requested') return holdServices(stack, data, step);
+  if (data.Phase === 'stopping') return awaitStop(stack, data, step);
+  return data.OperationID === undefined ? startRestore(stack, data, step) : awaitRestore(stack, data, step);
+}
+
+function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now }: Step): StoredStack {
+  const services = [...servicesOfStack(view, stack.Spec.Name)].filter(([name]) => data.Services.includes(name));
+  const slots = new Set(services.flatMap(([, { ID }]) => Array.from(view.tasksOfService(ID), slotKeyOf)));
+  const spec = { Slots: [...slots], UpdatesTasks: true, Reason: `the rollback of ${stack.Spec.Name}` } as const;
+  batch.add({ preconditions: [], changes: [holdCreation(view, stack.ID, spec, now)] });
+  return withDeployment(observeCheckpoints(view, stack), { Data: { ...data, Phase: 'stopping' } });
+}
+
+/** A task can become ready until it has stopped, so the checkpoints are decided only here. */
+function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): StoredStack {
+  const stack = observeCheckpoints(view, before);
+  const objections = describeUnusable(stack, data.Services);
+  if (objections.length > 0) return fail(objections.reduce(withNote, stack), 'it could have discarded writes');
+  if (holdStatus(view, stack.ID)?.stopping.length) return withPause(stack, 'stopping the tasks to restore the data');
+  return withDeployment(stack, { Data: { ...data, Phase: 'restoring' } });
+}
+
+function startRestore(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
+  const [snapshot] = data.Remaining;
+  if (snapshot === undefined) return withDeployment(stack, { Data: { ...data, Phase: 'done' }, ProgressAt: step.now });
+  // After an election, the state of every node is unknown until it reconnects or counts as down.
+  const record = step.view.get('volumeRecord', snapshot.Volumes[0]?.RecordID ?? '');
+  const node = step.view.get('node', record?.NodeID ?? '');
+  if (node?.Status.State === 'unknown') return withPause(stack, 'waiting for the node with the data');
+  const id = newId(step.random);
+  try {
+    step.batch.add(step.restoreCreation(step.view, { id, stack: stack.Spec.Name, snapshot }, step.now));
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    return fail(stack, `cannot restore ${describeVolumes(volumesOfSnapshot(snapshot))}: ${plainMessageOf(error)}`);
+  }
+  return withDeployment(stack, { Data: { ...data, OperationID: id } });
+}
+
+function awaitRestore(stack: StoredStack, { OperationID = '', ...data }: DataRollback, { view }: Step): StoredStack {
+  const operation = findOperation(view, OperationID);
+  if (operation === undefined) return fail(stack, `the result of restore ${OperationID} is unknown`);
+  const { Phase, Error: problem } = operation.Status;
+  const volumes = describeVolumes(volumesOfOperation(operation));
+  if (Phase === 'failed') return fail(stack, `cannot restore ${volumes}: ${problem}`);
+  // In the phase `starting`, the data is in place. The rollout decides whether the services work with it.
+  if (Phase !== 'starting' && Phase !== 'complete')
+    return withPause(stack, problem === undefined ? `restoring ${volumes}` : `restoring ${volumes}: ${problem}`);
+  const noted = withNote(stack, describeRestore(operation));
+  return withDeployment(noted, { Data: { ...data, Remaining: data.Remaining.slice(1) } });
+}
+
+function describeRestore(operation: VolumeOperation): string {
+  const { KeptVolumes = [] } = operation.Status;
+  const undo = undoCommandOf(operation);
+  const sentences = [`The data of ${describeVolumes(volumesOfOperation(operation))} is back as before the release.`];
+  if (KeptVolumes.length > 0)
+    sentences.push(`The replaced data stays in ${describeVolumes(KeptVolumes)} until you remove it.`);
+  if (undo !== undefined) sentences.push(`To return to it, run "${undo}", and deploy the version that wrote it again.`);
+  return sentences.join(' ');
+}
+
+function fail(stack: StoredStack, Message: string): StoredStack {
+  return stopDeployment(stack, { Message }, 'The services were not rolled back, and they start again.');
+}
+
+/** Lets each service start once the rollback has reached it, and all of them when the deployment ends in any way. */
+export function releaseServices(view: View, stack: StoredStack, batch: Batch): void {
+  const { Phase, Data } = stack.Deployment;
+  const isActive = Data !== undefined && (Phase === 'rollout' || Phase === 'removal');
+  if (isActive && Data.Phase !== 'done') return;
+  const changes = holdReduction(view, stack.ID, (serviceId) => isActive && hasRejectedVersion(view, stack, serviceId));
+  if (changes.length > 0) batch.add({ preconditions: [], changes });
+}
+
+function hasRejectedVersion(view: View, stack: StoredStack, serviceId: string): boolean {
+  const service = view.get('service', serviceId);
+  if (service === undefined) return false;
+  const entry = activeProgress(stack).find(({ Name }) => Name === nameOfSpec(service.Spec));
+  if (entry?.State === 'waiting') return true;
+  return [...view.tasksOfService(service.ID)].some(
+    (task) => isLive(task) && !isTerminal(task.Status.State) && isDirty(view, service, task),
+  );
+}

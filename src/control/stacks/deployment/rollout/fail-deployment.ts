@@ -1,0 +1,165 @@
+import { formatList, type Instant } from '../../../../base/index.ts';
+import {
+  type Checkpoint,
+  type DataRollback,
+  type DeploymentFailure,
+  type DeploymentState,
+  desiredReplicas,
+  isJob,
+  isScheduled,
+  type RevisionContent,
+  type StoredStack,
+} from '../../../../model/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
+import { controlError } from '../../../errors.ts';
+import { staysCompleted } from '../../../replicas/state/index.ts';
+import { type Warning, warning } from '../../../runtime/write-context.ts';
+import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { compareStack, matches, type ServiceChange } from '../revisions/compare.ts';
+import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
+import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
+import { adviseMembers } from './cluster-members.ts';
+import { describeUnusable, observeCheckpoints } from './pre-release-snapshots.ts';
+import { initialProgress, withDeployment } from './progress.ts';
+
+/** A revision has at most this many notes, because a stack of many jobs could have one for each. */
+const MAX_NOTES = 10;
+
+/** Starts the rollback of a failed deployment, or ends the deployment where a rollback is impossible or unsafe. */
+export function failDeployment(view: View, failed: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
+  const advice = adviseMembers(view, failed);
+  const isAboutMembers =
+    advice !== undefined && (failure.Service === undefined || advice.names.includes(failure.Service));
+  const stack = isAboutMembers ? withNote(failed, advice.message) : failed;
+  const { RollbackTo, State, Origin } = latestRecord(stack);
+  const { Name } = stack.Spec;
+  if (Origin === 'rollback')
+    return stopDeployment(stack, failure, 'A manual rollback is not undone, so the services stay as they are.');
+  if (State === 'rolling-back' || RollbackTo === undefined)
+    return stopDeployment(stack, failure, 'There is no revision to return to, so the services stay for inspection.');
+
+  const started = new Map(stack.Deployment.Services.map((entry) => [entry.Name, entry]));
+  const wasWritten = (name: string) => {
+    const entry = started.get(name);
+    return entry !== undefined && entry.State !== 'waiting' && entry.Action !== 'none';
+  };
+  // A service that the deployment has not touched is left alone even if it is broken.
+  const changes = compareStack(view, Name, contentOf(view, stack, RollbackTo), { now, runsJobs: false }).filter(
+    ({ name, live, desired, hasOtherFiles }) =>
+      wasWritten(name) || hasOtherFiles || desired === undefined || !matches(live, desired),
+  );
+  const unsafe = changes.filter(
+    ({ name, live, desired }) =>
+      started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
+  );
+  const observed = observeCheckpoints(view, stack);
+  const Data = automaticDataRollback(observed);
+  const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
+  const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
+  if (unprotected.length > 0) {
+    const names = formatList(unprotected.map(({ name }) => name));
+    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or return anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
+    const hasSnapshots = latestRecord(stack).Snapshots?.every((snapshot) => snapshot.State === 'taken');
+    const restore = hasSnapshots ? ' Add --data to discard the writes since the start of the release.' : '';
+    return stopDeployment(explained, failure, note + restore);
+  }
+
+  const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
+  const Rollback = changes.map((change) => {
+    // Updating a job's service stops its tasks, which must not continue beside the services of the older revision.
+    const endsRun = change.action === 'none' && jobs.includes(change);
+    return initialProgress(endsRun ? { ...change, action: 'update' } : change, started.get(change.name)?.FailingBefore);
+  });
+  const rollingBack = withLatestRecord(explained, { State: 'rolling-back', Failure: failure });
+  // A deployment starts no run of a scheduled job.
+  const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
+  const oneShots = changes.filter(
+    ({ name, live, desired }) => wasWritten(name) && live && desired && staysCompleted(view, live, desired),
+  );
+  const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
+  const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
+  if (Data === undefined) return withDeployment(noted, { Rollback, ProgressAt: now });
+  const limit = `The rollback does not undo what ${formatList(Data.Services)} changed in other services, such as a database.`;
+  return withDeployment(withNote(noted, limit), { Rollback, Data, ProgressAt: now });
+}
+
+/** Announces the releases whose failure `failDeployment` does not roll back. */
+export function noRollbackWarnings(
+  changes: readonly ServiceChange[],
+  fallback: RevisionContent,
+  checkpoints: readonly Checkpoint[] = [],
+): Warning[] {
+  const older = new Map(fallback.Services.map((service) => [service.Spec.Name, service]));
+  return changes.flatMap(({ name, desired, startsTasks }) => {
+    if (desired === undefined || !startsTasks || !mayConvertData(desired, older.get(name))) return [];
+    const hasNoTasks = desired.Spec.Mode?.Global === undefined && desiredReplicas(desired.Spec) === 0;
+    if (hasNoTasks || checkpoints.some(({ Service }) => Service === name)) return [];
+    const message = `${name}: once the new image has started, a failed release does not roll back by itself, because the old image may not be able to read the data`;
+    return warning('no-rollback', name, message);
+  });
+}
+
+/** Returns the restore of the data that only tasks which were never ready have changed, if there is any. */
+function automaticDataRollback({ Deployment: { Checkpoints = [] } }: StoredStack): DataRollback | undefined {
+  const usable = Checkpoints.flatMap(({ Service, Snapshot, IsModified }) =>
+    IsModified && Snapshot.State === 'taken' ? { Service, Snapshot } : [],
+  );
+  if (usable.length === 0) return undefined;
+  return {
+    Phase: 'requested',
+    Services: usable.map(({ Service }) => Service),
+    Remaining: usable.map(({ Snapshot }) => Snapshot),
+  };
+}
+
+/**
+ * Ends a deployment or its rollback, and leaves the services as they are.
+ *
+ * @param note Tells the user why the stack is not rolled back.
+ */
+export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, note: string): StoredStack {
+  if (latestRecord(stack).State !== 'rolling-back')
+    return withResult(withNote(withLatestRecord(stack, { Failure: failure }), note), 'failed');
+  return withResult(withNote(stack, `The rollback failed: ${describeFailure(failure)}.`), 'rollback-failed');
+}
+
+/**
+ * Decides a user's request to end a deployment. It rolls back as if it had failed. A rollback stops where it is.
+ *
+ * @throws {RucheError} `stack-conflict` if the result of the deployment is already decided.
+ */
+export function cancelDeployment(view: View, stack: StoredStack, user: string | undefined, now: Instant): Transaction {
+  const { Phase, Data } = stack.Deployment;
+  if (Phase !== 'rollout') {
+    const state = Phase === 'ended' ? 'has already ended' : 'is only cleaning up';
+    const reason = `revision ${latestRecord(stack).Number} of stack ${stack.Spec.Name} ${state}, so it cannot be canceled`;
+    throw controlError('stack-conflict', { reason });
+  }
+  if (Data?.Phase === 'restoring') {
+    const advice = Data.OperationID === undefined ? '' : `, or run: ruche volume restore --cancel ${Data.OperationID}`;
+    throw controlError('stack-conflict', {
+      reason: `stack ${stack.Spec.Name} is restoring its data; wait for that${advice}`,
+    });
+  }
+  const Message = user === undefined ? 'it was canceled' : `it was canceled by ${user}`;
+  return putIfUnchanged('stack', failDeployment(view, stack, { Message }, now));
+}
+
+export function describeJobs(names: readonly string[]): string {
+  return `A rollback does not run jobs, so it does not undo the work of ${formatList(names)}.`;
+}
+
+export function withNote(stack: StoredStack, note: string): StoredStack {
+  const { Notes = [] } = latestRecord(stack);
+  if (Notes.includes(note)) return stack;
+  // The last note explains the result, so it replaces another one if necessary.
+  return withLatestRecord(stack, { Notes: [...Notes.slice(0, MAX_NOTES - 1), note] });
+}
+
+export function withResult(stack: StoredStack, Result: DeploymentState): StoredStack {
+  return withDeployment(stack, { Phase: 'cleanup', Result });
+}
+
+function describeFailure({ Service, Message }: DeploymentFailure): string {
+  return Service === undefined ? Message : `${Service}: ${Message}`;
+}

@@ -1,0 +1,112 @@
+/** Decides whether each service that a deployment has started is done, has failed or is still rolling out. */
+import type { RevisionService, Service, ServiceProgress } from '../../../../model/index.ts';
+import { describeFailedUpdate } from '../../../services/update/index.ts';
+import { matches, matchesDuringDeployment } from '../revisions/compare.ts';
+import { observeService, type Readiness } from '../revisions/readiness.ts';
+import { mayHaveConvertedData } from '../revisions/stack-volumes.ts';
+import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './health-baseline.ts';
+import { withState } from './progress.ts';
+import { desiredOf, mayRecover, RECOVERY_WAIT_MS, type RolloutState } from './rollout-state.ts';
+import { withConversion } from './volume-conversions.ts';
+
+interface ObservedProgress {
+  readonly entry: ServiceProgress;
+  /** It is absent if the service does not have the spec of the revision. */
+  readonly readiness?: Readiness;
+  /** Set if the service counts as done, because it is no worse than before the release. */
+  readonly isTolerated?: true;
+}
+
+/** Returns the progress of a service according to its tasks. Reads all of them. */
+export function observeProgress(state: RolloutState, entry: ServiceProgress): ObservedProgress {
+  const { view, now } = state;
+  const { Name, Action, StartedAt = 0 } = entry;
+  const live = state.live.get(Name);
+  if (Action === 'remove' && entry.State === 'done') {
+    const message = isMonitoringRemoval(state) ? 'checking that the other services work without it' : '';
+    return { entry: withState(entry, 'done', { message }) };
+  }
+  if (live === undefined || Action === 'remove') return { entry };
+  if (!hasWrittenSpec(state, Name)) return { entry: withState(entry, 'failed', describeFailedUpdate(view, live)) };
+
+  const version = Action === 'none' || Action === 'restart' ? 'current' : 'new';
+  const ofTasks = observeService(view, live, { since: StartedAt, now, version });
+  const readiness = withConversion(view, live, ofTasks, StartedAt);
+  const message = state.disconnections.get(Name);
+  if (message !== undefined)
+    return { entry: withState(entry, entry.State, { message }), readiness: { ...readiness, state: 'pending' } };
+
+  const counted = { ...entry, Ready: Math.max(entry.Ready, readiness.ready), Desired: readiness.desired };
+  const isConverting = readiness !== ofTasks;
+  const fault = isConverting ? undefined : toleratedFault(state, entry, live, readiness);
+  if (fault !== undefined)
+    return { entry: withState(counted, 'done', { message: fault }), readiness, isTolerated: true };
+  // The flag is stored, because the task that proves it may be deleted before the deployment fails.
+  const hasTouchedData =
+    entry.HasTouchedData ?? olderVersionsOf(state, Name).some((older) => mayHaveConvertedData(view, live, older));
+  const judged = withState(counted, resultOf(state, readiness) ?? entry.State, readiness);
+  return { entry: { ...judged, ...(hasTouchedData && { HasTouchedData: true }) }, readiness };
+}
+
+function resultOf({ stack, kind, now }: RolloutState, { state, ready, desired }: Readiness) {
+  const { MonitorUntil = Number.POSITIVE_INFINITY } = stack.Deployment;
+  // The service was ready until the release removed another one. Waiting for the full deadline would only prolong its
+  // outage.
+  const isBrokenByRemoval = kind === 'release' && ready === 0 && desired > 0 && now >= MonitorUntil + RECOVERY_WAIT_MS;
+  if (state === 'failed' || isBrokenByRemoval) return 'failed';
+  return state === 'settled' ? 'done' : undefined;
+}
+
+/** Returns why a service is not ready, if the release is not to blame for it. */
+function toleratedFault(state: RolloutState, entry: ServiceProgress, live: Service, readiness: Readiness) {
+  const { view, stack, now } = state;
+  const hasFailed = readiness.state === 'failed';
+  if (readiness.state === 'settled') return undefined;
+  if (entry.Action === 'restart' && !hasFailed && mayRecover(state, entry)) return undefined;
+  const { Services, Rollback } = stack.Deployment;
+  const undone = Rollback && Services.find(({ Name }) => Name === entry.Name);
+  return (
+    unrelatedFault(view, live, entry, now) ??
+    (undone && faultAfterRollback(view, live, undone.StartedAt ?? 0)) ??
+    (entry.Action === 'update' && !hasFailed ? faultAfterUpdate(view, live) : undefined)
+  );
+}
+
+/** Returns what a rollback would run in place of a service. A new service may be a removed one under another name. */
+function olderVersionsOf({ fallback, desired }: RolloutState, name: string): RevisionService[] {
+  const namesake = fallback.get(name);
+  if (namesake !== undefined) return [namesake];
+  return [...fallback].filter(([other]) => !desired.has(other)).map(([, service]) => service);
+}
+
+/** Reports whether the release has removed a service, and still checks that the others work without it. */
+export function isMonitoringRemoval({ stack, kind, now }: RolloutState): boolean {
+  return kind === 'release' && now < (stack.Deployment.MonitorUntil ?? 0);
+}
+
+/** Reports whether something other than the deployment has changed or removed a service since the submission. */
+export function wasChangedByOthers(state: RolloutState, entry: ServiceProgress): boolean {
+  const { Name, State, Action, Version, RemovedID } = entry;
+  const live = state.live.get(Name);
+  if (State === 'failed' || hasRolledBackItself(live)) return false;
+  const hasReleasedPorts = Version === undefined && RemovedID === undefined;
+  if (Action === 'remove') return live !== undefined && !hasReleasedPorts && live.Version.Index !== Version;
+  return State === 'waiting' ? live?.Version.Index !== Version : !hasWrittenSpec(state, Name);
+}
+
+/**
+ * Reports whether a service has the spec that the deployment gives it. Scaling during a canary is normally ignored. A
+ * rollback needs the exact comparison, because the replica count may be all that it changes.
+ */
+function hasWrittenSpec(state: RolloutState, name: string): boolean {
+  const live = state.live.get(name);
+  const isExact = state.kind === 'automatic-rollback' || hasRolledBackItself(live);
+  return (isExact ? matches : matchesDuringDeployment)(live, desiredOf(state, name));
+}
+
+/**
+ * A service with the failure action `rollback` changes its own spec. That is a failure, not a change by someone else.
+ */
+function hasRolledBackItself(service: Service | undefined): boolean {
+  return service?.UpdateStatus?.State.startsWith('rollback') === true;
+}

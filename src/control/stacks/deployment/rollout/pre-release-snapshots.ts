@@ -1,0 +1,176 @@
+/**
+ * Decides whether the data of a failed release may return without confirmation. That is so only while no task can have served a write
+ * since the checkpoint. Every doubt makes a checkpoint permanently unusable. See docs/design/snapshots.md.
+ */
+import {
+  type Checkpoint,
+  desiredReplicas,
+  hasSnapshots,
+  isJob,
+  isOfRelease,
+  isTerminal,
+  type NodeId,
+  type ReleaseSnapshot,
+  runningSince,
+  type Service,
+  type ServiceSpec,
+  type StoredStack,
+  type Task,
+  updatePolicy,
+  type VolumeRecord,
+  volumeLock,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { isAssigned } from '../../../replicas/tasks/index.ts';
+import { findLockHolder } from '../../../volumes/records/index.ts';
+import type { ServiceChange } from '../revisions/compare.ts';
+import { stackOfSpec } from '../revisions/lookup.ts';
+import { mayHaveStarted } from '../revisions/stack-volumes.ts';
+import { writtenVolumes } from '../revisions/volume-handover.ts';
+import { withDeployment } from './progress.ts';
+
+const SHARED = 'another service or job writes to its volumes';
+
+export function snapshotRequest(NodeID: NodeId, records: readonly VolumeRecord[]): ReleaseSnapshot {
+  const Volumes = records.map(({ Name, ID, Generation }) => ({ Name, RecordID: ID, Generation }));
+  return { State: 'requested', NodeID, Volumes };
+}
+
+export function unusable({ NodeID, Volumes }: ReleaseSnapshot, Reason: string): ReleaseSnapshot {
+  return { State: 'unusable', NodeID, Volumes, Reason };
+}
+
+/** Returns why the volumes may not have the data for which a snapshot was requested. */
+export function findDisturbance(view: View, { NodeID, Volumes }: ReleaseSnapshot): string | undefined {
+  if ((view.get('node', NodeID)?.Status.State ?? 'down') === 'down') return 'the node with the data is down';
+  const locks = Volumes.map(({ Name }) => volumeLock(NodeID, Name));
+  const isReplaced = Volumes.some((one) => view.get('volumeRecord', one.RecordID)?.Generation !== one.Generation);
+  return isReplaced || findLockHolder(view, locks) !== undefined ? 'a volume operation changes the data' : undefined;
+}
+
+/**
+ * Returns the checkpoints of a release, and a line for its plan about each updated service with snapshots.
+ *
+ * @param snapshots The result of `planSnapshots`.
+ */
+export function planCheckpoints(view: View, changes: readonly ServiceChange[], snapshots: readonly ReleaseSnapshot[]) {
+  const checkpoints: Checkpoint[] = [];
+  const notes: string[] = [];
+  for (const { name, action, startsTasks, live, desired } of changes) {
+    if (action !== 'update' || !startsTasks || live === undefined || desired === undefined) continue;
+    if (!hasSnapshots(desired.Spec) || isJob(desired.Spec)) continue;
+    const recordIds = Array.from(view.find('volumeRecord', 'service', live.ID), ({ ID }) => ID);
+    const Snapshot = snapshots.find(
+      ({ State, Volumes }) => State === 'requested' && Volumes.some(({ RecordID }) => recordIds.includes(RecordID)),
+    );
+    const others = changes.flatMap((other) => (other.name === name ? [] : (other.desired?.Spec ?? [])));
+    const obstacle = Snapshot && findObstacle(view, live, desired.Spec, others, Snapshot);
+    if (Snapshot === undefined || obstacle !== undefined) {
+      const reason = obstacle ?? 'this release cannot take a snapshot of the last good data';
+      notes.push(`If ${name} fails, its data does not return by itself, because ${reason}.`);
+      continue;
+    }
+    const { SpecVersion } = live.Internal;
+    const EarlierTasks = Array.from(view.tasksOfService(live.ID), ({ ID }) => ID);
+    checkpoints.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
+    notes.push(
+      `If ${name} fails before it is ready, it returns by itself with its data. Without a health check, a probe or a route, it is ready as soon as it starts.`,
+    );
+  }
+  return { checkpoints, notes };
+}
+
+function findObstacle(
+  view: View,
+  live: Service,
+  spec: ServiceSpec,
+  others: readonly ServiceSpec[],
+  snapshot: ReleaseSnapshot,
+): string | undefined {
+  const { order, failureAction } = updatePolicy(spec);
+  const written = writtenVolumes(live.Spec);
+  if (desiredReplicas(live.Spec) !== 1 || desiredReplicas(spec) !== 1) return 'it does not have exactly one replica';
+  if (isReachableBeforeReady(view, spec)) return 'clients can reach it on its host before it is ready';
+  if (order !== 'stop-first' || spec.Labels?.['ruche.update.canary'] !== undefined)
+    return 'its new task starts before the old one stops';
+  if (failureAction === 'rollback') return 'its failure_action restarts the old version immediately';
+  if (isShared(view, live, snapshot) || others.some((other) => !writtenVolumes(other).isDisjointFrom(written)))
+    return SHARED;
+  if (written.size !== snapshot.Volumes.length) return 'some of its data has no snapshots';
+  if (written.symmetricDifference(writtenVolumes(spec)).size > 0) return 'the release changes its volumes';
+  const isRunning = [...view.tasksOfService(live.ID)].some(({ Status }) => Status.State === 'running');
+  return isRunning ? undefined : 'it is not running now';
+}
+
+function isReachableBeforeReady(view: View, { EndpointSpec, TaskTemplate }: ServiceSpec): boolean {
+  if (EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host')) return true;
+  return (TaskTemplate?.Networks ?? []).some(({ Target = '' }) => view.get('network', Target)?.Spec.Name === 'host');
+}
+
+/** It also reads the specs, because a job or a task of `ruche run` need not have a claim. */
+function isShared(view: View, service: Service, { Volumes }: ReleaseSnapshot): boolean {
+  const claims = Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID)?.Claims ?? []);
+  if (claims.some(({ ServiceID }) => ServiceID !== service.ID)) return true;
+  const names = writtenVolumes(service.Spec).union(new Set(Volumes.map(({ Name }) => Name)));
+  const neighbors = [...view.find('service', 'stack', stackOfSpec(service.Spec) ?? '')];
+  return neighbors.some(({ ID, Spec }) => ID !== service.ID && !writtenVolumes(Spec).isDisjointFrom(names));
+}
+
+const isActive = (task: Task) => isAssigned(task) && !isTerminal(task.Status.State);
+
+/** Reports whether the old task has stopped, and the new one waits for the snapshot. */
+export function isCheckpointDue(view: View, checkpoint: Checkpoint): boolean {
+  if (checkpoint.Snapshot.State !== 'requested' || findViolation(view, checkpoint) !== undefined) return false;
+  const active = [...view.tasksOfService(checkpoint.ServiceID)].filter(isActive);
+  return active.length > 0 && active.every((task) => isOfRelease(task, checkpoint));
+}
+
+/** Stores what the tasks say about each checkpoint, because they may be deleted before the release fails. */
+export function observeCheckpoints(view: View, stack: StoredStack): StoredStack {
+  const { Checkpoints } = stack.Deployment;
+  if (Checkpoints === undefined) return stack;
+  return withDeployment(stack, { Checkpoints: Checkpoints.map((checkpoint) => observe(view, checkpoint)) });
+}
+
+function observe(view: View, checkpoint: Checkpoint): Checkpoint {
+  if (checkpoint.Snapshot.State === 'unusable') return checkpoint;
+  const violation = findViolation(view, checkpoint);
+  if (violation !== undefined) return { ...checkpoint, Snapshot: unusable(checkpoint.Snapshot, violation) };
+  const tasks = [...view.tasksOfService(checkpoint.ServiceID)];
+  const isModified = tasks.some((task) => isOfRelease(task, checkpoint) && mayHaveStarted(task));
+  const Watched = tasks.filter(isActive).map(({ ID }) => ID);
+  return { ...checkpoint, Watched: Watched.sort(), ...(isModified && { IsModified: true }) };
+}
+
+function findViolation(view: View, checkpoint: Checkpoint): string | undefined {
+  const { ServiceID, Snapshot, Watched } = checkpoint;
+  const service = view.get('service', ServiceID);
+  if (service === undefined) return 'it was removed';
+  if (isShared(view, service, Snapshot)) return SHARED;
+  const tasks = [...view.tasksOfService(ServiceID)];
+  const released = tasks.filter((task) => isOfRelease(task, checkpoint));
+  // A task enters the state `running` when it is first ready, and it gets no traffic before.
+  if (released.some((task) => runningSince(task) !== undefined))
+    return 'its new version has been ready, and may have served writes';
+  if (Snapshot.State === 'requested') {
+    const hasStarted = released.some(
+      (task) => (isActive(task) && task.DesiredState === 'running') || mayHaveStarted(task),
+    );
+    return hasStarted ? 'its new version started before the snapshot' : findDisturbance(view, Snapshot);
+  }
+  if (tasks.some((task) => isActive(task) && !isOfRelease(task, checkpoint))) return 'its old version has run again';
+  const isUnaccounted = Watched.some((id) => (view.get('task', id)?.Status.State ?? 'orphaned') === 'orphaned');
+  return isUnaccounted ? 'it is unknown whether one of its tasks has been ready' : findDisturbance(view, Snapshot);
+}
+
+/** Returns a sentence for each of some services whose checkpoint has become unusable. */
+export function describeUnusable(
+  { Deployment: { Checkpoints = [] } }: StoredStack,
+  names: readonly string[],
+): string[] {
+  return Checkpoints.flatMap(({ Service: name, Snapshot }) =>
+    names.includes(name) && Snapshot.State === 'unusable'
+      ? `The data of ${name} was not rolled back: ${Snapshot.Reason}.`
+      : [],
+  );
+}

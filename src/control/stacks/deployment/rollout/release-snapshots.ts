@@ -1,0 +1,153 @@
+/** Takes the snapshots of a release, and finds them for a rollback. See docs/design/snapshots.md. */
+import { messageOf } from '../../../../base/index.ts';
+import {
+  describeVolumes,
+  type ReleaseSnapshot,
+  type RevisionRecord,
+  rebuildsVolumes,
+  type StoredStack,
+  type TakenSnapshot,
+  type VolumeRecord,
+  volumesOfSnapshot,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { controlError } from '../../../errors.ts';
+import type { LeaderJob } from '../../../runtime/leader-job.ts';
+import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { canSnapshot, servicesOfRecord, snapshotGroupOf, type TakeSnapshots } from '../../../volumes/records/index.ts';
+import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
+import { withNote } from './fail-deployment.ts';
+import { storedLogLine } from './failure-log.ts';
+import { findDisturbance, isCheckpointDue, snapshotRequest, unusable } from './pre-release-snapshots.ts';
+import { withDeployment } from './progress.ts';
+
+/** The attempts outlast the restart of a daemon. */
+const ATTEMPTS = 5;
+/** A service can be stopped for this long in each attempt. */
+const TAKE_TIMEOUT_MS = 30_000;
+
+/** Returns a request for each group of pooled volumes that only this stack writes to, and that a restore could replace. */
+export function planSnapshots(view: View, stack: string): ReleaseSnapshot[] {
+  const isOwned = (record: VolumeRecord) =>
+    record.Stack === stack &&
+    servicesOfRecord(view, record).every(({ Spec }) => stackOfSpec(Spec) === stack && !rebuildsVolumes(Spec));
+  const requests = new Map<string | undefined, ReleaseSnapshot>();
+  for (const record of view.find('volumeRecord', 'stack', stack)) {
+    if (!canSnapshot(record) || record.Claims.length === 0) continue;
+    const { volumes } = snapshotGroupOf(view, [record]);
+    const members = volumes.flatMap(({ recordId }) => view.get('volumeRecord', recordId) ?? []);
+    if (members.every(isOwned)) requests.set(members[0]?.ID, snapshotRequest(record.NodeID, members));
+  }
+  return [...requests.values()].map((request) => {
+    const disturbance = findDisturbance(view, request);
+    return disturbance === undefined ? request : unusable(request, disturbance);
+  });
+}
+
+/** Returns the line of a plan about a snapshot. */
+export function describeSnapshot(snapshot: ReleaseSnapshot): string {
+  const volumes = describeVolumes(volumesOfSnapshot(snapshot));
+  return snapshot.State === 'unusable'
+    ? `There is no snapshot of ${volumes} for "ruche stack rollback --data": ${snapshot.Reason}.`
+    : `A snapshot of ${volumes} is taken first, for "ruche stack rollback --data".`;
+}
+
+/** Returns a snapshot that must be taken before the release writes any service. */
+export function awaitedSnapshot(stack: StoredStack): ReleaseSnapshot | undefined {
+  const { State, Snapshots } = latestRecord(stack);
+  return State === 'deploying' ? Snapshots?.find((snapshot) => snapshot.State === 'requested') : undefined;
+}
+
+function dueSnapshot(view: View, stack: StoredStack | undefined): ReleaseSnapshot | undefined {
+  if (stack?.Deployment.Phase !== 'rollout' || stack.Deployment.Rollback !== undefined) return undefined;
+  return awaitedSnapshot(stack) ?? stack.Deployment.Checkpoints?.find((each) => isCheckpointDue(view, each))?.Snapshot;
+}
+
+interface SnapshotInput {
+  readonly snapshot: ReleaseSnapshot;
+  /** These two keep the result of one request from answering a later one for the same volumes. */
+  readonly revision: number;
+  readonly isCheckpoint: boolean;
+}
+
+/** Takes the requested snapshots of each stack in turn. A failure does not stop the release, which may be the fix for it. */
+export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput, string[]> {
+  return {
+    name: 'release-snapshots',
+    timeoutMs: TAKE_TIMEOUT_MS,
+    backoff: { initialMs: 1_000, maxMs: 5_000 },
+    concurrency: Number.POSITIVE_INFINITY,
+    keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
+    // The end of an old task changes the stack too, because its checkpoint watches it.
+    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
+    input(view, id) {
+      const stack = view.get('stack', id);
+      const snapshot = dueSnapshot(view, stack);
+      if (stack === undefined || snapshot === undefined) return undefined;
+      return { snapshot, revision: latestRecord(stack).Number, isCheckpoint: awaitedSnapshot(stack) === undefined };
+    },
+    dueAt: () => 0,
+    async perform({ snapshot }, signal) {
+      const taken = await take(snapshot.NodeID, volumesOfSnapshot(snapshot), 'release', signal);
+      return snapshot.Volumes.map(({ Name, RecordID }) => {
+        const id = taken.find(({ recordId }) => recordId === RecordID)?.id;
+        if (id === undefined) throw controlError('volume-refused', { reason: `volume ${Name} has left the pool` });
+        return id;
+      });
+    },
+    record(view, id, outcome, { now }) {
+      const stack = view.get('stack', id);
+      const request = dueSnapshot(view, stack);
+      if (stack === undefined || request === undefined) return undefined;
+      if (outcome.kind === 'failed' && outcome.failures < ATTEMPTS) return undefined;
+      const result: ReleaseSnapshot =
+        outcome.kind === 'succeeded'
+          ? { ...request, State: 'taken', At: now, IDs: outcome.result }
+          : unusable(request, storedLogLine(messageOf(outcome.error)));
+      return putIfUnchanged('stack', withSnapshot(stack, request, result));
+    },
+  };
+}
+
+function withSnapshot(stack: StoredStack, request: ReleaseSnapshot, result: ReleaseSnapshot): StoredStack {
+  if (awaitedSnapshot(stack) === undefined) {
+    const { Checkpoints = [] } = stack.Deployment;
+    const updated = Checkpoints.map((each) => (each.Snapshot === request ? { ...each, Snapshot: result } : each));
+    return withDeployment(stack, { Checkpoints: updated });
+  }
+  const { Snapshots = [] } = latestRecord(stack);
+  const updated = withLatestRecord(stack, { Snapshots: Snapshots.map((each) => (each === request ? result : each)) });
+  return result.State === 'unusable' ? withNote(updated, describeSnapshot(result)) : updated;
+}
+
+/**
+ * Returns the revision to which `rollback --data` returns, and the snapshots from the last time that a release replaced it. By default,
+ * that undoes the newest release, even if its services have been rolled back already.
+ *
+ * @throws {RucheError} `stack-conflict` unless that release has all its snapshots.
+ */
+export function dataRollbackTarget(
+  { Spec, History }: StoredStack,
+  requested: RevisionRecord | undefined,
+): { readonly number: number; readonly snapshots: readonly TakenSnapshot[] } {
+  const refuse = (problem: string) =>
+    controlError('stack-conflict', {
+      reason: `${problem}; roll back without --data, and see "ruche volume snapshot ls" for other snapshots`,
+    });
+  const number = requested?.Number ?? History.findLast(({ Origin }) => Origin === 'deploy')?.RollbackTo;
+  const release = History.findLast(({ RollbackTo, Snapshots }) => RollbackTo === number && Snapshots !== undefined);
+  if (number === undefined || !History.some((record) => record.Number === number))
+    throw refuse(`stack ${Spec.Name} has no release to undo`);
+  const successor = History.find((record) => record.Number > number);
+  if (release === undefined && successor?.Origin === 'rollback')
+    throw refuse(
+      `revision ${number} was replaced by a rollback, which takes no snapshots for --data; if that has restored data, its result has the command that undoes it`,
+    );
+  if (release?.Snapshots === undefined)
+    throw refuse(`no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots`);
+  const snapshots = release.Snapshots.map((snapshot) => {
+    if (snapshot.State === 'taken') return snapshot;
+    throw refuse(`revision ${release.Number} has no snapshot of ${describeVolumes(volumesOfSnapshot(snapshot))}`);
+  });
+  return { number, snapshots };
+}

@@ -1,0 +1,42 @@
+/** A release can break a service by removing another one, which shows only after that one has stopped. */
+import type { Instant } from '../../../../base/index.ts';
+import {
+  isJob,
+  nanosToMs,
+  probesOf,
+  type ServiceSpec,
+  type StoredStack,
+  updatePolicy,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { latestRecord, servicesOfStack } from '../revisions/lookup.ts';
+import { withDeployment } from './progress.ts';
+
+/** Docker's defaults for a health check. */
+const HEALTH_INTERVAL_MS = 30_000;
+const HEALTH_RETRIES = 3;
+/** The longest wait for checks to fail, in milliseconds. It covers Docker's defaults. */
+const MAX_DETECTION_MS = 90_000;
+
+/** Returns the stack back in the `rollout` phase, or `undefined` if the remaining services need no further check. */
+export function monitorRemaining(view: View, stack: StoredStack, now: Instant): StoredStack | undefined {
+  const { Services, Rollback, MonitorUntil } = stack.Deployment;
+  if (MonitorUntil !== undefined || Rollback !== undefined || latestRecord(stack).Origin !== 'deploy') return undefined;
+  if (!Services.some(({ Action }) => Action === 'remove')) return undefined;
+  const remaining = [...servicesOfStack(view, stack.Spec.Name).values()].filter(({ Spec }) => !isJob(Spec));
+  if (remaining.length === 0) return undefined;
+  const periodMs = Math.max(...remaining.map(({ Spec }) => updatePolicy(Spec).monitorMs + detectionMs(Spec)));
+  return withDeployment(stack, { Phase: 'rollout', ProgressAt: now, MonitorUntil: now + periodMs });
+}
+
+/** Returns how long the checks in a spec take to report a failure. */
+function detectionMs({ TaskTemplate }: ServiceSpec): number {
+  const container = TaskTemplate?.ContainerSpec;
+  const periodsMs = probesOf(container).map(({ intervalMs, failureThreshold }) => intervalMs * failureThreshold);
+  const check = container?.Healthcheck;
+  if (check !== undefined && check.Test?.[0] !== 'NONE')
+    periodsMs.push(
+      (nanosToMs(check.Interval ?? 0) || HEALTH_INTERVAL_MS) * (Number(check.Retries ?? 0) || HEALTH_RETRIES),
+    );
+  return Math.min(MAX_DETECTION_MS, Math.max(0, ...periodsMs));
+}

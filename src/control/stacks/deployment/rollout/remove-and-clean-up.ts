@@ -1,0 +1,173 @@
+import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
+import {
+  isHostPath,
+  pinOf,
+  type RevisionContent,
+  type RevisionRecord,
+  type ServiceProgress,
+  type StoredStack,
+  stackRevisionId,
+  stackVariablesId,
+} from '../../../../model/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
+import { timeOfDay } from '../../../runtime/write-context.ts';
+import { unchanged } from '../../../runtime/writes.ts';
+import { payloadRemoval, serviceRemoval, unusedNetworkRemoval } from '../../../services/writes/index.ts';
+import { recordRemoval, servicesOfRecord } from '../../../volumes/records/index.ts';
+import { matchesDuringDeployment } from '../revisions/compare.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
+import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
+import { withNote, withResult } from './fail-deployment.ts';
+import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
+import { monitorRemaining } from './removal-monitor.ts';
+import { stoppingTasks } from './stopping-tasks.ts';
+import type { Batch } from './write-batch.ts';
+import { hasStopped } from './write-service.ts';
+
+/** One step of the `removal` phase. It removes the services that are not in the revision, and waits for their tasks. */
+export function removeServices(view: View, stack: StoredStack, batch: Batch, now: Instant): StoredStack {
+  const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const entries = activeProgress(stack).map((entry): ServiceProgress => {
+    if (entry.Action !== 'remove' || entry.State === 'done' || entry.State === 'failed') return entry;
+    if (entry.RemovedID !== undefined) return hasStopped(view, entry.RemovedID) ? withState(entry, 'done') : entry;
+    const live = liveServices.get(entry.Name);
+    if (live === undefined) return withState(entry, 'done');
+    if (batch.isFull) return entry;
+    batch.add(serviceRemoval(batch.view, live, now));
+    return { ...withState(entry, 'rolling', { message: 'the tasks are stopping' }), RemovedID: live.ID };
+  });
+  const updated = withActiveProgress(stack, entries);
+  const stopping = entries.filter(({ State }) => State === 'waiting' || State === 'rolling').map(({ Name }) => Name);
+  const result = latestRecord(stack).State === 'rolling-back' ? 'rolled-back' : 'succeeded';
+  if (stopping.length === 0) return monitorRemaining(view, updated, now) ?? withResult(updated, result);
+  if (!batch.isEmpty || !isOverdue(stack.Deployment, now, stoppingTasks(view, stack).graceMs)) return updated;
+  return withResult(withNote(updated, `The tasks of ${formatList(stopping)} have not stopped yet.`), result);
+}
+
+/**
+ * One step of the `cleanup` phase. It removes what no kept revision needs, and then ends the deployment. New revisions
+ * are refused until then, so nothing that one has prepared can be removed here.
+ *
+ * @returns The updated stack, or `undefined` if it has been removed and has no volumes to remember.
+ */
+export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Instant): StoredStack | undefined {
+  const { Result } = stack.Deployment;
+  // `previewRemovalJob` deletes the volumes of a preview, and only then forgets it.
+  const isPreview = stack.Preview !== undefined;
+  const forgetsVolumes = stack.Deployment.ForgetsVolumes === true && !isPreview;
+  assert(Result !== undefined, 'the result is decided before the cleanup', { id: stack.ID });
+  const record = latestRecord(stack);
+  const isRemoved = record.Origin === 'removal' && Result === 'succeeded';
+  const running = runningRevision(record, Result);
+  const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
+  if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
+  removePayloads(stack, kept, isRemoved, batch);
+  if (isRemoved && forgetsVolumes) {
+    forgetVolumes(view, stack, batch);
+    removeVariables(view, stack, batch);
+  }
+  if (!batch.isEmpty) return stack;
+
+  const ended = withDeployment(withLatestRecord(stack, { State: Result, EndedAt: timeOfDay(view, now) }), {
+    Phase: 'ended',
+  });
+  if (!isRemoved) {
+    recordPins(view, stack, batch);
+    return running === undefined ? ended : { ...ended, Current: running };
+  }
+  const isForgotten = forgetsVolumes || (!isPreview && stackVolumeLocations(view, stack.Spec.Name).length === 0);
+  for (const dropped of isForgotten ? stack.History : stack.History.slice(0, -1)) {
+    const id = stackRevisionId(stack.Spec.Name, dropped.Number);
+    batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id }] });
+  }
+  const { Current: _removed, ...rest } = ended;
+  return isForgotten ? undefined : { ...rest, History: ended.History.slice(-1) };
+}
+
+/**
+ * Removes the records of a stack's volumes after the user has deleted them. A volume that a service of another stack
+ * still uses keeps its record, so that the loss is reported.
+ */
+function forgetVolumes(view: View, stack: StoredStack, batch: Batch): void {
+  for (const record of view.find('volumeRecord', 'stack', stack.Spec.Name)) {
+    const wasDeleted = !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0;
+    if (wasDeleted && !batch.isFull) batch.add(recordRemoval(view, record));
+  }
+}
+
+/** The variables stay for as long as the volumes, because they may have the only copy of a database's password. */
+function removeVariables(view: View, stack: StoredStack, batch: Batch): void {
+  const id = stackVariablesId(stack.Spec.Name);
+  if (view.get('stackVariables', id) !== undefined && !batch.isFull)
+    batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackVariables', id }] });
+}
+
+/** Returns the revision that runs after a deployment. After a failure without a complete rollback, none does. */
+function runningRevision(record: RevisionRecord, result: RevisionRecord['State']): number | undefined {
+  if (result === 'succeeded') return record.Number;
+  return result === 'rolled-back' ? record.RollbackTo : undefined;
+}
+
+function removeNetworks(
+  stack: StoredStack,
+  kept: readonly RevisionContent[],
+  running: RevisionContent,
+  isRemoved: boolean,
+  batch: Batch,
+  now: Instant,
+): void {
+  const listed = kept.flatMap(({ Networks }) => Networks);
+  const known = new Set(listed.map(({ ID }) => ID));
+  const external = listed.filter(({ Spec }) => Spec === undefined);
+  const spared = new Set([...running.Networks, ...external].map(({ ID }) => ID));
+  for (const network of [...batch.view.find('network', 'stack', stack.Spec.Name)])
+    if ((isRemoved || known.has(network.ID)) && !spared.has(network.ID))
+      removeUnlessUsed(batch, () => unusedNetworkRemoval(batch.view, network, now));
+}
+
+/**
+ * Removes the secrets and configs that no kept revision needs. Like `docker stack rm`, the removal of a stack covers
+ * everything with its label, but it spares what was declared external.
+ */
+function removePayloads(stack: StoredStack, kept: readonly RevisionContent[], isRemoved: boolean, batch: Batch): void {
+  const listed = kept.flatMap(({ Payloads }) => Payloads);
+  const spared = new Set(listed.filter(({ External }) => External || !isRemoved).map(({ ID }) => ID));
+  for (const kind of ['secret', 'config'] as const)
+    for (const payload of [...batch.view.find(kind, 'stack', stack.Spec.Name)])
+      if ((isRemoved || payload.Internal.VersionOf !== undefined) && !spared.has(payload.ID))
+        removeUnlessUsed(batch, () => payloadRemoval(batch.view, kind, payload));
+}
+
+/**
+ * Adds a removal to the batch, unless a service or a container still uses the object. A later cleanup then tries again.
+ */
+function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
+  if (batch.isFull) return;
+  try {
+    batch.add(decide());
+  } catch (error) {
+    if (!(error instanceof RucheError) || !error.code.endsWith('-in-use')) throw error;
+  }
+}
+
+/**
+ * Adds the images that tags were resolved to during the deployment to its revision, so that a rollback restores them.
+ */
+function recordPins(view: View, stack: StoredStack, batch: Batch): void {
+  const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, latestRecord(stack).Number));
+  if (revision === undefined || stack.Deployment.Rollback !== undefined) return;
+  const { Content } = revision.Internal;
+  const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const Services = Content.Services.map((service) => {
+    const live = liveServices.get(nameOfSpec(service.Spec));
+    const Pin =
+      service.Pin === undefined && matchesDuringDeployment(live, service) ? pinOf(live?.Internal.Image) : undefined;
+    return Pin === undefined ? service : { ...service, Pin };
+  });
+  if (Services.every((service, index) => service === Content.Services[index])) return;
+  const object = { ...revision, Internal: { ...revision.Internal, Content: { ...Content, Services } } };
+  batch.add({
+    preconditions: [unchanged('stackRevision', revision)],
+    changes: [{ kind: 'put', table: 'stackRevision', object }],
+  });
+}

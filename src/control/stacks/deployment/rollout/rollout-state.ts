@@ -1,0 +1,122 @@
+/**
+ * What one step of a deployment knows. It is read from the store, so a new leader or a plan arrives at the same state.
+ */
+import { assert, type Instant } from '../../../../base/index.ts';
+import {
+  isJob,
+  type RevisionService,
+  type Service,
+  type ServiceProgress,
+  type StoredStack,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { findDisconnections } from '../../../replicas/state/index.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import type { Readiness } from '../revisions/readiness.ts';
+import { activeProgress } from './progress.ts';
+import { RouteOrder } from './route-order.ts';
+import { advanceTransfer } from './route-transfer.ts';
+
+/**
+ * How long a service that was already failing gets to recover, if it is restarted or others need it, in milliseconds.
+ */
+export const RECOVERY_WAIT_MS = 30_000;
+
+/** The keys of all maps and sets are the names of services. */
+export interface RolloutState {
+  readonly view: View;
+  readonly stack: StoredStack;
+  readonly now: Instant;
+  readonly kind: 'release' | 'automatic-rollback' | 'manual-rollback';
+  readonly live: ReadonlyMap<string, Service>;
+  readonly desired: ReadonlyMap<string, RevisionService>;
+  /** The services of the revision that a failure would return to. */
+  readonly fallback: ReadonlyMap<string, RevisionService>;
+  readonly routeOrder: RouteOrder;
+  /** Why new tasks cannot reach an unchanged service. The release neither writes a service nor succeeds meanwhile. */
+  readonly disconnections: ReadonlyMap<string, string>;
+  readonly entries: ReadonlyMap<string, ServiceProgress>;
+  /** It has no entry for a service that the deployment has not started yet. */
+  readonly readiness: ReadonlyMap<string, Readiness>;
+  /** The services that are not ready through no fault of the release. */
+  readonly tolerated: ReadonlySet<string>;
+  /** The services that give up a volume for which another one waits. */
+  readonly handingOver: ReadonlySet<string>;
+}
+
+/** The state as the running step holds it. The functions that only decide get the read-only form. */
+export interface MutableRolloutState extends RolloutState {
+  readonly entries: Map<string, ServiceProgress>;
+  readonly readiness: Map<string, Readiness>;
+  readonly tolerated: Set<string>;
+  readonly handingOver: Set<string>;
+}
+
+/** @param servicesOf Returns the services of a revision. A plan passes it, because its revision is not stored yet. */
+export function readRolloutState(
+  view: View,
+  stack: StoredStack,
+  now: Instant,
+  servicesOf = (revision: number) => contentOf(view, stack, revision).Services,
+): MutableRolloutState {
+  const { State, Number: latest, RollbackTo, Origin } = latestRecord(stack);
+  const isRollingBack = State === 'rolling-back';
+  const byName = (revision: number | undefined) => {
+    const services = revision === undefined ? [] : servicesOf(revision);
+    // A rollback restores all services together, because each moment counts and the old versions have run together.
+    const ordered = isRollingBack ? services.map((service) => ({ ...service, DependsOn: [] })) : services;
+    return new Map(ordered.map((service) => [nameOfSpec(service.Spec), service]));
+  };
+  const live = servicesOfStack(view, stack.Spec.Name);
+  const desired = byName(isRollingBack ? RollbackTo : latest);
+  const progress = activeProgress(stack);
+  const unwritten = progress.filter((entry) => entry.State === 'waiting' && entry.Action !== 'none');
+  const submittedAs = Origin === 'rollback' ? 'manual-rollback' : 'release';
+  return {
+    view,
+    stack,
+    now,
+    kind: isRollingBack ? 'automatic-rollback' : submittedAs,
+    live,
+    desired,
+    fallback: byName(isRollingBack ? undefined : RollbackTo),
+    routeOrder: new RouteOrder(view, live, desired, new Set(unwritten.map(({ Name }) => Name))),
+    disconnections: findDisconnections(view, stack),
+    entries: new Map(progress.map((entry) => [entry.Name, entry])),
+    readiness: new Map(),
+    tolerated: new Set(),
+    handingOver: new Set(),
+  };
+}
+
+export function desiredOf({ desired }: RolloutState, name: string): RevisionService {
+  const service = desired.get(name);
+  assert(service !== undefined, 'a service that is not removed is in the revision', { name });
+  return service;
+}
+
+/** Reports whether a service is a job that has been started, and that others wait for only with `required: false`. */
+export function isOptional(state: RolloutState, name: string): boolean {
+  if (state.entries.get(name)?.StartedAt === undefined || !isJob(desiredOf(state, name).Spec)) return false;
+  const waits = [...state.desired.values()].flatMap(({ DependsOn }) => DependsOn.filter((on) => on.Service === name));
+  return waits.length > 0 && waits.every(({ Optional }) => Optional);
+}
+
+/** A service that was done can have lost a task since. All must be ready at the same time. */
+export function isUnfinished(
+  { tolerated, readiness }: RolloutState,
+  { Name, Action, State }: ServiceProgress,
+): boolean {
+  return !tolerated.has(Name) && Action !== 'remove' && State !== 'failed' && readiness.get(Name)?.state !== 'settled';
+}
+
+/** Reports whether a service is about to take a route over from another one, or to give one up. */
+export function isTransferDue({ view, live, now }: RolloutState, name: string): boolean {
+  const service = live.get(name);
+  return service !== undefined && advanceTransfer(view, service, now) !== undefined;
+}
+
+/** Reports whether a service that was already failing still gets time to recover. */
+export function mayRecover({ stack, now }: RolloutState, { StartedAt = 0 }: ServiceProgress): boolean {
+  return now < StartedAt + Math.min(RECOVERY_WAIT_MS, stack.Deployment.TimeoutMs / 2);
+}

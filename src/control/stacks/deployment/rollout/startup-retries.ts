@@ -1,0 +1,64 @@
+/** Lets a new service crash and restart while its dependencies start, as under Compose. See docs/decisions/85-startup-and-hooks.md. */
+
+import type { Instant } from '../../../../base/index.ts';
+import { hasComposeStartup, hasRequiredData, isJob, type ServiceProgress } from '../../../../model/index.ts';
+import { hasCheck, RETRY_PERIOD_MS } from '../../../replicas/state/index.ts';
+import { isKnownReady, isLive } from '../../../replicas/tasks/index.ts';
+import { meetsCondition } from '../revisions/readiness.ts';
+import type { RolloutState } from './rollout-state.ts';
+
+/**
+ * Returns the store time until which a service may crash and restart without failing the deployment, because its
+ * dependencies may still be starting. Returns `undefined` if it gets no such retry period.
+ */
+export function retryDeadline(
+  state: RolloutState,
+  { Name, StartedAt, RetriesUntil }: ServiceProgress,
+): Instant | undefined {
+  const { now } = state;
+  // A retry period can begin only in the step of the deployment that starts the service.
+  if (StartedAt !== now && RetriesUntil === undefined) return undefined;
+  if (!hasComposeStartup(state.desired.get(Name)?.Spec ?? {})) return undefined;
+  if (RetriesUntil !== undefined && now >= RetriesUntil) return RetriesUntil;
+  const declared = dependenciesOf(state, Name);
+  // Many files omit `depends_on`, and rely on restarts until the database is up.
+  const dependencies = declared.length > 0 ? declared : servicesWithData(state).filter((other) => other !== Name);
+  if (dependencies.every((other) => isKnownToBeUp(state, other))) return RetriesUntil === undefined ? undefined : now;
+  if (RetriesUntil === undefined) return now + RETRY_PERIOD_MS;
+  // Each renewal is a write. Declared dependencies have no cycles, so two services cannot renew each other's period.
+  const isRenewalDue = now > RetriesUntil - RETRY_PERIOD_MS / 2;
+  const awaitsCheck = declared.some((other) => state.readiness.get(other)?.state === 'started');
+  return isRenewalDue && awaitsCheck ? now + RETRY_PERIOD_MS : RetriesUntil;
+}
+
+/** Returns the direct and indirect dependencies of a service. */
+function dependenciesOf({ desired }: RolloutState, name: string): string[] {
+  const reached = new Set([name]);
+  for (const each of reached) for (const { Service } of desired.get(each)?.DependsOn ?? []) reached.add(Service);
+  return [...reached].slice(1);
+}
+
+function servicesWithData({ desired }: RolloutState): string[] {
+  return [...desired].filter(([, { Spec }]) => hasRequiredData(Spec)).map(([name]) => name);
+}
+
+function isKnownToBeUp(state: RolloutState, name: string): boolean {
+  const { Action = 'none', StartedAt = 0 } = state.entries.get(name) ?? {};
+  if (Action === 'none' || isJob(state.desired.get(name)?.Spec ?? {})) return true;
+  const live = state.live.get(name);
+  const readiness = state.readiness.get(name);
+  if (live === undefined || readiness === undefined || !meetsCondition(readiness, 'healthy')) return false;
+  if (hasCheck(live.Spec) || isAwaitedAsHealthy(state, name)) return true;
+  const { view } = state;
+  const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
+  return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
+}
+
+/**
+ * Reports whether another service depends on this one with `service_healthy`. That implies a health check in the image,
+ * which the spec does not show.
+ */
+function isAwaitedAsHealthy({ desired }: RolloutState, name: string): boolean {
+  const dependencies = [...desired.values()].flatMap(({ DependsOn }) => DependsOn);
+  return dependencies.some(({ Service, Condition }) => Service === name && Condition === 'healthy');
+}

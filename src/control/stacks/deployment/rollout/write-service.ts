@@ -1,0 +1,114 @@
+import { assert } from '../../../../base/index.ts';
+import {
+  haveSameContainers,
+  isUploadPin,
+  pinOf,
+  type RevisionService,
+  type Service,
+  type ServiceId,
+} from '../../../../model/index.ts';
+import type { Change, View } from '../../../../store/index.ts';
+import type { RouteOwners } from '../../../network/ingress/index.ts';
+import { staysCompleted } from '../../../replicas/state/index.ts';
+import { isFinished } from '../../../replicas/tasks/index.ts';
+import type { Write, WriteContext } from '../../../runtime/write-context.ts';
+import { withRolledBackImage } from '../../../services/update/index.ts';
+import { serviceCreation, serviceUpdate } from '../../../services/writes/index.ts';
+import { hasPin, specFor } from '../revisions/compare.ts';
+
+export interface ServiceWrite {
+  /** It is undefined if the service is to be created. */
+  readonly live: Service | undefined;
+  readonly desired: RevisionService;
+  /** Replaces the tasks even if the spec is unchanged. */
+  readonly restarts: boolean;
+  /** A rollback runs no jobs, it has no canary, and it does not resolve tags again. */
+  readonly isRollback: boolean;
+  readonly routeOwners?: RouteOwners | undefined;
+}
+
+/**
+ * Decides the write that gives a service the spec of a revision.
+ *
+ * @throws {RucheError} If its name, a port or a route is taken, or if an object that it refers to is gone.
+ */
+export function writeService(
+  view: View,
+  { live, desired, restarts, isRollback, routeOwners }: ServiceWrite,
+  context: WriteContext,
+): Write & { readonly service: Service } {
+  const request = {
+    credentials: desired.Credentials,
+    pin: desired.Pin,
+    // The live service may run an image that a user has uploaded. A revision that pins no image must not inherit it,
+    // because the revision may have more privileges than that image has ever had.
+    discardsUpload: true,
+    permissions: undefined,
+    isAccepted: true,
+    skipsCanary: isRollback,
+    routeOwners,
+  } as const;
+  const isForced = restarts || (live !== undefined && leavesKeptCompletion(live, desired));
+  const write =
+    live === undefined
+      ? serviceCreation(view, { ...request, spec: desired.Spec }, context)
+      : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, isForced ? 1 : 0) }, context);
+  const [put] = write.transaction.changes;
+  assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
+  const service = isRollback ? asRollback(view, put.object, live, desired) : put.object;
+  const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1)];
+  return { ...write, service, transaction: { ...write.transaction, changes } };
+}
+
+/**
+ * A rollback that keeps a completion creates no task, so the last task of the slot is still that of the undone release.
+ * If that release is deployed again without a forced update, its old result counts for the new attempt, and nothing
+ * runs.
+ */
+function leavesKeptCompletion(live: Service, desired: RevisionService): boolean {
+  if (live.Internal.KeepsCompletion !== true) return false;
+  return !haveSameContainers(live.Spec, specFor(live, desired)) || !hasPin(live, desired);
+}
+
+/** Reports whether the tasks of a removed service have stopped. Those on a node that is down are not waited for. */
+export function hasStopped(view: View, id: ServiceId): boolean {
+  for (const task of view.tasksOfService(id)) {
+    const node = view.get('node', task.NodeID ?? '');
+    if (!isFinished(task) && node !== undefined && node.Status.State !== 'down') return false;
+  }
+  return true;
+}
+
+/**
+ * Adjusts an updated service for a rollback. A job does not run again, and `ruche.image.watch` does not redeploy the
+ * image that was rolled back.
+ */
+function asRollback(view: View, service: Service, before: Service | undefined, desired: RevisionService): Service {
+  if (before === undefined) return withoutRun(service, undefined);
+  const restored = withRolledBackImage(withPreviousImage(service, before), before);
+  if (!staysCompleted(view, before, desired)) return withoutRun(restored, before);
+  return { ...restored, Internal: { ...restored.Internal, KeepsCompletion: true } };
+}
+
+/**
+ * Restores the previous image of a service whose revision pins none, because its tag could not be resolved then.
+ * Resolving the tag now would replace the old tasks that have survived the failed deployment.
+ */
+function withPreviousImage(service: Service, before: Service): Service {
+  const { Image, ...internal } = service.Internal;
+  if (Image?.State !== 'resolving' || before.PreviousSpec === undefined) return service;
+  if (!haveSameContainers(before.PreviousSpec, service.Spec)) return service;
+  const { PreviousImage } = before.Internal;
+  if (isUploadPin(pinOf(PreviousImage))) return service;
+  return { ...service, Internal: { ...internal, ...(PreviousImage && { Image: PreviousImage }) } };
+}
+
+/**
+ * Marks the new iteration of a job as skipped. It starts no tasks, but it still stops those of the previous iteration.
+ */
+function withoutRun(service: Service, before: Service | undefined): Service {
+  if (service.JobStatus === undefined) return service;
+  const { JobIteration } = service.JobStatus;
+  const LastExecution = before?.JobStatus?.LastExecution;
+  return { ...service, JobStatus: { JobIteration, ...(LastExecution && { LastExecution }), IsSkipped: true } };
+}
