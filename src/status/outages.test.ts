@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
 import { service } from '../../test/support/control/stack-world.ts';
-import { acceptStackRequest, decideSubmission, proposeRequest, putIfUnchanged } from '../control/index.ts';
+import { acceptStackRequest, putIfUnchanged } from '../control/index.ts';
 import { runToCompletion } from '../control/runtime/steps.ts';
 import { type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
@@ -138,20 +138,8 @@ test('a crashing preview is listed last, and affects neither the health, the dia
   const preview = 'shop--preview-bad';
   site.apply([putIfUnchanged('stack', { ...site.stack, Previews: { Enabled: true, Limit: 1, TTLSeconds: 3_600 } })]);
   const web = routed('web', 'crash:1', ['bad.a.test/'], { Name: `${preview}_web`, Labels: { [STACK_LABEL]: preview } });
-  const context = {
-    now: site.clock.now(),
-    random: site.random,
-    user: undefined,
-    permissions: undefined,
-    visible: () => site.view,
-    authorize: () => undefined,
-  };
-  const proposed = proposeRequest(
-    site.view,
-    runToCompletion(acceptStackRequest(preview, { Services: [web] })),
-    context,
-  );
-  site.apply([decideSubmission(proposed, context).transaction ?? expect.unreachable('no transaction')]);
+  const sent = { Services: [web] };
+  site.submit({ kind: 'deploy', accepted: runToCompletion(acceptStackRequest(preview, sent)), sent });
   site.run(120);
   expect(site.view.get('stack', stackId(preview))?.History).toMatchObject([{ State: 'failed' }]);
 

@@ -67,7 +67,7 @@ export async function runScenario(options: RunOptions): Promise<RunResult> {
     world.timeline.at(ms(STARTUP_MS + atMs), () => {
       if (fault !== undefined) applyFault(world, fault);
       if (request !== undefined) world.submit(request);
-      if (stack !== undefined) world.client.sendForStack(stack);
+      if (stack !== undefined) world.client.sendForStack(stack, world);
       if (data !== undefined) void applyDataAction(world, data);
     });
   }

@@ -1,7 +1,7 @@
 import type { WarningDetail } from '../../contract/index.ts';
-import type { Warning } from '../../control/index.ts';
+import type { Finding, Warning } from '../../control/index.ts';
 
-export function warningDetails(warnings: readonly Warning[]): WarningDetail[] {
+export function warningDetails(warnings: readonly Finding[]): WarningDetail[] {
   return warnings.map(({ code, subject, message }) => ({ Code: code, Subject: subject, Message: message }));
 }
 

@@ -20,8 +20,19 @@ export interface Write {
   readonly warnings: readonly Warning[];
 }
 
-/** A setting or a plan that was accepted, but that may not do what the user expects. Only people read `message`. */
-export interface Warning {
+/**
+ * What a finding means for the request that caused it:
+ *
+ * - `note`: it tells the user what will happen.
+ * - `warning`: the request is accepted, but it may not do what the user expects.
+ * - `question`: the client must have the user confirm it, because data is at risk.
+ * - `refusal`: the request is rejected.
+ */
+export type Severity = 'note' | 'warning' | 'question' | 'refusal';
+
+/** Something that a write or a plan has to tell its user. Programs read `code` and `severity`, and only people read `message`. */
+export interface Finding {
+  readonly severity: Severity;
   readonly code:
     | 'addresses-scarce'
     | 'affinity-unmatched'
@@ -31,9 +42,11 @@ export interface Warning {
     | 'backup-missing'
     | 'budget-exhausted'
     | 'certificate'
+    | 'data'
     | 'data-at-risk'
     | 'data-left-behind'
     | 'data-not-restored'
+    | 'data-unusable'
     | 'deployment-ended'
     | 'driver'
     | 'empty-variable'
@@ -67,21 +80,31 @@ export interface Warning {
   readonly message: string;
 }
 
-export type WarningMessages = Partial<Record<Warning['code'], readonly string[]>>;
+export type Warning = Finding & { readonly severity: 'warning' };
 
-export function warning(code: Warning['code'], subject: string, message: string): Warning {
-  return { code, subject, message };
+export type WarningMessages = Partial<Record<Finding['code'], readonly string[]>>;
+
+export function finding<S extends Severity>(severity: S, code: Finding['code'], subject: string, message: string) {
+  return { severity, code, subject, message };
 }
 
-/** Returns a warning for each message, in the order of the keys. */
+/** Returns a finding for each message, in the order of the keys. */
+export function findingsAbout<S extends Severity>(severity: S, subject: string, messages: WarningMessages) {
+  const codes = Object.keys(messages) as Array<Finding['code']>;
+  return codes.flatMap((code) => (messages[code] ?? []).map((message) => finding(severity, code, subject, message)));
+}
+
+export function warning(code: Finding['code'], subject: string, message: string): Warning {
+  return finding('warning', code, subject, message);
+}
+
 export function warningsAbout(subject: string, messages: WarningMessages): Warning[] {
-  const codes = Object.keys(messages) as Array<Warning['code']>;
-  return codes.flatMap((code) => (messages[code] ?? []).map((message) => ({ code, subject, message })));
+  return findingsAbout('warning', subject, messages);
 }
 
 /** Puts the subject before the message, for a list that covers several objects. */
 export function withNamedSubject({ code, subject, message }: Warning): Warning {
-  return { code, subject, message: `${subject}: ${message}` };
+  return warning(code, subject, `${subject}: ${message}`);
 }
 
 /** Converts a store time to the time of day. */

@@ -2,7 +2,14 @@ import type { LeaderJob } from '../../../src/control/index.ts';
 import { type SnapshotHolder, type StandbyEntry, TAKEOVER_DELAY_MS } from '../../../src/model/index.ts';
 import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
-import { backupAfterDeletion, failedRelease, lifeOfStandby, unresolvedFailure } from '../workload/data.ts';
+import {
+  backupAfterDeletion,
+  deploymentOverAnonymousVolume,
+  deploymentOverExistingVolume,
+  failedRelease,
+  lifeOfStandby,
+  unresolvedFailure,
+} from '../workload/data.ts';
 import { afterSetUp, lossAfterRestore, lossOfPrimary, lossWithOldCopy } from '../workload/failovers.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
@@ -45,12 +52,37 @@ function quietAfter(events: ScenarioEvent[]): Plan {
   return { ...snapshotsPlan, name: 'quiet-after-release', faultPhaseMs: 300_000, workload, faults: [], events };
 }
 
+/** Leaves out one step of the planner. */
+function planStepBug(name: string, description: string, step: string, events: ScenarioEvent[]): Bug {
+  const planSteps: Seams['planSteps'] = (steps) => steps.filter((each) => each.name !== step);
+  const plan = { ...quietAfter(events), name, faultPhaseMs: 70_000 };
+  return { name, description, plan, seams: () => ({ planSteps }) };
+}
+
 interface HoldInput {
   readonly holders: readonly SnapshotHolder[];
 }
 
 /** Bugs in the handling of volume records and snapshots. */
 export const dataBugs: readonly Bug[] = [
+  {
+    ...planStepBug(
+      'existing-volume-ignored',
+      'a plan does not record the volumes that the nodes already have',
+      'adopt-existing-volumes',
+      deploymentOverExistingVolume(),
+    ),
+    symptom: 'entries of bank_ledger1',
+  },
+  {
+    ...planStepBug(
+      'anonymous-volume-unnamed',
+      'a plan leaves a volume anonymous',
+      'name-anonymous-volumes',
+      deploymentOverAnonymousVolume(),
+    ),
+    symptom: 'entries of its anonymous volume',
+  },
   dataBug('record-ends-with-service', 'a volume record is deleted with its last claim', {
     loops: mapWrites((change) => {
       const isReleased = change.kind === 'put' && change.table === 'volumeRecord' && change.object.Claims.length === 0;

@@ -1,10 +1,10 @@
 import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
-import { taskIdOf } from '../../../src/model/index.ts';
+import { stackId, taskIdOf } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { LEDGER, SHARER } from '../workload/data.ts';
+import { ANONYMOUS_LEDGER, DATA_STACK, LEDGER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
-import { volumeNamesOf } from '../world/host-volumes.ts';
+import { hasAnonymousVolume, volumeNamesOf } from '../world/host-volumes.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 
@@ -50,7 +50,10 @@ export const dataSurvives: Invariant = {
         for (const { ID, Volume, entries, expectedEntry } of snapshots)
           if (expectedEntry !== undefined && !entries.includes(expectedEntry))
             world.fail(name, `snapshot ${ID} has the ID of ${Volume}, but not its data`);
-        for (const host of world.hosts.values()) appendAndCheckLedgers(world, view, host);
+        for (const host of world.hosts.values()) {
+          appendAndCheckLedgers(world, view, host);
+          appendAndCheckAnonymousLedgers(world, view, host);
+        }
       },
     };
   },
@@ -81,5 +84,23 @@ function appendAndCheckLedgers(world: World, view: View | undefined, host: Host)
     acknowledged.set(volume, [...expected, world.timeline.now]);
     for (const expectedVolume of task.Internal.Volumes ?? [])
       lastEntries.set(generationKey(expectedVolume), world.timeline.now);
+  }
+}
+
+/** The same for a database with an anonymous volume. Until its deployment has succeeded, a task of the old spec may still restart empty. */
+function appendAndCheckAnonymousLedgers(
+  world: World,
+  view: View | undefined,
+  { engine, data, name: hostname }: Host,
+): void {
+  const isDeployed = view?.get('stack', stackId(DATA_STACK))?.History.at(-1)?.State === 'succeeded';
+  const expected = isDeployed ? world.data.acknowledged.get(ANONYMOUS_LEDGER) : undefined;
+  for (const { id, create } of engine.containers().filter((each) => each.isRunning && hasAnonymousVolume(each))) {
+    const { entries } = data.openAnonymous(id);
+    entries.push(world.timeline.now);
+    const task = view?.get('task', taskIdOf(create.Labels) ?? '');
+    const lost = new Set(expected).difference(new Set(entries));
+    if (task?.DesiredState === 'running' && lost.size > 0)
+      world.fail(name, `task ${task.ID} on ${hostname} lacks ${lost.size} entries of its anonymous volume`);
   }
 }

@@ -125,6 +125,7 @@ const memberSchema = Type.Object(
     after: Type.Optional(Type.String()),
     /** The name of its volume, if it is not named after the service. */
     volume: Type.Optional(Type.String()),
+    hasAnonymousVolume: Type.Optional(Type.Boolean()),
     hasSnapshots: Type.Optional(Type.Boolean()),
     hasStandby: Type.Optional(Type.Boolean()),
     failsOver: Type.Optional(Type.Boolean()),
@@ -135,7 +136,14 @@ const memberSchema = Type.Object(
 
 /** A request for a stack. It can take several writes, and the control loops do the rest, so the ledger does not track it. */
 export const stackActionSchema = Type.Union([
-  request('deploy', { stack, services: Type.Array(memberSchema) }),
+  request('deploy', {
+    stack,
+    services: Type.Array(memberSchema),
+    /** Leaves anonymous and existing volumes as they are, as `docker stack deploy` does. */
+    ignoresVolumes: Type.Optional(Type.Boolean()),
+    /** The user gives up if the plan could not ask every node for its volumes. */
+    needsAllNodes: Type.Optional(Type.Boolean()),
+  }),
   request('rollback', { stack, withData: Type.Optional(Type.Boolean()) }),
   request('cancel', { stack }),
   request('remove', { stack }),
@@ -145,6 +153,7 @@ export const stackActionSchema = Type.Union([
 /**
  * An operation on the data of the stack `bank`. `load` restores a dump. `delete` removes the unused volumes of all hosts behind Ruche's back.
  * `rewind` restores a local snapshot, and `fill` fills the pool of a host for a while.
+ * `populate` puts a volume with data on a host without Ruche, as `docker compose up` does.
  */
 export const dataActionSchema = Type.Object(
   {
@@ -162,6 +171,7 @@ export const dataActionSchema = Type.Object(
       'rewind',
       'promote',
       'fill',
+      'populate',
     ]),
     host: Type.String(),
     slot: Type.Integer(),

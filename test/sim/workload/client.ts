@@ -3,6 +3,7 @@ import type { Manager } from '../../../src/manager/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { Request, StackAction } from '../plan/request.ts';
 import type { Process } from '../virtual/index.ts';
+import type { World } from '../world/world.ts';
 import { ABSENT, type Ledger, networkValue, nodeValue } from './ledger.ts';
 import { requestLabel } from './service-spec.ts';
 import { sendStackAction } from './stacks.ts';
@@ -62,7 +63,7 @@ export class Client {
   }
 
   /** Sends a request for a stack. Several may be in flight, because the cluster must refuse a second deployment itself. */
-  sendForStack(action: StackAction): void {
+  sendForStack(action: StackAction, world: World): void {
     const { server, random, trace, count } = this.#options;
     const target = server();
     if (target === undefined) {
@@ -71,7 +72,7 @@ export class Client {
     }
     const requestNumber = ++this.#requestCount;
     trace('client', `${requestNumber} ${JSON.stringify(action)}`);
-    void sendStackAction(target, action, random).then((response) => {
+    void sendStackAction(target, action, random, world).then((response) => {
       trace('client', `${requestNumber} ${response}`);
       count(`response to ${action.kind} of a stack: ${response}`);
     });

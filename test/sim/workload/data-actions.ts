@@ -42,6 +42,7 @@ export async function applyDataAction(world: World, action: DataAction): Promise
   await checkOutdatedCopies(world);
   if (kind === 'prune' || kind === 'delete') return await removeUnusedVolumes(world, kind);
   if (kind === 'fill') return fillPool(world, action.host);
+  if (kind === 'populate') return populateVolume(world, action);
   if (kind === 'snapshot') return takeSnapshot(world, action.slot);
   const server = world.client.server();
   if (server === undefined) return;
@@ -119,6 +120,14 @@ function decide(
   world.count('branch lost volume reset');
   world.data.acknowledged.delete(lost.Name);
   return reset;
+}
+
+function populateVolume(world: World, { host, slot }: DataAction): void {
+  const name = `${LEDGER}${slot}`;
+  const entries = world.host(host)?.data.open(name).entries;
+  if (entries === undefined) return;
+  entries.push(world.timeline.now);
+  world.data.acknowledged.set(name, [...entries]);
 }
 
 function fillPool(world: World, name: string): void {

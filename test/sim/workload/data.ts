@@ -7,6 +7,8 @@ import { imageReference } from '../world/images.ts';
 export const DATA_STACK = 'bank';
 /** Each slot of the database has a volume with this prefix. */
 export const LEDGER = `${DATA_STACK}_ledger`;
+/** The name that a deployment gives to the anonymous volume of the service `ledger`. */
+export const ANONYMOUS_LEDGER = `${LEDGER}.data`;
 /** The service that shares the first volume with the database. */
 export const SHARER = 'audit';
 
@@ -51,6 +53,38 @@ export const backupAfterDeletion: ScenarioEvent[] = [
   { atMs: 31_000, stack: deployment },
   { atMs: 35_000, data: { kind: 'backup', host: '', slot: 1 } },
 ];
+
+/** Deploys after 20 seconds, and again later in case a fault has made the request fail. The fault begins `faultAfterMs` after the first request. */
+function deploymentUnderFault(
+  services: StackMember[],
+  fault: ScenarioEvent['fault'],
+  faultAfterMs: number,
+): ScenarioEvent[] {
+  const stack = { ...deployment, services, needsAllNodes: true };
+  const faults = fault === undefined ? [] : [{ atMs: 20_000 + faultAfterMs, fault }];
+  return [{ atMs: 20_000, stack }, ...faults, { atMs: 45_000, stack }];
+}
+
+/** A host has the database's volume from before the cluster, and the first deployment must find it. */
+export function deploymentOverExistingVolume(fault?: ScenarioEvent['fault'], faultAfterMs = 0): ScenarioEvent[] {
+  return [
+    { atMs: 1_000, data: { kind: 'populate', host: 'worker1', slot: 1 } },
+    ...deploymentUnderFault(deployment.services, fault, faultAfterMs),
+  ];
+}
+
+/** A database of `docker stack deploy` has its data in an anonymous volume, and a release must pass that on to the next task. */
+export function deploymentOverAnonymousVolume(fault?: ScenarioEvent['fault'], faultAfterMs = 0): ScenarioEvent[] {
+  const { volume: _affinity, ...withoutAffinity } = params;
+  const first = { key: 'ledger', params: withoutAffinity, hasAnonymousVolume: true, isOnWorkers: true };
+  const release = { ...first, params: { ...params, image: imageReference('steady', 1) } };
+  return [
+    { atMs: 500, stack: { ...deployment, services: [first], ignoresVolumes: true } },
+    // The databases write entries only in a scenario with a data action.
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    ...deploymentUnderFault([release], fault, faultAfterMs),
+  ];
+}
 
 /** The node of a database is lost and replaced from its backup, and the leader crashes `crashAfterMs` later. */
 export function recoveryOfLostNode(crashAfterMs: number): ScenarioEvent[] {

@@ -2,20 +2,13 @@ import { type Instant, type Random, RucheError } from '../../../src/base/index.t
 import {
   acceptStackRequest,
   cancelDeployment,
-  controlError,
-  dataRollbackTarget,
-  decideSubmission,
-  type ProposedRevision,
-  proposeRemoval,
-  proposeRequest,
-  proposeRollback,
+  PLAN_STEPS,
+  type PlanRequest,
+  planDeployment,
   putIfUnchanged,
-  type RevisionContext,
-  rollbackTarget,
+  requireStack,
   runToCompletion,
-  withColocation,
-  withComposeStartup,
-  withStandbyGroups,
+  unrestrictedCaller,
 } from '../../../src/control/index.ts';
 import {
   hostInPreview,
@@ -23,17 +16,17 @@ import {
   previewStackName,
   STACK_LABEL,
   type StackRequest,
-  type StoredStack,
-  stackId,
 } from '../../../src/model/index.ts';
 import { storeError, type Transaction, type View } from '../../../src/store/index.ts';
 import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
 import type { ServiceParams, StackAction, StackMember } from '../plan/request.ts';
 import { pick, randomBetween, randomStream, withProbability } from '../virtual/index.ts';
 import { type ImageKind, imageReference } from '../world/images.ts';
+import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
 import { secretContent } from './secrets.ts';
 import { buildSpec } from './service-spec.ts';
+import { adoptAnonymousVolumes, gatherVolumes, observeAnonymousLedger } from './stack-volumes.ts';
 
 const STACKS = ['shop', 'blog'];
 
@@ -131,33 +124,42 @@ export async function sendStackAction(
   { manager, process }: Server,
   action: StackAction,
   random: Random,
+  world: World,
 ): Promise<string> {
   const update = async (build: (view: View, now: Instant) => Transaction) => {
     const outcome = await process.receive(manager.update(build));
     if (!outcome.applied) throw storeError('concurrent-update', { object: 'the stack' });
   };
-  const decide = (view: View, now: Instant) => {
-    const proposed = propose(view, action, { now, random, permissions: undefined, visible: (all) => all });
-    const options = { now, random, user: undefined, timeoutMs: STACK_TIMEOUT_MS, authorize: () => undefined };
-    return { preparations: proposed.preparations, transaction: decideSubmission(proposed, options).transaction };
-  };
   try {
     await process.receive(manager.readBarrier());
     if (action.kind === 'cancel') {
-      await update((view, now) => cancelDeployment(view, findStack(view, action.stack), undefined, now));
+      await update((view, now) => cancelDeployment(view, requireStack(view, action.stack), undefined, now));
       return 'done';
     }
     if (action.kind === 'enablePreviews') {
       const Previews = { Enabled: true, Limit: 2, TTLSeconds: action.ttlSeconds };
-      await update((view) => putIfUnchanged('stack', { ...findStack(view, action.stack), Previews }));
+      await update((view) => putIfUnchanged('stack', { ...requireStack(view, action.stack), Previews }));
       return 'done';
     }
-    for (const transaction of decide(manager.view(), manager.storeNow()).preparations) await update(() => transaction);
+    if (action.kind === 'remove') requireStack(manager.view(), action.stack);
+    const request = planRequestOf(action);
+    const examinesVolumes = request.kind === 'deploy' && !(action.kind === 'deploy' && action.ignoresVolumes);
+    const volumes = examinesVolumes ? gatherVolumes(world, manager.view(), request.accepted) : undefined;
+    if (action.kind === 'deploy' && action.needsAllNodes && volumes?.inventory.unreachable.length) return 'declined';
+    const inputs = { random, caller: unrestrictedCaller(), timeoutMs: STACK_TIMEOUT_MS, volumes };
+    const steps = world.seams.planSteps(PLAN_STEPS);
+    const plan = (view: View, now: Instant) => planDeployment(view, request, { ...inputs, now }, steps);
+
+    const { preparations } = plan(manager.view(), manager.storeNow()).proposed;
+    const acknowledgeLedger = volumes && observeAnonymousLedger(world);
+    if (volumes !== undefined) adoptAnonymousVolumes(world, volumes);
+    for (const transaction of preparations) await update(() => transaction);
     await update((view, now) => {
-      const { preparations, transaction } = decide(view, now);
-      if (preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
-      return transaction ?? { preconditions: [], changes: [] };
+      const { proposed, submission } = plan(view, now);
+      if (proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+      return submission.transaction ?? { preconditions: [], changes: [] };
     });
+    acknowledgeLedger?.();
     return 'done';
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
@@ -165,32 +167,28 @@ export async function sendStackAction(
   }
 }
 
-function propose(view: View, action: StackAction, context: RevisionContext): ProposedRevision {
-  if (action.kind === 'deploy') {
-    const request = runToCompletion(acceptStackRequest(action.stack, requestOf(action.stack, action.services)));
-    return withComposeStartup(withStandbyGroups(withColocation(proposeRequest(view, request, context))));
-  }
-  const stack = findStack(view, action.stack);
-  if (action.kind === 'remove') return proposeRemoval(view, action.stack);
-  if (action.kind === 'rollback' && action.withData) {
-    const { number, snapshots } = dataRollbackTarget(stack, undefined);
-    return { ...proposeRollback(view, stack, number, context), restores: snapshots };
-  }
-  return proposeRollback(view, stack, rollbackTarget(view, stack, undefined), context);
+function planRequestOf(action: Extract<StackAction, { kind: 'deploy' | 'rollback' | 'remove' }>): PlanRequest {
+  const { stack } = action;
+  if (action.kind === 'remove') return { kind: 'removal', stack };
+  if (action.kind === 'rollback') return { kind: 'rollback', stack, withData: action.withData };
+  const sent = requestOf(stack, action.services);
+  return { kind: 'deploy', accepted: runToCompletion(acceptStackRequest(stack, sent)), sent };
 }
 
 /** The stack has one secret. Its file name changes with its content, which lets `secrets-where-needed` check the version. */
 function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
   const Labels = { [STACK_LABEL]: stack };
   const SecretName = `${stack}_key`;
-  const Services = members.map(({ key, params, after, volume, hasSnapshots, hasStandby, failsOver, isOnWorkers }) => {
+  const Services = members.map((member) => {
+    const { key, params, after, volume, hasAnonymousVolume, hasSnapshots, hasStandby, failsOver, isOnWorkers } = member;
     const spec = buildSpec(`${stack}_${key}`, params, 0);
     const container = spec.TaskTemplate?.ContainerSpec;
     const Secrets = (container?.Secrets ?? []).map((reference) => ({ ...reference, SecretName }));
     const mounts = volume !== undefined && {
       Mounts: [{ Type: 'volume', Source: volume, Target: '/data', VolumeOptions: { Labels } } as const],
     };
-    const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets, ...mounts } };
+    const anonymous = hasAnonymousVolume && { Mounts: [{ Type: 'volume', Target: '/data' } as const] };
+    const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets, ...mounts, ...anonymous } };
     const restoreLabel = volume !== undefined && { 'ruche.backup.restore-command': 'load' };
     const isAfterJob = members.some((other) => other.key === after && other.params.mode.endsWith('-job'));
     const Condition = isAfterJob ? 'completed' : 'healthy';
@@ -227,10 +225,4 @@ function routeLabels(stack: string, key: string, members: readonly StackMember[]
   });
   const apiOwner = members.some((member) => member.key === 'worker') ? 'worker' : 'web';
   return { ...(key === 'web' && route('site', '/')), ...(key === apiOwner && route('api', '/api')) };
-}
-
-function findStack(view: View, name: string): StoredStack {
-  const stack = view.get('stack', stackId(name));
-  if (stack === undefined) throw controlError('object-not-found', { object: 'stack', id: name });
-  return stack;
 }

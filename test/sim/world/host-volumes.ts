@@ -26,6 +26,8 @@ export class HostVolumes {
   /** The names of the volumes that are in the pool, or that will be created there. */
   readonly #pooled = new Set<string>();
   readonly #files = new Map<string, VolumeMark>();
+  /** The anonymous volumes, by the ID of their container. */
+  readonly #anonymous = new Map<string, SimulatedVolume>();
   #created = 0;
   /** The daemon sets it to its seam. */
   interceptMark = (mark: VolumeMark) => mark;
@@ -103,6 +105,17 @@ export class HostVolumes {
     return key;
   }
 
+  isSuperseded(name: string): boolean {
+    return this.#files.get(name)?.IsSuperseded === true;
+  }
+
+  /** Returns the anonymous volume of a container. Each container starts with an empty one. */
+  openAnonymous(containerId: string): SimulatedVolume {
+    const volume = this.#anonymous.get(containerId) ?? { fingerprint: String(++this.#created), entries: [] };
+    this.#anonymous.set(containerId, volume);
+    return volume;
+  }
+
   /** Like an engine, it creates an empty volume on demand. */
   open(name: string): SimulatedVolume {
     const volume = this.volumes.get(name) ?? { fingerprint: String(++this.#created), entries: [] };
@@ -115,4 +128,8 @@ export function volumeNamesOf(container: { readonly create: ContainerCreate } | 
   return (container?.create.HostConfig?.Mounts ?? []).flatMap(
     ({ Type, Source }) => (Type === 'volume' && Source) || [],
   );
+}
+
+export function hasAnonymousVolume(container: { readonly create: ContainerCreate } | undefined): boolean {
+  return (container?.create.HostConfig?.Mounts ?? []).some(({ Type, Source }) => Type === 'volume' && !Source);
 }

@@ -1,6 +1,6 @@
 import type { AgentStateStorage, TaskFiles } from '../../../src/agent/index.ts';
 import type { Clock } from '../../../src/base/index.ts';
-import type { LeaderJob, Loop } from '../../../src/control/index.ts';
+import type { LeaderJob, Loop, PlanStep } from '../../../src/control/index.ts';
 import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { VolumeCheck } from '../../../src/model/index.ts';
@@ -23,6 +23,8 @@ export interface Seams {
   readonly serviceLoops: (loops: readonly Loop[]) => readonly Loop[];
   /** Wraps or extends the jobs that do I/O on the leader. */
   readonly jobs: (jobs: readonly LeaderJob[], environment: JobEnvironment) => readonly LeaderJob[];
+  /** Wraps the steps that plan a deployment. */
+  readonly planSteps: (steps: readonly PlanStep[]) => readonly PlanStep[];
   readonly engine: (engine: Engine) => Engine;
   readonly agentState: (storage: AgentStateStorage) => AgentStateStorage;
   readonly taskFiles: (files: TaskFiles) => TaskFiles;
@@ -58,6 +60,7 @@ export const defaultSeams: Seams = {
   loops: identity,
   serviceLoops: identity,
   jobs: identity,
+  planSteps: identity,
   engine: identity,
   agentState: identity,
   taskFiles: identity,

@@ -82,7 +82,7 @@ export class World {
    */
   onEpoch: () => void = () => undefined;
   readonly #calls: ManagerCalls;
-  readonly #seams: Seams;
+  readonly seams: Seams;
   readonly #daemons = new Map<Host, Daemon>();
   /** The manager that is considered the leader. It may not know yet that it has been deposed. */
   #leader: Manager | undefined;
@@ -100,7 +100,7 @@ export class World {
   constructor({ scenario, seams, onLine }: WorldOptions) {
     const { seed, plan } = scenario;
     this.scenario = scenario;
-    this.#seams = seams;
+    this.seams = seams;
     this.timeline = new Timeline(randomStream(seed, 'order'));
     this.trace = new Trace(this.timeline, onLine);
     const trace = (source: string, text: string) => this.trace.record(source, text);
@@ -177,7 +177,7 @@ export class World {
 
   /** Resolves when the manager has applied everything that was committed before this call. */
   readBarrier({ manager, process }: RunningManager): Promise<void> {
-    return process.receive(this.#seams.readBarrier(manager));
+    return process.receive(this.seams.readBarrier(manager));
   }
 
   /** Yields all running managers, both leaders and followers. */
@@ -233,7 +233,7 @@ export class World {
       timeline: this.timeline,
       random: randomStream(seed, `daemon ${host.name} ${this.counts.get('daemon started') ?? 0}`),
       network: this.network,
-      seams: this.#seams,
+      seams: this.seams,
       log: this.#createLogger(host),
       bootstrap: host.isManager && !this.#isBootstrapped ? bootstrapTransaction(host, this.scenario.plan) : undefined,
       members: this.members,

@@ -3,20 +3,14 @@ import { expect } from 'vitest';
 import {
   acceptStackRequest,
   cancelDeployment,
-  dataRollbackTarget,
-  decideSubmission,
+  type DeploymentPlan,
   latestRecord,
-  type ProposedRevision,
-  proposeRemoval,
-  proposeRequest,
-  proposeRollback,
-  type RevisionContext,
-  rollbackTarget,
+  type PlanRequest,
+  planDeployment,
   type Submission,
   servicesOfStack,
-  withColocation,
-  withComposeStartup,
-  withStandbyGroups,
+  unrestrictedCaller,
+  type VolumeInputs,
 } from '../../../src/control/index.ts';
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import {
@@ -44,6 +38,12 @@ interface ServiceOptions extends ServiceSpec {
   readonly container?: ContainerSpec;
 }
 
+/** A plan that has been committed. `warnings` and `notes` are its findings of those severities. */
+export interface StartedPlan extends Submission {
+  readonly warnings: DeploymentPlan['findings'];
+  readonly notes: DeploymentPlan['findings'];
+}
+
 /** Returns a service of the stack `shop`. */
 export function service(key: string, Image: string, options: ServiceOptions = {}): RequestedService {
   const { after = {}, container, ...spec } = options;
@@ -65,6 +65,9 @@ export function job(key: string, image: string, options: ServiceOptions = {}): R
  * `job:2` complete, `job:bad` and `crash:1` exit with 1, `missing:1` cannot be pulled, and `slow:1` takes a minute to start.
  */
 export class StackWorld extends World {
+  /** What the images and the nodes report about volumes. Without it, a deployment does not ask them. */
+  volumeInputs: VolumeInputs | undefined;
+
   constructor(seed?: number, level: number = featureLevels.NewestLevel) {
     super(seed);
     this.addNodes(3);
@@ -99,19 +102,14 @@ export class StackWorld extends World {
 
   /** Submits a deployment. This cluster resolves no tags, so each gets its pin or its digest from `pins`, or else from its name. */
   start(Services: readonly RequestedService[], rest: StackRequest = {}, pins: Record<string, string | ImagePin> = {}) {
-    const accepted = runToCompletion(acceptStackRequest('shop', { Services, ...rest }));
+    const sent = { Services, ...rest };
+    const accepted = runToCompletion(acceptStackRequest('shop', sent));
     const services = accepted.services.map((each) => {
       const pin = pins[imageReferenceOf(each.Spec)] ?? `sha256:${hash('sha256', imageReferenceOf(each.Spec))}`;
       return { ...each, Pin: typeof pin === 'string' ? ({ Source: 'registry', Digest: pin } as const) : pin };
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
-    return this.#submit(
-      (context) =>
-        withComposeStartup(
-          withStandbyGroups(withColocation(proposeRequest(this.view, { ...accepted, services }, context))),
-        ),
-      timeoutMs,
-    );
+    return this.submit({ kind: 'deploy', accepted: { ...accepted, services }, sent }, timeoutMs);
   }
 
   deploy(...request: Parameters<StackWorld['start']>): RevisionRecord {
@@ -119,15 +117,12 @@ export class StackWorld extends World {
     return this.finish();
   }
 
-  startRollback(number?: number): Submission {
-    const requested = this.stack.History.find((record) => record.Number === number);
-    const target = rollbackTarget(this.view, this.stack, requested);
-    return this.#submit((context) => proposeRollback(this.view, this.stack, target, context));
+  startRollback(revision?: number): StartedPlan {
+    return this.submit({ kind: 'rollback', stack: 'shop', revision });
   }
 
-  startDataRollback(): Submission {
-    const { number, snapshots: restores } = dataRollbackTarget(this.stack, undefined);
-    return this.#submit((context) => ({ ...proposeRollback(this.view, this.stack, number, context), restores }));
+  startDataRollback(): StartedPlan {
+    return this.submit({ kind: 'rollback', stack: 'shop', withData: true });
   }
 
   rollBack(number?: number): RevisionRecord {
@@ -136,7 +131,7 @@ export class StackWorld extends World {
   }
 
   remove(): void {
-    this.#submit(() => proposeRemoval(this.view, 'shop'));
+    this.submit({ kind: 'removal', stack: 'shop' });
     this.run(30);
   }
 
@@ -154,17 +149,17 @@ export class StackWorld extends World {
     return this.record;
   }
 
-  #submit(propose: (context: RevisionContext) => ProposedRevision, timeoutMs?: number): Submission {
-    const context = { now: this.clock.now(), random: this.random, permissions: undefined };
-    const decide = () => {
-      const proposed = propose({ ...context, visible: (view) => view });
-      const options = { ...context, user: 'alice', timeoutMs, authorize: () => undefined };
-      return { preparations: proposed.preparations, submission: decideSubmission(proposed, options) };
-    };
-    this.apply(decide().preparations);
-    const { preparations, submission } = decide();
-    expect(preparations).toEqual([]);
+  /** Plans a request for any stack, and commits the plan. */
+  submit(request: PlanRequest, timeoutMs?: number): StartedPlan {
+    const context = { now: this.clock.now(), random: this.random };
+    const inputs = { ...context, caller: unrestrictedCaller('alice'), timeoutMs, volumes: this.volumeInputs };
+    // As in the API, the user sees the findings of the first plan.
+    const { proposed: first, findings } = planDeployment(this.view, request, inputs);
+    this.apply(first.preparations);
+    const { proposed, submission } = planDeployment(this.view, request, inputs);
+    expect(proposed.preparations).toEqual([]);
     if (submission.transaction !== undefined) this.apply([submission.transaction]);
-    return submission;
+    const { warning: warnings = [], note: notes = [] } = Object.groupBy(findings, ({ severity }) => severity);
+    return { ...submission, warnings, notes };
   }
 }

@@ -1,6 +1,8 @@
 /** Lets a checkout deploy without the files that Git does not track. See docs/design/checkouts.md. */
-import { formatBytes, formatList, messageOf, plural, RucheError, sanitizeLine } from '../../../base/index.ts';
+
+import { formatBytes, messageOf, plural, RucheError, sanitizeLine } from '../../../base/index.ts';
 import type { DeployedCheckout } from '../../../contract/index.ts';
+import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   admitPreview,
   baseRevision,
@@ -26,7 +28,6 @@ import {
   payloadOf,
   projectDirectories,
   type RevisionContent,
-  type ServiceSpec,
   type StackRequest,
   stackId,
 } from '../../../model/index.ts';
@@ -34,7 +35,6 @@ import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Decision } from './plan.ts';
 import { storedVariables } from './variables.ts';
 
 /**
@@ -150,31 +150,10 @@ export function withKeptPayloads(view: View, stack: string, request: StackReques
   };
 }
 
-/** Warns of the environment variables that a deployment leaves without a value. This needs no record of the checkout. */
-export function emptiedVariables({ proposed, submission }: Decision): string[] {
-  if (proposed.origin !== 'deploy') return [];
-  return submission.changes.flatMap(({ name, live, desired }) => {
-    const before = environmentOf(live?.Spec);
-    const emptied = [...environmentOf(desired?.Spec)].filter(([key, value]) => value === '' && before.get(key));
-    if (emptied.length === 0) return [];
-    const names = sanitizeLine(formatList(emptied.map(([key]) => key)));
-    return `${name}: ${names} would become empty, although the running service has a value`;
-  });
-}
-
-function environmentOf(spec: ServiceSpec | undefined): Map<string, string> {
-  const variables = new Map<string, string>();
-  for (const entry of spec?.TaskTemplate?.ContainerSpec?.Env ?? []) {
-    const [name = ''] = entry.split('=', 1);
-    variables.set(name, entry.slice(name.length + 1));
-  }
-  return variables;
-}
-
 /** Warns of the untracked files that a rollback takes out of read-only directories. `checkProjectFiles` covers the writable ones. */
 export async function untrackedRollbackDeletions(
   ports: ApiPorts,
-  { proposed }: Decision,
+  { proposed }: DeploymentPlan,
   signal: AbortSignal,
 ): Promise<string[]> {
   const { view, stack, origin, content } = proposed;

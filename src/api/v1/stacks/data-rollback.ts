@@ -1,11 +1,11 @@
 import { formatMs, formatTimestamp, type Instant } from '../../../base/index.ts';
-import { controlError, planDataRollback, type Warning, warningsAbout } from '../../../control/index.ts';
+import type { DeploymentPlan } from '../../../control/index.ts';
+import { controlError, type Finding, findingsAbout, planDataRollback } from '../../../control/index.ts';
 import { describeVolumes, volumesOfSnapshot } from '../../../model/index.ts';
 import { authorizeOperation } from '../../access/backup-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from '../volumes/local-snapshots.ts';
-import type { Decision } from './plan.ts';
 
 /**
  * Authorizes the restores of a rollback, and returns what they discard. The user must confirm that.
@@ -15,9 +15,9 @@ import type { Decision } from './plan.ts';
 export async function checkDataRollback(
   ports: ApiPorts,
   exchange: Exchange,
-  { view, proposed: { stack, restores } }: Decision,
+  { view, proposed: { stack, restores } }: DeploymentPlan,
   now: Instant,
-): Promise<Warning[]> {
+): Promise<Finding[]> {
   if (restores === undefined) return [];
   const permissions = exchange.identity?.permissions;
   const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
@@ -38,7 +38,7 @@ export async function checkDataRollback(
   const others = [...view.find('volumeRecord', 'stack', stack)]
     .filter(({ ID, Claims }) => Claims.length > 0 && !restored.includes(ID))
     .map(({ Name }) => describeUnrestored(Name));
-  return warningsAbout(stack, { 'data-at-risk': losses, 'data-not-restored': [...new Set(others)] });
+  return findingsAbout('question', stack, { 'data-at-risk': losses, 'data-not-restored': [...new Set(others)] });
 }
 
 function describeUnrestored(volume: string): string {

@@ -1,10 +1,11 @@
 import { RucheError, Semaphore, withTimeout } from '../../../base/index.ts';
 import type { Plan } from '../../../contract/index.ts';
-import { Forecast, predictFit, warning, warningsAbout } from '../../../control/index.ts';
+import type { DeploymentPlan } from '../../../control/index.ts';
+import { Forecast, findingsAbout, predictFit, warning } from '../../../control/index.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { runInSlices } from '../slices.ts';
-import { type Decision, withWarnings } from './plan.ts';
+import { withFindings } from './plan.ts';
 import { checkStarts, readHostState } from './start-checks.ts';
 
 /** Each forecast holds a copy of the state's indexes, so further requests wait. */
@@ -15,12 +16,12 @@ const FORECAST_TIMEOUT_MS = 10_000;
 const MAX_NEW_TASKS = 10_000;
 
 /** Adds to a plan whether its tasks find nodes that can start them. If that cannot be predicted, the plan says why. */
-export type FitChecker = (plan: Plan, decision: Decision, signal: AbortSignal) => Promise<Plan>;
+export type FitChecker = (plan: Plan, decision: DeploymentPlan, signal: AbortSignal) => Promise<Plan>;
 
 export function fitChecker(ports: ApiPorts): FitChecker {
   const { swarm, clock, random } = ports;
   const forecasts = new Semaphore(MAX_CONCURRENT_FORECASTS);
-  const predict = async ({ proposed, submission }: Decision, signal: AbortSignal) => {
+  const predict = async ({ proposed, submission }: DeploymentPlan, signal: AbortSignal) => {
     const manager = requireManager(swarm);
     const forecast = await runInSlices(Forecast.of(manager.view(), manager.storeNow(), random), signal);
     return runInSlices(predictFit(forecast, proposed, submission.changes), signal);
@@ -51,7 +52,10 @@ export function fitChecker(ports: ApiPorts): FitChecker {
           `${name}: a new task does not fit beside the old one, so the update stops the old task first`,
         ),
       );
-      return withWarnings({ ...plan, Fit }, fallbacks, warningsAbout(plan.Stack, { 'data-left-behind': lostData }));
+      return withFindings({ ...plan, Fit }, [
+        ...fallbacks,
+        ...findingsAbout('question', plan.Stack, { 'data-left-behind': lostData }),
+      ]);
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
       // The submission has checked the claims, so the other owner is a service of this stack that gives its claim up.

@@ -3,17 +3,12 @@ import type { FieldChange, Plan } from '../../../contract/index.ts';
 import {
   asRevisionService,
   contentOf,
-  dataAtRisk,
-  dataLeftBehind,
-  describePlannedData,
+  type DeploymentPlan,
+  type Finding,
   manualChanges,
   onlyMoves,
-  type ProposedRevision,
   type ServiceChange,
-  type Submission,
   taskEffects,
-  type Warning,
-  warningsAbout,
 } from '../../../control/index.ts';
 import {
   equalCanonical,
@@ -25,23 +20,14 @@ import {
   stackId,
   updatePolicy,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
 import { warningDetails } from '../warnings.ts';
 import { compareFields } from './fields.ts';
-
-/** A decision about a request, and the state on which it was made. */
-export interface Decision {
-  /** The store without the proposed revision's preparations. */
-  readonly view: View;
-  readonly proposed: ProposedRevision;
-  readonly submission: Submission;
-}
 
 /**
  * Identifies what a decision takes from the cluster and from registries. With the same request, an equal fingerprint means
  * an equal plan. It covers nothing of the request itself, so it reveals no secret, and the preparations do not change it.
  */
-export function fingerprintOf({ proposed, submission }: Decision): string {
+export function fingerprintOf({ proposed, submission }: DeploymentPlan): string {
   const { Networks, Payloads } = proposed.content;
   const inputs = [
     submission.revision,
@@ -67,7 +53,7 @@ export function fingerprintOf({ proposed, submission }: Decision): string {
  *
  * @param showsValues See `compareFields`. The content of a secret or config is never part of a plan.
  */
-export function describePlan(decision: Decision, showsValues: boolean): Plan {
+export function describePlan(decision: DeploymentPlan, showsValues: boolean): Plan {
   const { view, proposed, submission } = decision;
   const { changes } = submission;
   const stored = view.get('stack', stackId(proposed.stack));
@@ -91,35 +77,30 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Changes: changes.map((change) => describeChange(decision, change, manualFields.get(change.name), showsValues)),
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
-    Data: [...describePlannedData(proposed.view, changes), ...(submission.dataNotes ?? [])],
-    ...(proposed.placement?.notes.length && { Placement: [...proposed.placement.notes] }),
+    Data: [],
     DataWarnings: [],
     Warnings: [],
   };
-  const warnings = [
-    ...warningsAbout(proposed.stack, { setting: proposed.warnings }),
-    ...(proposed.placement?.warnings ?? []),
-    ...submission.warnings,
-  ];
-  const dataWarnings = warningsAbout(proposed.stack, {
-    'data-left-behind': dataLeftBehind(view, proposed.stack, changes),
-    'data-at-risk': dataAtRisk(proposed.view, proposed.stack, changes),
-  });
-  return withWarnings(plan, warnings, dataWarnings);
+  return withFindings(plan, decision.findings);
 }
 
-/** Adds warnings to a plan. The user must confirm `dataWarnings`. */
-export function withWarnings(plan: Plan, warnings: readonly Warning[], dataWarnings: readonly Warning[]): Plan {
+/** Adds findings to the lists of a plan. A client has the user confirm `DataWarnings`, which are the questions. */
+export function withFindings(plan: Plan, findings: readonly Finding[]): Plan {
+  const { note = [], warning = [], question = [] } = Object.groupBy(findings, ({ severity }) => severity);
+  const messagesOf = (list: readonly Finding[]) => list.map(({ message }) => message);
+  const Placement = [...(plan.Placement ?? []), ...messagesOf(note.filter(({ code }) => code === 'placement'))];
   return {
     ...plan,
-    Warnings: [...plan.Warnings, ...warnings.map(({ message }) => message)],
-    DataWarnings: [...plan.DataWarnings, ...dataWarnings.map(({ message }) => message)],
-    WarningDetails: [...(plan.WarningDetails ?? []), ...warningDetails([...warnings, ...dataWarnings])],
+    Data: [...(plan.Data ?? []), ...messagesOf(note.filter(({ code }) => code !== 'placement'))],
+    ...(Placement.length > 0 && { Placement }),
+    Warnings: [...plan.Warnings, ...messagesOf(warning)],
+    DataWarnings: [...plan.DataWarnings, ...messagesOf(question)],
+    WarningDetails: [...(plan.WarningDetails ?? []), ...warningDetails([...warning, ...question])],
   };
 }
 
 function describeChange(
-  { proposed: { view }, submission }: Decision,
+  { proposed: { view }, submission }: DeploymentPlan,
   change: ServiceChange,
   manual: readonly FieldChange[] = [],
   showsValues: boolean,
@@ -150,7 +131,7 @@ function describeChange(
   };
 }
 
-function describeObjects({ view, proposed }: Decision): Plan['Objects'] {
+function describeObjects({ view, proposed }: DeploymentPlan): Plan['Objects'] {
   const { Networks, Payloads } = proposed.content;
   const stored = view.get('stack', stackId(proposed.stack));
   const current = stored?.Current === undefined ? undefined : contentOf(view, stored, stored.Current);

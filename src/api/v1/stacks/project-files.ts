@@ -1,8 +1,12 @@
 /** Finds out what a revision does to the files in the volumes of project directories, before it changes anything. */
+
 import { plural, sanitizeLine, withTimeout } from '../../../base/index.ts';
+import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   baseRevision,
   controlError,
+  type Finding,
+  finding,
   hostnameOfData,
   type ProjectFileUpdate,
   projectFileUpdates,
@@ -22,7 +26,6 @@ import {
 import type { View } from '../../../store/index.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
-import type { Decision } from './plan.ts';
 
 const NODE_TIMEOUT_MS = 60_000;
 
@@ -38,13 +41,6 @@ export interface FilePolicy {
   readonly isRollback?: true;
 }
 
-export interface FileReport {
-  readonly notes: string[];
-  readonly warnings: string[];
-  /** The warnings that the user must confirm. */
-  readonly questions: string[];
-}
-
 /**
  * Queries the nodes about each volume whose files change. Unless this is a dry run, they note the resolution of the conflicts. The decision must
  * have been authorized.
@@ -53,10 +49,10 @@ export interface FileReport {
  */
 export async function checkProjectFiles(
   ports: ApiPorts,
-  { proposed, submission }: Decision,
+  { proposed, submission }: DeploymentPlan,
   { isDryRun, ...policy }: FilePolicy & { readonly isDryRun: boolean },
   signal: AbortSignal,
-): Promise<FileReport> {
+): Promise<Finding[]> {
   const { view, stack } = proposed;
   const read = ({ kind, id }: PayloadFile) => {
     const stored = view.get(kind, id);
@@ -72,32 +68,32 @@ export async function checkProjectFiles(
     );
   };
 
-  const report: FileReport = { notes: [], warnings: [], questions: [] };
+  const findings: Finding[] = [];
+  const report = (severity: Finding['severity'], message: string) =>
+    findings.push(finding(severity, 'file-conflict', stack, message));
   const unresolved: string[] = [];
   for (const update of projectFileUpdates(view, submission.changes)) {
     const risks = isVerified(view, stack, update, policy) ? NO_RISKS : assessRisks(update, policy);
     for (const record of update.copies) {
       const subject = `${sanitizeLine(update.directory.Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
-        report.warnings.push(
-          `${subject}: the node is not ready, so its files are checked only when a task starts there`,
-        );
+        report('warning', `${subject}: the node is not ready, so its files are checked only when a task starts there`);
         continue;
       }
       const found = await compare(update, record, risks.hasVanished || risks.mayDeleteUntracked);
       if (found.written + found.deleted === 0) continue;
       const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
       const concern = reasonToConfirm(risks, policy, found);
-      if (concern === undefined) report.notes.push(summary);
-      else report.questions.push(`${summary}, ${concern}`);
+      if (concern === undefined) report('note', summary);
+      else report('question', `${summary}, ${concern}`);
       if (found.conflictCount === 0) continue;
       const conflict = `${subject}: ${conflictCause(risks, found)} ${listConflicts(found)}`;
       if (policy.resolution === undefined) unresolved.push(conflict);
-      else if (policy.resolution === 'keep') report.warnings.push(`${conflict}; the volume's version stays`);
-      else report.questions.push(`${conflict}; the volume's version is lost`);
+      else if (policy.resolution === 'keep') report('warning', `${conflict}; the volume's version stays`);
+      else report('question', `${conflict}; the volume's version is lost`);
     }
   }
-  if (unresolved.length === 0) return report;
+  if (unresolved.length === 0) return findings;
   const advice = `to leave these files as they are, add "--file-conflicts keep", or to apply the project's changes, add "--file-conflicts overwrite"`;
   throw controlError('stack-conflict', { reason: [...unresolved, advice].join('; ') });
 }

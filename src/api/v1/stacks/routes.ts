@@ -4,21 +4,11 @@ import {
   admitPreview,
   cancelDeployment,
   contentOf,
-  controlError,
-  dataRollbackTarget,
   ingressNetwork,
   latestRecord,
-  proposeRemoval,
-  proposeRequest,
-  proposeRollback,
-  rollbackTarget,
+  requireRecord,
+  requireStack,
   warningsAbout,
-  withAuthors,
-  withColocation,
-  withComposeStartup,
-  withExistingVolumes,
-  withStandbyAdvice,
-  withStandbyGroups,
 } from '../../../control/index.ts';
 import {
   clockOffsetMs,
@@ -26,7 +16,6 @@ import {
   hasStandby,
   isInProgress,
   proxySettings,
-  type RevisionRecord,
   STACK_NAME,
   type StoredStack,
   stackId,
@@ -34,8 +23,7 @@ import {
 } from '../../../model/index.ts';
 import { assessStandbys, undoneJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
-import { authorOf } from '../../access/author-rules.ts';
-import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
+import { authorizeRollback } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -45,8 +33,8 @@ import type { ApiPorts } from '../../ports.ts';
 import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { readProtection } from '../volumes/protection.ts';
-import { checkBaseRevision, describeCheckout, withKeptPayloads } from './checkout.ts';
-import { findIgnoredHostData, prepareData } from './data.ts';
+import { describeCheckout, withKeptPayloads } from './checkout.ts';
+import { findIgnoredHostData, gatherVolumes } from './data.ts';
 import {
   describeDeployment,
   describeRevision,
@@ -72,14 +60,14 @@ export function stackHandlers(ports: ApiPorts) {
     'GET /stacks/{name}/revisions/{number}': async (exchange) => {
       const view = await viewOf(exchange);
       const stack = findStack(view, exchange);
-      return json(describeRevision(view, stack, findRecord(stack, exchange.param('number'))));
+      return json(describeRevision(view, stack, requireRecord(stack, exchange.param('number'))));
     },
     'GET /stacks/{name}/revisions/{number}/changes': async (exchange) => {
       const view = await viewOf(exchange);
       const stack = findStack(view, exchange);
       const maySeeValues = exchange.identity?.permissions.operates(stack.Spec.Name) ?? true;
       const showsValues = booleanParameter(exchange, 'show-values') && maySeeValues;
-      return json(describeRevisionChanges(view, stack, findRecord(stack, exchange.param('number')), showsValues));
+      return json(describeRevisionChanges(view, stack, requireRecord(stack, exchange.param('number')), showsValues));
     },
     'GET /stacks/{name}/checkout': async (exchange) =>
       json(await describeCheckout(ports, await viewOf(exchange), exchange.param('name'), exchange.signal)),
@@ -91,7 +79,7 @@ export function stackHandlers(ports: ApiPorts) {
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
     'POST /stacks/{name}/cancel': (exchange) => cancel(ports, exchange).then(json),
-    'DELETE /stacks/{name}': (exchange) => remove(submit, exchange).then(json),
+    'DELETE /stacks/{name}': (exchange) => remove(ports, submit, exchange).then(json),
   } satisfies Handlers;
 }
 
@@ -114,44 +102,31 @@ async function deploy(
   const isCheckOnly = booleanParameter(exchange, 'check-only');
   if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
     throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
-  const { request, warnings } = isCheckOnly
-    ? { request: accepted, warnings: [] }
-    : await resolveTags(ports, accepted, exchange.signal);
-  const [data, hosts, ignored] = isCheckOnly
-    ? []
-    : await Promise.all([
-        prepareData(ports, request, exchange),
-        readHostsForColocation(ports, request, exchange),
-        findIgnoredHostData(ports, name, body, exchange),
-      ]);
   const membership = ports.swarm.membership();
   const localNode = membership.kind === 'active' ? membership.nodeId : undefined;
+  const { TimeoutSeconds: timeoutSeconds } = body;
+  if (isCheckOnly) {
+    const request = { kind: 'deploy', accepted, sent: body } as const;
+    return submit(exchange, { request, inputs: { localNode }, timeoutSeconds, skipsFit: true });
+  }
+
+  const { request: pinned, warnings } = await resolveTags(ports, accepted, exchange.signal);
+  const [data, hosts, ignored] = await Promise.all([
+    gatherVolumes(ports, pinned, exchange),
+    readHostsForColocation(ports, pinned, exchange),
+    findIgnoredHostData(ports, name, body, exchange),
+  ]);
+  const findings = [...warningsAbout(name, { image: warnings }), ...data.findings, ...ignored];
   return submit(exchange, {
-    warnings: warningsAbout(exchange.param('name'), {
-      image: warnings,
-      volume: data?.warnings ?? [],
-      'data-at-risk': ignored?.warnings ?? [],
-    }),
-    dataWarnings: warningsAbout(exchange.param('name'), { 'data-at-risk': data?.questions ?? [] }),
-    beforeWrites: data?.adopt,
-    filePolicy: isCheckOnly
-      ? undefined
-      : {
-          resolution: body.FileConflicts,
-          unversioned: body.UnversionedVolumes ?? [],
-          isCheckout: body.IsCheckout,
-          verified: body.VerifiedVolumes,
-        },
-    skipsFit: isCheckOnly,
-    timeoutSeconds: body.TimeoutSeconds,
-    propose(view, context) {
-      checkBaseRevision(view, name, body);
-      authorizeNetworks(view, context.permissions, request.networks);
-      const proposed = proposeRequest(view, data?.request ?? request, context);
-      const withData = data === undefined ? proposed : withExistingVolumes(proposed, data.inventory, context);
-      const checked = { ...withData, conflict: withData.conflict ?? ignored?.conflict };
-      const placed = withStandbyAdvice(withStandbyGroups(withColocation(checked, localNode, hosts)));
-      return withAuthors(withComposeStartup(placed), body, authorOf(exchange));
+    request: { kind: 'deploy', accepted: pinned, sent: body },
+    inputs: { volumes: data.volumes, localNode, hosts, findings },
+    timeoutSeconds,
+    beforeWrites: data.adopt,
+    filePolicy: {
+      resolution: body.FileConflicts,
+      unversioned: body.UnversionedVolumes ?? [],
+      isCheckout: body.IsCheckout,
+      verified: body.VerifiedVolumes,
     },
   });
 }
@@ -159,21 +134,12 @@ async function deploy(
 async function rollBack(
   submit: Submit,
   exchange: Exchange<ParameterOf<'POST /stacks/{name}/rollback'>>,
-  body: RequestOf<'POST /stacks/{name}/rollback'>,
+  { Revision, TimeoutSeconds, Data }: RequestOf<'POST /stacks/{name}/rollback'>,
 ) {
-  const { Revision, TimeoutSeconds, Data } = body;
   return submit(exchange, {
+    request: { kind: 'rollback', stack: exchange.param('name'), revision: Revision, withData: Data },
     timeoutSeconds: TimeoutSeconds,
     filePolicy: { resolution: 'keep', unversioned: [], isRollback: true },
-    propose(view, context) {
-      const stack = findStack(view, exchange);
-      const requested = Revision === undefined ? undefined : findRecord(stack, `${Revision}`);
-      const withData = Data ? dataRollbackTarget(stack, requested) : undefined;
-      const number = withData?.number ?? rollbackTarget(view, stack, requested);
-      const networks = contentOf(view, stack, number).Networks.flatMap(({ Spec }) => Spec ?? []);
-      authorizeNetworks(view, context.permissions, networks);
-      return { ...proposeRollback(view, stack, number, context), ...(withData && { restores: withData.snapshots }) };
-    },
   });
 }
 
@@ -190,20 +156,18 @@ async function cancel(ports: ApiPorts, exchange: Exchange) {
   return describeDeployment(view, stack, latestRecord(stack));
 }
 
-async function remove(submit: Submit, exchange: Exchange<ParameterOf<'DELETE /stacks/{name}'>>) {
+async function remove(ports: ApiPorts, submit: Submit, exchange: Exchange<ParameterOf<'DELETE /stacks/{name}'>>) {
+  const forgetsVolumes = booleanParameter(exchange, 'forget-volumes');
   const name = exchange.param('name');
-  return submit(exchange, {
-    forgetsVolumes: booleanParameter(exchange, 'forget-volumes'),
-    propose(view) {
-      const hasObjects = (['service', 'network', 'secret', 'config'] as const).some(
-        (table) => Array.from(view.find(table, 'stack', name)).length > 0,
-      );
-      const hasVariables = view.get('stackVariables', stackVariablesId(name)) !== undefined;
-      // A label can have any value, but only a valid name can be stored.
-      if (!(hasObjects || hasVariables) || !STACK_NAME.test(name)) findStack(view, exchange);
-      return proposeRemoval(view, name);
-    },
-  });
+  const view = await consistentView(ports.swarm, exchange.signal);
+  // A stack of `docker stack deploy` has no record, so its objects are enough.
+  const hasObjects = (['service', 'network', 'secret', 'config'] as const).some(
+    (table) => Array.from(view.find(table, 'stack', name)).length > 0,
+  );
+  const hasVariables = view.get('stackVariables', stackVariablesId(name)) !== undefined;
+  // A label can have any value, but only a valid name can be stored.
+  if (!(hasObjects || hasVariables) || !STACK_NAME.test(name)) requireStack(view, name);
+  return submit(exchange, { request: { kind: 'removal', stack: name, forgetsVolumes } });
 }
 
 /** A proxy reloads at most once per second. A node that takes longer than this, in milliseconds, delays no client. */
@@ -213,7 +177,7 @@ async function watchDeployment(ports: ApiPorts, exchange: Exchange<'revision' | 
   const describe = (view: View) => {
     const stack = findStack(view, exchange);
     const revision = exchange.queryParams.get('revision');
-    return describeDeployment(view, stack, revision === null ? latestRecord(stack) : findRecord(stack, revision));
+    return describeDeployment(view, stack, revision === null ? latestRecord(stack) : requireRecord(stack, revision));
   };
   let status = describe(await consistentView(ports.swarm, exchange.signal));
   if (exchange.queryParams.get('after') === String(status.Index) && isInProgress(status.Revision.State)) {
@@ -269,15 +233,5 @@ async function nextChange({ swarm, clock }: ApiPorts, id: string, signal: AbortS
 }
 
 function findStack(view: View, exchange: Exchange): StoredStack {
-  const name = exchange.param('name');
-  const stack = view.get('stack', stackId(name));
-  if (stack === undefined) throw controlError('object-not-found', { object: 'stack', id: name });
-  return stack;
-}
-
-function findRecord({ Spec, History }: StoredStack, number: string): RevisionRecord {
-  const record = History.find((kept) => String(kept.Number) === number);
-  if (record !== undefined) return record;
-  const kept = History.map((each) => each.Number).join(', ');
-  throw controlError('stack-revision-unknown', { name: Spec.Name, number, kept });
+  return requireStack(view, exchange.param('name'));
 }

@@ -57,7 +57,7 @@ export async function readHostState(
   return hosts;
 }
 
-/** Queries the nodes for what `withColocation` needs to choose one that can start a group. */
+/** Queries the nodes for their host paths and limits, so that the plan can choose one that can start a group of services. */
 export async function readHostsForColocation(
   ports: ApiPorts,
   { stack, services }: AcceptedRequest,

@@ -1,37 +1,37 @@
 import type { Instant } from '../../../base/index.ts';
 import { type Plan, type PlanQuery, planObstacle } from '../../../contract/index.ts';
+import type { DeploymentPlan } from '../../../control/index.ts';
 import {
-  decideSubmission,
+  type Caller,
+  findingsAbout,
   hasStartRequirements,
-  type ProposedRevision,
-  type RevisionContext,
+  type PlanInputs,
+  type PlanRequest,
+  planDeployment,
   visibleView,
-  type Warning,
-  warningsAbout,
 } from '../../../control/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
+import { authorOf } from '../../access/author-rules.ts';
 import { jobOf } from '../../access/identity.ts';
-import { authorizeProposedRevision } from '../../access/stack-rules.ts';
+import { authorizeNetworks, authorizeProposedRevision } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { emptiedVariables, untrackedRollbackDeletions } from './checkout.ts';
+import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
 import { checkDataRollback } from './data-rollback.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
-import { type Decision, describePlan, fingerprintOf, withWarnings } from './plan.ts';
+import { describePlan, fingerprintOf, withFindings } from './plan.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 import { withoutStoredValues } from './variables.ts';
 
 export interface SubmitRequest {
-  /** Resolves the request against a view. It is called again in the step that commits. */
-  readonly propose: (view: View, context: RevisionContext) => ProposedRevision;
+  readonly request: PlanRequest;
+  /** What the handler has gathered from the registries and the nodes. */
+  readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings'>;
   readonly timeoutSeconds?: number | undefined;
-  readonly forgetsVolumes?: boolean;
   /** Leaves the prediction out of a dry run. */
   readonly skipsFit?: boolean;
-  readonly warnings?: readonly Warning[];
-  readonly dataWarnings?: readonly Warning[] | undefined;
   /** Without it, the files in the volumes of project directories are not checked. */
   readonly filePolicy?: FilePolicy | undefined;
   /** Runs after the authorization, unless the request is a dry run. */
@@ -43,6 +43,18 @@ export function userOf({ identity, caller }: Exchange): string | undefined {
   if (identity === undefined) return caller.kind === 'tls' ? caller.subject : undefined;
   const job = jobOf(identity);
   return job === undefined ? identity.user.Spec.Name : `${identity.user.Spec.Name} (${job})`;
+}
+
+function callerOf(exchange: Exchange, view: View): Caller {
+  const permissions = exchange.identity?.permissions;
+  return {
+    user: userOf(exchange),
+    author: authorOf(exchange),
+    permissions,
+    visible: (full) => visibleView(full, permissions),
+    authorizeNetworks: (specs) => authorizeNetworks(view, permissions, specs),
+    authorizeRevision: (proposed, fallback) => authorizeProposedRevision(view, permissions, proposed, fallback),
+  };
 }
 
 /** Reads a query parameter that decides whether something is written, so a misspelled value must not count as false. */
@@ -71,50 +83,43 @@ async function submit(
   ports: ApiPorts,
   checkFit: FitChecker,
   exchange: Exchange<keyof PlanQuery>,
-  request: SubmitRequest,
+  { request, inputs, timeoutSeconds, skipsFit, filePolicy, beforeWrites }: SubmitRequest,
 ): Promise<Plan> {
   const { swarm, random } = ports;
   const { signal } = exchange;
   const isDryRun = booleanParameter(exchange, 'dry-run');
   // Only the operators of a stack get this far, and they can inspect its services anyway.
   const showsValues = booleanParameter(exchange, 'show-values');
-  const permissions = exchange.identity?.permissions;
-  const decide = (view: View, now: Instant): Decision => {
-    const visible = (full: View) => visibleView(full, permissions);
-    const proposed = request.propose(view, { now, random, permissions, visible });
-    const submission = decideSubmission(proposed, {
+  const timeoutMs = timeoutSeconds ? timeoutSeconds * 1_000 : undefined;
+  const decide = (view: View, now: Instant): DeploymentPlan => {
+    if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
+    const decided = planDeployment(view, request, {
+      ...inputs,
       now,
       random,
-      user: userOf(exchange),
-      timeoutMs: request.timeoutSeconds ? request.timeoutSeconds * 1_000 : undefined,
-      forgetsVolumes: request.forgetsVolumes ?? false,
-      authorize: (fallback) => authorizeProposedRevision(view, permissions, proposed, fallback),
+      timeoutMs,
+      caller: callerOf(exchange, view),
     });
+    const { proposed, submission } = decided;
     const specs = proposed.content.Services.map(({ Spec }) => Spec);
     const revision = { number: submission.revision, copyOf: proposed.copyOf, specs };
     exchange.subject = { id: undefined, name: proposed.stack, revision };
-    return { view, proposed, submission };
+    return decided;
   };
 
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
   const described = withoutStoredValues(planned.view, describePlan(planned, showsValues), showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
-  const files =
-    request.filePolicy && (await checkProjectFiles(ports, planned, { ...request.filePolicy, isDryRun }, signal));
-  const aboutFiles = (messages: readonly string[] = []) =>
-    warningsAbout(described.Stack, { 'file-conflict': messages });
-  const losses = warningsAbout(described.Stack, {
-    'empty-variable': emptiedVariables(planned),
-    'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
-  });
-  const discarded = await checkDataRollback(ports, exchange, planned, requireManager(swarm).storeNow());
-  const plan = withWarnings(
-    { ...described, Data: [...(described.Data ?? []), ...(files?.notes ?? [])] },
-    [...(request.warnings ?? []), ...aboutFiles(files?.warnings)],
-    [...(request.dataWarnings ?? []), ...aboutFiles(files?.questions), ...losses, ...discarded],
-  );
-  if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
+  // These checks read files and snapshots on the nodes, which only an authorized request may do.
+  const plan = withFindings(described, [
+    ...(filePolicy ? await checkProjectFiles(ports, planned, { ...filePolicy, isDryRun }, signal) : []),
+    ...findingsAbout('question', described.Stack, {
+      'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
+    }),
+    ...(await checkDataRollback(ports, exchange, planned, requireManager(swarm).storeNow())),
+  ]);
+  if (isDryRun) return skipsFit ? plan : checkFit(plan, planned, signal);
 
   const { preparations } = planned.proposed;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
@@ -122,7 +127,7 @@ async function submit(
     const obstacle = planObstacle(await checkFit(plan, planned, signal));
     if (obstacle !== undefined) throw apiError('stack-plan-impossible', { obstacle });
   }
-  await request.beforeWrites?.();
+  await beforeWrites?.();
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
   await commit(swarm, signal, 'the stack', (view, now) => {
     const decided = decide(view, now);

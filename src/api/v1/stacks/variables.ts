@@ -16,7 +16,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { commit } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { warningFields } from '../warnings.ts';
-import { withWarnings } from './plan.ts';
+import { withFindings } from './plan.ts';
 
 /** Viewers can read these fields, which often get a password as an argument. */
 const COMMAND_FIELD = /^(command|entrypoint|healthcheck\.test|deploy\.labels\..*command)$/;
@@ -81,5 +81,5 @@ export function withoutStoredValues(view: View, plan: Plan, showsValues: boolean
   });
   const Changes = plan.Changes.map((change) => ({ ...change, Fields: change.Fields.map(hide) }));
   const ManualChanges = plan.ManualChanges.map((change) => ({ ...change, Fields: change.Fields.map(hide) }));
-  return withWarnings({ ...plan, Changes, ManualChanges }, warnings, []);
+  return withFindings({ ...plan, Changes, ManualChanges }, warnings);
 }

@@ -1,11 +1,5 @@
 import { Semaphore, withTimeout } from '../../../base/index.ts';
-import {
-  type AcceptedRequest,
-  type FoundVolume,
-  hasVolumeHost,
-  type VolumeInventory,
-  volumesToLookUp,
-} from '../../../control/index.ts';
+import { type FoundVolume, hasVolumeHost, type VolumeInventory } from '../../../control/index.ts';
 import { isHostPath, type Node, nameOf, type Permissions } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -48,14 +42,10 @@ export function mayProbe(permissions: Permissions | undefined, stack: string, pa
 export async function lookUpVolumes(
   ports: ApiPorts,
   view: View,
-  { stack, services }: AcceptedRequest,
+  stack: string,
+  candidates: readonly string[],
   { signal, identity }: Exchange,
 ): Promise<VolumeInventory> {
-  const candidates = volumesToLookUp(
-    view,
-    stack,
-    services.map(({ Spec }) => Spec),
-  ).map(({ mount }) => mount.name);
   const names = new Set(candidates.filter((name) => !isHostPath(name) || mayProbe(identity?.permissions, stack, name)));
   if (names.size === 0) return { volumes: [], unreachable: [] };
   const { volumes, unreachable } = await findVolumes(ports, view, names, signal);

@@ -4,7 +4,13 @@ import { STACK_LABEL, stackId } from '../../../model/index.ts';
 import { registryLoginCreation } from '../../cluster/image-catalog/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
-import { acceptStackRequest, decideSubmission, proposeRemoval, proposeRequest } from '../deployment/index.ts';
+import {
+  acceptStackRequest,
+  type DeploymentPlan,
+  type PlanRequest,
+  planDeployment,
+  unrestrictedCaller,
+} from '../deployment/index.ts';
 import { previewRemovalJob } from './removal-job.ts';
 
 const PREVIEW = 'shop--preview-a';
@@ -23,27 +29,21 @@ const job = previewRemovalJob({
   },
 });
 
-const context = () => ({
-  now: world.clock.now(),
-  random: world.random,
-  user: undefined,
-  permissions: undefined,
-  visible: () => world.view,
-  authorize: () => undefined,
-});
+const plan = (request: PlanRequest) =>
+  planDeployment(world.view, request, { now: world.clock.now(), random: world.random, caller: unrestrictedCaller() });
 
 function propose(image = 'web:1') {
   const Services = [{ Spec: { Name: `${PREVIEW}_web`, Labels, TaskTemplate: { ContainerSpec: { Image: image } } } }];
   const request = { Services, Secrets: [{ Name: `${PREVIEW}_key`, Labels, Data: btoa('key') }] };
-  return proposeRequest(world.view, runToCompletion(acceptStackRequest(PREVIEW, request)), context());
+  return plan({ kind: 'deploy', accepted: runToCompletion(acceptStackRequest(PREVIEW, request)), sent: request });
 }
 
-function submit(proposed: ReturnType<typeof propose>): void {
-  world.apply([decideSubmission(proposed, context()).transaction ?? expect.unreachable('no transaction')]);
+function submit({ submission }: DeploymentPlan): void {
+  world.apply([submission.transaction ?? expect.unreachable('no transaction')]);
 }
 
 function deploy(image?: string): void {
-  world.apply(propose(image).preparations);
+  world.apply(propose(image).proposed.preparations);
   submit(propose(image));
 }
 
@@ -58,7 +58,7 @@ async function run(seconds: number, stepSeconds = 1): Promise<void> {
         (result) => ({ kind: 'succeeded', result }) as const,
         (error: unknown) => ({ kind: 'failed', error, failures: 1 }) as const,
       );
-      const transaction = job.record(world.view, key, outcome, context());
+      const transaction = job.record(world.view, key, outcome, { now: world.clock.now(), random: world.random });
       if (transaction !== undefined) world.apply([transaction]);
     }
   }
@@ -97,7 +97,7 @@ test('a removal replaces a deployment in progress, and refuses new ones until th
   deploy('slow:1');
   await run(5);
   nodeError = new Error('no response');
-  submit(proposeRemoval(world.view, PREVIEW));
+  submit(plan({ kind: 'removal', stack: PREVIEW }));
   await run(30);
   expect(() => submit(propose())).toThrow(/still being removed: its volumes cannot be deleted on .*no response/);
   nodeError = undefined;
@@ -109,10 +109,10 @@ test.each([
   ['before the preview is forgotten', 60, 1],
   ['after the preview is forgotten', 3_700, 50],
 ])('removes what a racing deployment prepares %s', async (when, seconds, stepSeconds) => {
-  const { preparations } = propose();
+  const { preparations } = propose().proposed;
   deploy();
   await run(20);
-  submit(proposeRemoval(world.view, PREVIEW));
+  submit(plan({ kind: 'removal', stack: PREVIEW }));
   if (when.startsWith('after')) await run(30);
   else world.run(30);
   world.apply(preparations);
@@ -131,7 +131,7 @@ test('removes a registry login of a preview that was never deployed', async () =
 });
 
 test('leaves objects with such a name alone if their stack has never had previews', () => {
-  world.apply(propose().preparations);
+  world.apply(propose().proposed.preparations);
   expect(job.input(world.view, PREVIEW)).toMatchObject({ kind: 'remove-objects' });
   const { Previews: _settings, ...withoutPreviews } = world.stack;
   world.apply([putIfUnchanged('stack', withoutPreviews)]);

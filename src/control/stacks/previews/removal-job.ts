@@ -23,12 +23,12 @@ import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
 import { activeOperations, changedOperation, hasVolumeHost } from '../../volumes/records/index.ts';
 import {
-  decideSubmission,
   isRemoved,
   isUndeployedPreview,
   latestRecord,
-  proposeRemoval,
+  planDeployment,
   stacksWithPreparations,
+  unrestrictedCaller,
 } from '../deployment/index.ts';
 import { stackOf } from '../deployment/stack-of.ts';
 
@@ -174,8 +174,8 @@ function nodesOf(view: View, name: string): NodeVolumes[] {
 }
 
 function removalSubmission(view: View, name: string, { now, random }: WriteContext): Transaction | undefined {
-  const options = { now, random, user: '(expiry)', authorize: () => undefined };
-  return decideSubmission(proposeRemoval(view, name), options).transaction;
+  const inputs = { now, random, caller: unrestrictedCaller('(expiry)') };
+  return planDeployment(view, { kind: 'removal', stack: name }, inputs).submission.transaction;
 }
 
 /** Deletes the volumes on all nodes that respond, and then throws if any node has failed. */

@@ -3,6 +3,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { stackOf } from '../../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../../test/support/control/operation-world.ts';
+import type { StartedPlan } from '../../../../../test/support/control/stack-world.ts';
 import { stackRequestOf } from '../../../../compose/index.ts';
 import type { NodeId } from '../../../../model/index.ts';
 import { planMove } from '../../../data/operations/index.ts';
@@ -16,7 +17,6 @@ import { checksBeforeColocation, withColocation } from './colocation.ts';
 import { proposeRequest } from './proposed-revision.ts';
 import { planRegrouping } from './regrouping.ts';
 import type { HostState } from './start-requirements.ts';
-import type { Submission } from './submit.ts';
 
 const app = { image: 'app:1', restart: 'always' };
 const reader = { ...app, volumes: ['/var/run/docker.sock:/var/run/docker.sock:ro'] };
@@ -45,10 +45,13 @@ function plan(services: object, hosts?: ReadonlyMap<NodeId, HostState>) {
     permissions: undefined,
     visible: (view) => view,
   });
-  const { content, placement } = withColocation(proposed, undefined, hosts);
+  const { content, findings } = withColocation(proposed, undefined, hosts);
   const changes = compareStack(world.view, 'shop', content, { now: world.clock.now(), runsJobs: true });
-  const notes = placement?.notes ?? [];
-  const warnings = [...(placement?.warnings ?? []), ...planRegrouping(world.view, 'shop', changes).warnings];
+  const notes = findings.filter(({ severity }) => severity === 'note').map(({ message }) => message);
+  const warnings = [
+    ...findings.filter(({ severity }) => severity === 'warning'),
+    ...planRegrouping(world.view, 'shop', changes).warnings,
+  ];
   return {
     groups: notes.map((note) => note.replace(/, because.*/, '').replaceAll('shop_', '')),
     warnings: warnings.map(({ message }) => message).join('\n'),
@@ -249,12 +252,12 @@ test('loopback ports get the node that has the host paths of all members', () =>
   expect(plan(services, hosts).groups).toEqual(['a, b: kept on host2']);
 });
 
-function start(services: object): Submission {
+function start(services: object): StartedPlan {
   const { Services = [], ...rest } = requestOf(services);
   return world.start(Services, rest);
 }
 
-const messagesOf = ({ warnings }: Submission, code: string) =>
+const messagesOf = ({ warnings }: StartedPlan, code: string) =>
   warnings.filter((warning) => warning.code === code).map(({ message }) => message);
 
 test('a rollback that regroups a running stack needs confirmation', () => {

@@ -2,6 +2,7 @@
  * Keeps the services together that assume one machine. It only adds the labels `ruche.placement.with` and `ruche.placement.node`, so
  * everything else finds these groups as it finds any other. See docs/design/scheduler.md#groups-that-a-deployment-forms.
  */
+
 import { compareText } from '../../../../base/index.ts';
 import {
   desiredReplicas,
@@ -18,10 +19,10 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { fitsTogether } from '../../../placement/scheduler/index.ts';
-import { warningsAbout } from '../../../runtime/write-context.ts';
+import { findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { type NodeGroup, NodeGroups } from './node-groups.ts';
-import type { ProposedRevision } from './proposed-revision.ts';
+import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { findNeeds, isProxyBackend, listNames, type Need, usesHostNetwork, usesSwarmApi } from './single-host-needs.ts';
 import {
   type HostState,
@@ -66,7 +67,7 @@ export function withColocation(
   const isCluster = view.count('node') > 1;
   const unmet = [...describeOutsideProxy(specs, needs), ...describeSwarmClients(view, specs)];
   const warningsOf = (placement: readonly string[]) => (isCluster ? warningsAbout(stack, { placement }) : []);
-  if (needs.length === 0) return { ...proposed, placement: { notes: [], warnings: warningsOf(unmet) } };
+  if (needs.length === 0) return withFindings(proposed, warningsOf(unmet));
 
   const groups = new NodeGroups(view, stack, specs);
   const context = { proposed, groups, localNode, hosts };
@@ -80,8 +81,8 @@ export function withColocation(
     if (group === undefined || kept?.has(nameOfSpec(service.Spec))) return service;
     return { ...service, Spec: withGroupLabels(stack, service.Spec, group) };
   });
-  const placement = { notes: planned.map(describeGroup), warnings: warningsOf(unmet) };
-  return { ...proposed, content: { ...content, Services }, placement };
+  const notes = findingsAbout('note', stack, { placement: planned.map(describeGroup) });
+  return withFindings({ ...proposed, content: { ...content, Services } }, [...notes, ...warningsOf(unmet)]);
 }
 
 /** Returns what the nodes must report before `withColocation` can name one of them. It is empty for most stacks. */

@@ -14,6 +14,7 @@ import type { Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
+import { type Finding, finding, warningsAbout } from '../../../runtime/write-context.ts';
 import {
   activeDumpRestores,
   copiesOf,
@@ -91,7 +92,13 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
   });
 }
 
-/** Adds records for the volumes that the nodes already have to the writes that commit before a proposed revision. */
+/**
+ * Creates records for the volumes that the nodes already have, such as those of `docker compose up` or `docker stack deploy`.
+ *
+ * The scheduler knows about data only from these records. Without one, it could place a database on another node, where the
+ * engine would create an empty volume with the same name. The records are therefore committed before the revision. If more
+ * nodes have a volume than replicas need it, only the user knows which copy is the right one, so the deployment is refused.
+ */
 export function withExistingVolumes(
   proposed: ProposedRevision,
   inventory: VolumeInventory,
@@ -99,8 +106,7 @@ export function withExistingVolumes(
 ): ProposedRevision {
   const view = new StagedView(proposed.view);
   const preparations = [...proposed.preparations];
-  const warnings = [...proposed.warnings];
-  let { conflict } = proposed;
+  const findings = [...proposed.findings];
   for (const lookup of volumesToLookUp(
     view,
     proposed.stack,
@@ -111,7 +117,9 @@ export function withExistingVolumes(
     if (found.some(({ IsShared }) => IsShared)) continue;
     const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
     const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
-    warnings.push(...describeUncheckedNodes(view, lookup, copies, inventory));
+    findings.push(
+      ...warningsAbout(proposed.stack, { setting: describeUncheckedNodes(view, lookup, copies, inventory) }),
+    );
     if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
     // A path that has files on every node is probably shared storage, or has been prepared on all of them.
     const isEverywhere =
@@ -121,8 +129,8 @@ export function withExistingVolumes(
     const ambiguity =
       knownCopies(view, mount).length === 0 ? describeAmbiguity(view, lookup, copies, inventory) : undefined;
     if (ambiguity !== undefined) {
-      if (lookup.isDeployed || isEverywhere) warnings.push(ambiguity);
-      else conflict ??= ambiguity;
+      const severity = lookup.isDeployed || isEverywhere ? 'warning' : 'refusal';
+      findings.push(finding(severity, 'setting', proposed.stack, ambiguity));
       continue;
     }
     for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, context))) {
@@ -130,7 +138,7 @@ export function withExistingVolumes(
       preparations.push(transaction);
     }
   }
-  return { ...proposed, view, preparations, warnings, conflict };
+  return { ...proposed, view, preparations, findings };
 }
 
 function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {
@@ -195,22 +203,20 @@ function knownCopies(view: View, mount: ExpandedMount): VolumeRecord[] {
   return copiesOf(view, mount).filter((record) => mayHaveData(view, record) && !isLeftBehind(record));
 }
 
-/** @throws {RucheError} `stack-conflict` if a deployment would stop tasks whose replacements cannot get their data. */
-export function checkDataIsUsable({ view, conflict }: ProposedRevision, changes: readonly ServiceChange[]): void {
-  if (conflict !== undefined) throw controlError('stack-conflict', { reason: conflict });
-  for (const { name, live, desired, startsTasks } of changes) {
-    if (desired === undefined || !startsTasks || desiredReplicas(desired.Spec) === 0) continue;
+/** Returns a refusal for each service whose tasks would be stopped although their replacements cannot get their data. */
+export function findUnusableData(view: View, changes: readonly ServiceChange[]): Finding[] {
+  return changes.flatMap(({ name, live, desired, startsTasks }) => {
+    if (desired === undefined || !startsTasks || desiredReplicas(desired.Spec) === 0) return [];
     const slots = checkedSlots(desired.Spec);
-    for (const slot of slots) {
+    const problems = slots.flatMap((slot) => {
       const data = locateReplica(view, { ID: live?.ID, Spec: desired.Spec }, slot);
-      if (data.kind === 'split')
-        throw controlError('stack-conflict', { reason: `${name}: ${describeSplit(view, data)}` });
+      if (data.kind === 'split') return describeSplit(view, data);
       // One lost member must not block the releases of a replicated database.
       const records = data.kind === 'node' && slots.length === 1 ? data.records : [];
-      const [problem] = records.flatMap((record) => describeRecordProblem(view, record) ?? []);
-      if (problem !== undefined) throw controlError('stack-conflict', { reason: `${name}: ${problem}` });
-    }
-  }
+      return records.flatMap((record) => describeRecordProblem(view, record) ?? []);
+    });
+    return problems.map((problem) => finding('refusal', 'data-unusable', name, `${name}: ${problem}`));
+  });
 }
 
 /** @throws {RucheError} `stack-conflict` while a dump is restored in a stack, because none of its tasks could start. */

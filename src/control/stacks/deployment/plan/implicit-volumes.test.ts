@@ -17,7 +17,16 @@ function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths
   const result = nameImplicitVolumes(world.view, accepted, images);
   const specs = result.request.services.map(({ Spec }) => Spec);
   const names = specs.flatMap(implicitMounts).map(({ Source }) => Source);
-  return { ...result, specs, names, deploy: () => world.deploy(specs.map((Spec) => ({ Spec }))) };
+  const messages = (wanted: string) =>
+    result.findings.filter(({ severity }) => severity === wanted).map(({ message }) => message);
+  return {
+    ...result,
+    warnings: messages('warning'),
+    questions: messages('question'),
+    specs,
+    names,
+    deploy: () => world.deploy(specs.map((Spec) => ({ Spec }))),
+  };
 }
 
 function deployed(): StackWorld {
@@ -137,7 +146,9 @@ test('keeps the volume in an update from the docker CLI, unless its path is igno
     return { warnings: write.warnings, mounts: implicitMounts(world.named('db').Spec) };
   };
   expect(update({})).toMatchObject({
-    warnings: [{ code: 'volume-kept', subject: 'shop_db', message: expect.stringContaining(NAME) }],
+    warnings: [
+      { severity: 'warning', code: 'volume-kept', subject: 'shop_db', message: expect.stringContaining(NAME) },
+    ],
     mounts: [{ Source: NAME }],
   });
   expect(update({ 'ruche.volume.ignore': '/var/lib/db' })).toEqual({ warnings: [], mounts: [] });
@@ -149,7 +160,9 @@ test('keeps the volume when the service is rolled back to a spec from before it 
   plan(world, [service('db', 'db:2')]).deploy();
   const { transaction, warnings } = serviceRollback(world.view, world.named('db'), world.clock.now());
   world.apply([transaction]);
-  expect(warnings).toMatchObject([{ code: 'volume-kept', message: expect.stringContaining(NAME) }]);
+  expect(warnings).toMatchObject([
+    { severity: 'warning', code: 'volume-kept', message: expect.stringContaining(NAME) },
+  ]);
   expect([world.images, implicitMounts(world.named('db').Spec)]).toMatchObject([{ db: 'db:1' }, [{ Source: NAME }]]);
 });
 

@@ -25,6 +25,7 @@ import {
 import type { View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { newestOf } from '../../../replicas/tasks/index.ts';
+import { type Finding, finding } from '../../../runtime/write-context.ts';
 import {
   anonymousPaths,
   effectiveSpec,
@@ -61,9 +62,7 @@ export interface AnonymousData {
 export interface ImplicitVolumes {
   readonly request: AcceptedRequest;
   readonly anonymous: readonly AnonymousData[];
-  readonly warnings: readonly string[];
-  /** The warnings that the user must confirm. */
-  readonly questions: readonly string[];
+  readonly findings: readonly Finding[];
 }
 
 /**
@@ -80,8 +79,8 @@ export function nameImplicitVolumes(
   const namer = new Namer(view, request, images);
   const services = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
   for (const { Spec } of services) about(`service ${Spec.Name}`, () => checkDataLabels(Spec));
-  const { anonymous, warnings, questions } = namer;
-  return { request: { ...request, services }, anonymous, warnings, questions };
+  const { anonymous, findings } = namer;
+  return { request: { ...request, services }, anonymous, findings };
 }
 
 interface KnownVolume extends VolumeOrigin {
@@ -90,8 +89,7 @@ interface KnownVolume extends VolumeOrigin {
 
 class Namer {
   readonly anonymous: AnonymousData[] = [];
-  readonly warnings: string[] = [];
-  readonly questions: string[] = [];
+  readonly findings: Finding[] = [];
   readonly #view: View;
   readonly #stack: string;
   readonly #images: ReadonlyMap<string, ImagePaths>;
@@ -129,7 +127,7 @@ class Namer {
       return Source === undefined ? [] : this.#mount(spec, Source, path);
     });
     if (mounts.length > 0 && hasSeveralReplicas(spec))
-      this.warnings.push(`${name}: each node has its own copy of the data in ${formatList(mounts.map(targetOf))}`);
+      this.#report('warning', `${name}: each node has its own copy of the data in ${formatList(mounts.map(targetOf))}`);
     this.#checkCoveredPaths(spec);
     return withImplicitMounts(spec, mounts);
   }
@@ -145,7 +143,8 @@ class Namer {
     for (const path of anonymousPaths(live, this.#images.get(name)?.volumes ?? [])) {
       const isCovered = mountsOf(spec).some((mount) => targetOf(mount) === path && !isAnonymous(mount));
       if (isCovered && scratchReason(live, path) === undefined)
-        this.questions.push(
+        this.#report(
+          'question',
           `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied`,
         );
     }
@@ -200,14 +199,18 @@ class Namer {
     if (reason !== undefined) {
       // The data of a service that has no named volume yet is deleted with its container.
       const hasData = live !== undefined && !hasBuiltFiles && this.#hasAnonymousData(live.Spec, path);
-      const list = hasData ? this.questions : this.warnings;
-      list.push(`${name}: ${path} is scratch space that each new task gets afresh, because ${reason}; ${advice}`);
+      this.#report(
+        hasData ? 'question' : 'warning',
+        `${name}: ${path} is scratch space that each new task gets afresh, because ${reason}; ${advice}`,
+      );
       return undefined;
     }
     if (hasBuiltFiles) {
       // The files can be code, which a release must replace, or a seeded database.
-      const list = live === undefined ? this.questions : this.warnings;
-      list.push(`${name}: the built image has files in ${path}, so each new task gets those files again; ${advice}`);
+      this.#report(
+        live === undefined ? 'question' : 'warning',
+        `${name}: the built image has files in ${path}, so each new task gets those files again; ${advice}`,
+      );
       return undefined;
     }
 
@@ -250,6 +253,10 @@ class Namer {
     const { VolumeOptions } = mountsOf(spec).find((mount) => targetOf(mount) === Target) ?? {};
     const Labels = { ...VolumeOptions?.Labels, ...this.#labels() };
     return { Type: 'volume', Source, Target, VolumeOptions: { ...VolumeOptions, Labels } };
+  }
+
+  #report(severity: 'warning' | 'question', message: string): void {
+    this.findings.push(finding(severity, severity === 'question' ? 'data-at-risk' : 'volume', this.#stack, message));
   }
 
   #labels(): Record<string, string> {

@@ -32,7 +32,8 @@ import {
 import type { Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
-import type { Warning, WriteContext } from '../../../runtime/write-context.ts';
+import type { WriteContext } from '../../../runtime/write-context.ts';
+import { type Finding, findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
 import { payloadsOf, successorOf } from '../../../services/rotated/index.ts';
 import {
   acceptSwarmNetwork,
@@ -68,13 +69,10 @@ export interface ProposedRevision {
   readonly preparations: readonly Transaction[];
   /** The store as it will be after the preparations. */
   readonly view: View;
-  readonly warnings: readonly string[];
-  /** Why it cannot be deployed. It tells about data on the nodes, so it is shown only after the authorization. */
-  readonly conflict?: string | undefined;
+  /** A refusal can reveal what data the nodes have, so it is thrown only after the revision has been authorized. */
+  readonly findings: readonly Finding[];
   readonly source?: RevisionSource | undefined;
-  /** `withColocation` adds this. The notes say which services are kept together. */
-  readonly placement?: { readonly notes: readonly string[]; readonly warnings: readonly Warning[] };
-  /** `withAuthors` adds this. */
+  /** The files and variables that come from the cluster, and not from the user. Their authors must be authorized too. */
   readonly inherited?: readonly InheritedInput[];
 }
 
@@ -142,14 +140,14 @@ function withOtherServices(proposed: ProposedRevision, unselected: ReadonlySet<s
   const others = liveContent(view, stack, previous, selected);
   const liveServices = servicesOfStack(view, stack);
   const dropped = others.Services.filter(({ Spec }) => !unselected.has(nameOfSpec(Spec)));
-  const [handover] = content.Services.flatMap((desired) => {
+  const handovers = content.Services.flatMap((desired) => {
     const name = nameOfSpec(desired.Spec);
     const change = { name, live: liveServices.get(name), desired };
     return dropped.flatMap(({ Spec }) => describePartialHandover(change, Spec) ?? []);
   });
   return {
     ...proposed,
-    conflict: handover,
+    findings: [...proposed.findings, ...findingsAbout('refusal', stack, { 'data-at-risk': handovers })],
     kept: new Set(others.Services.map(({ Spec }) => nameOfSpec(Spec))),
     content: {
       ...content,
@@ -219,10 +217,14 @@ function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
   return record?.Origin === 'deploy' && stack.TracksDataSince !== undefined && number >= stack.TracksDataSince;
 }
 
-/** Returns the empty revision that removes a stack. */
-export function proposeRemoval(view: View, stack: string): ProposedRevision {
+/** Returns a revision without any object. Deploying it removes the stack. */
+export function emptyRevision(view: View, stack: string, origin: ProposedRevision['origin']): ProposedRevision {
   const content = { Services: [], Networks: [], Payloads: [] };
-  return { stack, origin: 'removal', content, preparations: [], view, warnings: [] };
+  return { stack, origin, content, preparations: [], view, findings: [] };
+}
+
+export function withFindings(proposed: ProposedRevision, findings: readonly Finding[]): ProposedRevision {
+  return { ...proposed, findings: [...proposed.findings, ...findings] };
 }
 
 /**
@@ -302,7 +304,7 @@ class Resolver {
       content,
       preparations: this.#preparations,
       view: this.#view,
-      warnings: this.#warnings,
+      findings: warningsAbout(this.#stack, { setting: this.#warnings }),
     };
   }
 

@@ -24,16 +24,18 @@ function plan(services: object, managers = 0) {
   const context = { ...world.context, permissions: undefined, visible: () => world.view };
   const accepted = runToCompletion(acceptStackRequest('shop', request));
   const proposed = withStandbyGroups(proposeRequest(world.view, accepted, context));
-  const { content, placement } = proposed;
-  const advice = withStandbyAdvice(proposed).placement?.notes.slice(placement?.notes.length) ?? [];
+  const { content, findings } = proposed;
+  const advice = withStandbyAdvice(proposed)
+    .findings.slice(findings.length)
+    .map(({ message }) => message);
   const labeled = content.Services.filter(({ Spec }) => Spec.Labels?.[LABEL] === '10s');
   const leased = content.Services.map(({ Spec }) => Spec).filter(({ Labels }) => isExclusive(Labels));
   return {
     leased,
     copied: labeled.flatMap(({ Spec }) => dataMounts(Spec)),
     labeled: labeled.map(({ Spec }) => Spec.Name).sort(),
-    notes: placement?.notes,
-    warnings: placement?.warnings,
+    notes: findings.filter(({ severity }) => severity === 'note').map(({ message }) => message),
+    warnings: findings.filter(({ severity }) => severity === 'warning'),
     advice,
   };
 }

@@ -1,4 +1,5 @@
 /** Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md. */
+
 import { formatList, formatMs, messageOf } from '../../../../base/index.ts';
 import {
   COPIED_VOLUME_LABEL,
@@ -24,11 +25,11 @@ import {
   standbyObstacle,
   TASK_LEASE_MS,
 } from '../../../../model/index.ts';
-import { warning } from '../../../runtime/write-context.ts';
+import { finding, findingsAbout, warning } from '../../../runtime/write-context.ts';
 import { invalidStack } from '../revisions/errors.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { NodeGroups } from './node-groups.ts';
-import type { ProposedRevision } from './proposed-revision.ts';
+import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { isGlobal, listNames } from './single-host-needs.ts';
 
 const LABEL = 'ruche.volume.standby';
@@ -40,12 +41,12 @@ const MIN_MANAGERS_FOR_LEASES = 3;
 /**
  * Gives the label to each service with data that shares its node with one that has the label, which puts its volumes into the pool.
  * With three managers, it also gives all members of such a group leases, unless one of them has `ruche.unreachable.action=keep`.
- * Call it after `withColocation`.
+ * It reads the placement labels, so the services must have been colocated first.
  *
  * @throws {RucheError} `stack-invalid` if a standby could not have the data of such a service, or the service cannot have a lease.
  */
 export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision {
-  const { view, stack, content, kept, placement } = proposed;
+  const { view, stack, content, kept } = proposed;
   const specs = content.Services.map(({ Spec }) => Spec).filter((spec) => !isGlobal(spec));
   const intervalOf = (spec: ServiceSpec) => labelValue(spec, LABEL) ?? 0;
   const labeled = specs.filter(hasStandby).sort((a, b) => intervalOf(a) - intervalOf(b));
@@ -96,19 +97,13 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     ...unlabeled.flatMap(uncopiedVolumeWarnings),
     ...readOnlyVolumeWarnings([...labeled, ...followers], claimants),
   ];
-  return {
-    ...proposed,
-    content: { ...content, Services },
-    placement: {
-      notes: [...(placement?.notes ?? []), ...notes],
-      warnings: [...(placement?.warnings ?? []), ...warnings],
-    },
-  };
+  const findings = [...findingsAbout('note', stack, { placement: notes }), ...warnings];
+  return withFindings({ ...proposed, content: { ...content, Services } }, findings);
 }
 
 /** Names the label in the plan that creates a service with data, if the cluster is large enough for a failover. */
 export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision {
-  const { view, stack, content, placement } = proposed;
+  const { view, stack, content } = proposed;
   const isNew = (spec: ServiceSpec) => [...view.byName('service', nameOfSpec(spec))].length === 0;
   const unprotected = content.Services.map(({ Spec }) => Spec).filter((spec) => couldUseStandby(spec) && isNew(spec));
   if (unprotected.length === 0 || parentStackOf(stack) !== undefined) return proposed;
@@ -116,10 +111,7 @@ export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision 
   const withPool = nodes.filter(({ Description }) => !Description?.Internal?.PoolUnsupported);
   if (nodes.length < MIN_MANAGERS_FOR_LEASES || withPool.length < 2) return proposed;
   const advice = `${listNames(unprotected)}: the data is on one node; to survive its failure, add the service label ${LABEL}=10s`;
-  return {
-    ...proposed,
-    placement: { notes: [...(placement?.notes ?? []), advice], warnings: placement?.warnings ?? [] },
-  };
+  return withFindings(proposed, [finding('note', 'placement', stack, advice)]);
 }
 
 /** Names the volumes of plugins and the network volumes of a service that follows a failover. */

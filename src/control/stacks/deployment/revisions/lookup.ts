@@ -11,6 +11,7 @@ import {
   stackRevisionId,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
+import { controlError } from '../../../errors.ts';
 import { withRotations } from '../../../services/rotated/index.ts';
 
 export const nameOfSpec = (spec: ServiceSpec): string => spec.Name ?? '';
@@ -24,6 +25,21 @@ export function servicesOfStack(view: View, stack: string): ReadonlyMap<string, 
   const services = [...view.find('service', 'stack', stack)].filter(({ Internal }) => Internal.Run === undefined);
   const entries = services.map((each) => [nameOfSpec(each.Spec), each] as const);
   return new Map(entries.sort(([a], [b]) => compareText(a, b)));
+}
+
+/** @throws {RucheError} `object-not-found` */
+export function requireStack(view: View, name: string): StoredStack {
+  const stack = view.get('stack', stackId(name));
+  if (stack === undefined) throw controlError('object-not-found', { object: 'stack', id: name });
+  return stack;
+}
+
+/** @throws {RucheError} `stack-revision-unknown`, which lists the revisions that are kept. */
+export function requireRecord({ Spec, History }: StoredStack, number: string): RevisionRecord {
+  const record = History.find((kept) => String(kept.Number) === number);
+  if (record !== undefined) return record;
+  const kept = History.map((each) => each.Number).join(', ');
+  throw controlError('stack-revision-unknown', { name: Spec.Name, number, kept });
 }
 
 /** Returns the history entry that the stack's deployment belongs to. */

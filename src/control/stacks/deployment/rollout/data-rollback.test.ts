@@ -79,7 +79,12 @@ class DataWorld extends StackWorld {
 test('a release that was never ready returns to the data from after the stop, each time it is tried', () => {
   const world = new DataWorld();
   for (const restored of [['[]'], ['[]', '[]']]) {
-    expect(world.start([db('unready:1')]).dataNotes?.join()).toContain('it returns by itself');
+    expect(
+      world
+        .start([db('unready:1')])
+        .notes.map(({ message }) => message)
+        .join(),
+    ).toContain('it returns by itself');
     expect(world.finish().State).toBe('rolled-back');
     expect(world.restored).toEqual(restored);
     expect(world.startedImages).toEqual(['db:1']);
@@ -115,7 +120,12 @@ test.each([
   ['another service or job', [job('migrate', 'job:1', { container }), db('unready:1')]],
 ])('the plan says why the data does not return: %s', (reason, services) => {
   const world = new DataWorld();
-  expect(world.start(services).dataNotes?.join()).toContain(reason);
+  expect(
+    world
+      .start(services)
+      .notes.map(({ message }) => message)
+      .join(),
+  ).toContain(reason);
   expect(world.finish().State).toBe('failed');
   expect(world.restored).toEqual([]);
 });

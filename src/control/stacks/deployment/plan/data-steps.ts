@@ -1,0 +1,45 @@
+/** Plans the snapshots, restores and conversions with which a deployment starts. */
+
+import type { Deployment, RevisionRecord } from '../../../../model/index.ts';
+import { matchesRevision, type ServiceChange } from '../revisions/compare.ts';
+import { planCheckpoints } from '../rollout/pre-release-snapshots.ts';
+import { describeSnapshot, planSnapshots } from '../rollout/release-snapshots.ts';
+import { plannedConversions } from '../rollout/volume-conversions.ts';
+import type { Fallback } from './fallback.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
+
+/** Returns the fields with which a deployment takes or restores snapshots, and the related lines of its plan. */
+export function planData(
+  { view, stack, origin, restores }: ProposedRevision,
+  fallback: Fallback | undefined,
+  changes: readonly ServiceChange[],
+): {
+  record: Pick<RevisionRecord, 'Snapshots'>;
+  deployment: Pick<Deployment, 'Checkpoints' | 'Data'>;
+  notes: string[];
+} {
+  if (restores !== undefined) {
+    const Data = { Phase: 'requested', Services: changes.map(({ name }) => name), Remaining: restores } as const;
+    const note = 'All services of the stack stop while the data is restored. The replaced data is kept.';
+    return { record: {}, deployment: { Data }, notes: [note] };
+  }
+  if (origin !== 'deploy' || fallback === undefined) return { record: {}, deployment: {}, notes: [] };
+  // The data that a failed release has left does not belong to the fallback revision.
+  const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
+  const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
+  const { checkpoints, notes } = planCheckpoints(view, changes, Snapshots);
+  return {
+    record: Snapshots.length > 0 ? { Snapshots } : {},
+    deployment: checkpoints.length > 0 ? { Checkpoints: checkpoints } : {},
+    notes: [...Snapshots.map(describeSnapshot), ...notes],
+  };
+}
+
+export function dataStopsOf(
+  { view, stack, restores }: ProposedRevision,
+  changes: readonly ServiceChange[],
+): Map<string, string> {
+  if (restores !== undefined) return new Map(changes.map(({ name }) => [name, 'the data is restored']));
+  const stopped = plannedConversions(view, stack, changes).flatMap((conversion) => conversion.stopped);
+  return new Map(stopped.map((name) => [name, 'its volumes are converted']));
+}

@@ -1,0 +1,26 @@
+import { stackId } from '../../../../model/index.ts';
+import { latestRecord } from '../revisions/lookup.ts';
+import { endForRemoval } from './previews.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
+import { endBlockedDeployment } from './replace-blocked-deployment.ts';
+import { endFailingDeployment } from './replace-failing-deployment.ts';
+
+/** Aborts a deployment that is failing or blocked, and returns the stack afterward. Throws `stack-busy` if it must continue. */
+export function endEarlierDeployment({ view, stack, origin, kept }: ProposedRevision, now: number) {
+  const stored = view.get('stack', stackId(stack));
+  if (origin === 'removal' && stored?.Preview !== undefined) {
+    const stopped = endForRemoval(view, stored, now);
+    return { stored: stopped, history: stopped.History, warnings: [] };
+  }
+  // A partial deployment would accept the failing versions of the services that it leaves out.
+  const leavesRemains = stored?.Deployment.Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
+  const ended = origin === 'deploy' && !leavesRemains ? endFailingDeployment(view, stored, now) : undefined;
+  if (ended === undefined) return { stored, ...endBlockedDeployment(view, stored, now) };
+  const { Number: number, Failure } = latestRecord(ended);
+  const cause = [Failure?.Service, Failure?.Message].filter(Boolean).join(': ');
+  return {
+    stored: ended,
+    history: ended.History,
+    warnings: [`this replaces revision ${number}, which is failing: ${cause}`],
+  };
+}

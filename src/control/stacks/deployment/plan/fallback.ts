@@ -1,0 +1,92 @@
+/** Chooses the fallback of a deployment, which is the state that it is rolled back to if it fails. */
+
+import {
+  equalCanonical,
+  type RevisionContent,
+  type RevisionRecord,
+  type ServiceProgress,
+  type StoredStack,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { keepImplicitVolumes } from '../../../volumes/records/index.ts';
+import { matches, matchesRevision, type ServiceChange } from '../revisions/compare.ts';
+import { contentOf, latestRecord, servicesOfStack } from '../revisions/lookup.ts';
+import { assessService } from '../revisions/readiness.ts';
+import { liveContent, type ProposedRevision } from './proposed-revision.ts';
+
+/** What a failed deployment is rolled back to. It has no number if the live services match no stored revision. */
+export interface Fallback {
+  readonly number: number | undefined;
+  readonly content: RevisionContent;
+}
+
+/**
+ * Chooses what a failed deployment is rolled back to. That is what runs now, even if it was deployed or changed by other
+ * means, in which case it has no revision number yet. The exception is a stack that an earlier deployment has left broken:
+ * its fallback is the last revision that succeeded.
+ */
+export function chooseFallback(
+  { view, stack: name, origin }: ProposedRevision,
+  stored: StoredStack | undefined,
+  now: number,
+): Fallback | undefined {
+  if (servicesOfStack(view, name).size === 0) return undefined;
+  const number = stored?.Current;
+  const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
+  if (current !== undefined && matchesRevision(view, name, current.content)) return current;
+  const isRejected = origin === 'deploy' && stored !== undefined && isCurrentRejected(stored);
+  if (stored !== undefined && hasFailed(stored) && !isRejected && !isStackReady(view, name, now)) return current;
+  return { number: undefined, content: liveContent(view, name, current?.content) };
+}
+
+/**
+ * Adds the volumes that this deployment names to the fallback. The data moves from an
+ * anonymous volume into the named one, so a rollback must mount the named one too.
+ */
+export function withAdoptedData(
+  { view, content }: ProposedRevision,
+  fallback: Fallback | undefined,
+): Fallback | undefined {
+  if (fallback === undefined) return undefined;
+  const specs = new Map(content.Services.map(({ Spec }) => [Spec.Name, Spec]));
+  const before = fallback.content.Services;
+  const Services = before.map((service) => ({
+    ...service,
+    Spec: keepImplicitVolumes(view, service.Spec, specs.get(service.Spec.Name)),
+  }));
+  const isUnchanged = Services.every(({ Spec }, at) => Spec === before[at]?.Spec);
+  return isUnchanged ? fallback : { number: undefined, content: { ...fallback.content, Services } };
+}
+
+/** If a failed deployment has run a new image with a service's data, the failure of its successor must not restore the old image either. */
+export function touchedData(
+  stored: StoredStack | undefined,
+  fallback: Fallback | undefined,
+  { name, live, desired }: ServiceChange,
+): Pick<ServiceProgress, 'HasTouchedData'> {
+  if (stored === undefined || !hasFailed(stored) || fallback?.number === undefined) return {};
+  if (!stored.Deployment.Services.some(({ Name, HasTouchedData }) => Name === name && HasTouchedData)) return {};
+  const older = fallback.content.Services.find(({ Spec }) => Spec.Name === name);
+  const keepsOlderImage = older !== undefined && (matches(live, older) || equalCanonical(desired, older));
+  return keepsOlderImage ? {} : { HasTouchedData: true };
+}
+
+const isFailure = ({ State }: RevisionRecord) => State === 'failed' || State === 'rollback-failed';
+
+export function hasFailed(stack: StoredStack): boolean {
+  return isFailure(latestRecord(stack));
+}
+
+export function isStackReady(view: View, name: string, now: number): boolean {
+  const services = [...servicesOfStack(view, name).values()];
+  return services.every((service) => assessService(view, service, now).state === 'settled');
+}
+
+/**
+ * Reports whether the user has tried to roll back from the current revision. A rollback that follows a failed release
+ * was meant to leave that release, whose remains must not become the fallback.
+ */
+function isCurrentRejected(stack: StoredStack): boolean {
+  const left = stack.History.findLast((record) => record.Origin !== 'rollback' || !isFailure(record));
+  return latestRecord(stack).Origin === 'rollback' && (left === undefined || !isFailure(left));
+}

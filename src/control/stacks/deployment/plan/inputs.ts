@@ -1,0 +1,94 @@
+/** What a plan needs apart from the store. The caller gathers all of it beforehand, so that planning does no I/O. */
+
+import type { Author, NetworkSpec, NodeId, RevisionContent, StackRequest } from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
+import type { AcceptedRequest } from './accept-request.ts';
+import { type VolumeInventory, volumesToLookUp } from './existing-volumes.ts';
+import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
+import type { ProposedRevision, RevisionContext } from './proposed-revision.ts';
+import type { HostState } from './start-requirements.ts';
+
+export interface DeployRequest {
+  readonly kind: 'deploy';
+  /** The validated request. Its services have the image pins that the caller could resolve. */
+  readonly accepted: AcceptedRequest;
+  /** The request as the client sent it. A secret or config that it keeps from the running revision has no data here. */
+  readonly sent: StackRequest;
+}
+
+interface RollbackRequest {
+  readonly kind: 'rollback';
+  readonly stack: string;
+  /** The default is the last revision that succeeded and differs from what runs. */
+  readonly revision?: number | undefined;
+  /** Whether the volumes are restored from their pre-release snapshots. */
+  readonly withData?: boolean | undefined;
+}
+
+interface RemovalRequest {
+  readonly kind: 'removal';
+  readonly stack: string;
+  /** Whether the records of the stack's volumes are deleted too. */
+  readonly forgetsVolumes?: boolean | undefined;
+}
+
+export type PlanRequest = DeployRequest | RollbackRequest | RemovalRequest;
+
+/** Who has sent a request, and what they may do. Each `authorize` function throws if they may not. */
+export interface Caller extends Pick<RevisionContext, 'permissions' | 'visible'> {
+  /** The name in the history of the stack. */
+  readonly user: string | undefined;
+  /** Recorded with the files and variables that the request supplies. It is undefined for an administrator. */
+  readonly author: Author | undefined;
+  /** Runs before the networks are planned, because an error about a subnet would reveal the networks of other stacks. */
+  authorizeNetworks(specs: readonly NetworkSpec[]): void;
+  /** Must also cover `fallback`, the target of an automatic rollback, because the rollout has no caller to ask. */
+  authorizeRevision(proposed: ProposedRevision, fallback: RevisionContent | undefined): void;
+}
+
+/** Returns a caller who may do everything, such as the leader when it removes an expired preview. */
+export function unrestrictedCaller(user?: string): Caller {
+  const allow = () => undefined;
+  const access = { permissions: undefined, visible: (view: View) => view };
+  return { ...access, user, author: undefined, authorizeNetworks: allow, authorizeRevision: allow };
+}
+
+/** What the images and the nodes have reported about the volumes of a deployment. */
+export interface VolumeInputs {
+  /** The `VOLUME` paths of each service's image, by service name. An image that could not be read has no entry. */
+  readonly images: ReadonlyMap<string, ImagePaths>;
+  /** The anonymous volumes that exist. The caller must have their nodes name them before it commits the plan. */
+  readonly anonymous: readonly AnonymousData[];
+  readonly inventory: VolumeInventory;
+}
+
+export interface PlanInputs extends WriteContext {
+  readonly caller: Caller;
+  /** How long the deployment may make no progress, in milliseconds. */
+  readonly timeoutMs?: number | undefined;
+  /** Without it, anonymous and existing volumes are not examined. That suits only a plan that is never committed. */
+  readonly volumes?: VolumeInputs | undefined;
+  /** The node that has received the request. It is the first choice for services that must share a host. */
+  readonly localNode?: NodeId | undefined;
+  /** The host paths and limits of the nodes that could be chosen for such services. */
+  readonly hosts?: ReadonlyMap<NodeId, HostState> | undefined;
+  /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
+  readonly findings?: readonly Finding[];
+}
+
+/**
+ * Returns what the caller must ask the nodes in order to complete `VolumeInputs`: the anonymous volumes that current tasks may
+ * have, and the names of the volumes and host paths that may exist without a record.
+ *
+ * @throws {RucheError} `stack-conflict` if a renamed service could lose the data in an anonymous volume.
+ */
+export function volumeQueries(
+  view: View,
+  accepted: AcceptedRequest,
+  images: VolumeInputs['images'],
+): { readonly anonymous: readonly AnonymousData[]; readonly names: readonly string[] } {
+  const { request, anonymous } = nameImplicitVolumes(view, accepted, images);
+  const specs = request.services.map(({ Spec }) => Spec);
+  return { anonymous, names: volumesToLookUp(view, request.stack, specs).map(({ mount }) => mount.name) };
+}

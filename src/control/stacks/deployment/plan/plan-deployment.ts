@@ -1,0 +1,112 @@
+import { unreachable } from '../../../../base/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { type Finding, findingsAbout } from '../../../runtime/write-context.ts';
+import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
+import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
+import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effects.ts';
+import { emptiedVariables } from './emptied-variables.ts';
+import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
+import { emptyRevision, type ProposedRevision, proposeRollback, withFindings } from './proposed-revision.ts';
+import { rollbackTarget } from './rollback-target.ts';
+import { PLAN_STEPS, type PlanStep } from './steps.ts';
+import { decideSubmission, type Submission } from './submit.ts';
+
+/** What a request would do, and the state on which that was decided. */
+export interface DeploymentPlan {
+  /** The store without the proposed revision's preparations. */
+  readonly view: View;
+  readonly proposed: ProposedRevision;
+  readonly submission: Submission;
+  /** All notes, warnings and questions, in the order in which they were found. */
+  readonly findings: readonly Finding[];
+}
+
+/**
+ * Plans a deployment, a rollback or the removal of a stack. The function is pure, so a dry run and a real one get the same plan.
+ *
+ * To apply a plan, commit `proposed.preparations`, which create its networks, secrets, configs and volume records. Then plan
+ * again with the same inputs. The second plan has no preparations left, and its `submission.transaction` starts the rollout.
+ *
+ * @param steps Only the simulator passes others, to plant bugs in them.
+ * @throws {RucheError} If the request is invalid or not authorized, or `stack-conflict` with the message of the first refusal.
+ */
+export function planDeployment(
+  view: View,
+  request: PlanRequest,
+  inputs: PlanInputs,
+  steps: readonly PlanStep[] = PLAN_STEPS,
+): DeploymentPlan {
+  const { now, random, timeoutMs, caller } = inputs;
+  const proposed = withFindings(propose(view, request, inputs, steps), inputs.findings ?? []);
+  const { submission, findings } = decideSubmission(proposed, {
+    now,
+    random,
+    timeoutMs,
+    user: caller.user,
+    forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
+    authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
+  });
+  // A request that changes nothing is not refused, so a refusal can be left over.
+  const accepted = proposed.findings.filter(({ severity }) => severity !== 'refusal');
+  return {
+    view,
+    proposed,
+    submission,
+    findings: [...accepted, ...describeData(view, proposed, submission), ...findings],
+  };
+}
+
+function propose(view: View, request: PlanRequest, inputs: PlanInputs, steps: readonly PlanStep[]): ProposedRevision {
+  switch (request.kind) {
+    case 'deploy':
+      return runSteps(view, request, inputs, steps);
+    case 'rollback':
+      return copyRevision(view, request, inputs);
+    case 'removal':
+      return emptyRevision(view, request.stack, 'removal');
+    default:
+      return unreachable(request);
+  }
+}
+
+function runSteps(
+  view: View,
+  request: DeployRequest,
+  inputs: PlanInputs,
+  steps: readonly PlanStep[],
+): ProposedRevision {
+  const { stack, services } = request.accepted;
+  const empty = emptyRevision(view, stack, 'deploy');
+  let proposed: ProposedRevision = { ...empty, content: { ...empty.content, Services: services } };
+  for (const step of steps) proposed = step.run(proposed, request, inputs);
+  return proposed;
+}
+
+/** A rollback runs no steps, because its revision passed through them when it was first deployed. */
+function copyRevision(
+  view: View,
+  request: Extract<PlanRequest, { kind: 'rollback' }>,
+  { now, random, caller }: PlanInputs,
+): ProposedRevision {
+  const stack = requireStack(view, request.stack);
+  const requested = request.revision === undefined ? undefined : requireRecord(stack, `${request.revision}`);
+  const withData = request.withData ? dataRollbackTarget(stack, requested) : undefined;
+  const number = withData?.number ?? rollbackTarget(view, stack, requested);
+  caller.authorizeNetworks(contentOf(view, stack, number).Networks.flatMap(({ Spec }) => Spec ?? []));
+  const { permissions, visible } = caller;
+  const proposed = proposeRollback(view, stack, number, { now, random, permissions, visible });
+  return { ...proposed, ...(withData && { restores: withData.snapshots }) };
+}
+
+/** Says where the data of the services is, and asks before they stop using any of it. */
+function describeData(view: View, proposed: ProposedRevision, { changes }: Submission): Finding[] {
+  const { stack, origin } = proposed;
+  return [
+    ...findingsAbout('note', stack, { data: describePlannedData(proposed.view, changes) }),
+    ...findingsAbout('question', stack, {
+      'data-left-behind': dataLeftBehind(view, stack, changes),
+      'data-at-risk': dataAtRisk(proposed.view, stack, changes),
+      'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
+    }),
+  ];
+}

@@ -1,0 +1,61 @@
+import { withColocation } from './colocation.ts';
+import { withComposeStartup } from './compose-startup.ts';
+import { withExistingVolumes } from './existing-volumes.ts';
+import { nameImplicitVolumes } from './implicit-volumes.ts';
+import { withAuthors } from './input-authors.ts';
+import type { DeployRequest, PlanInputs } from './inputs.ts';
+import { type ProposedRevision, proposeRequest, withFindings } from './proposed-revision.ts';
+import { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
+
+/** One step from a request to a revision. It returns the revision with its own changes and findings, and has no side effects. */
+export interface PlanStep {
+  readonly name: string;
+  run(proposed: ProposedRevision, request: DeployRequest, inputs: PlanInputs): ProposedRevision;
+}
+
+/**
+ * The steps that turn a request into a revision, in order. The first one gets the services as they were requested. To add a rule
+ * to `ruche deploy`, add a step.
+ *
+ * The order matters. Anonymous volumes must have names before anything looks for their data. The records of existing volumes
+ * must be there before services are colocated, because a group goes to the node that has its data. Standbys cover the groups
+ * that colocation has formed. Compose's startup labels are added only to services that change, so that step must see all other
+ * changes to the specs.
+ */
+export const PLAN_STEPS: readonly PlanStep[] = [
+  { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
+  { name: 'resolve-names', run: resolveNames },
+  { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
+  { name: 'colocate-services', run: (proposed, _, { localNode, hosts }) => withColocation(proposed, localNode, hosts) },
+  { name: 'assign-standbys', run: withStandbyGroups },
+  { name: 'recommend-standbys', run: withStandbyAdvice },
+  { name: 'start-as-compose', run: withComposeStartup },
+  { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },
+];
+
+function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRequest, { volumes }: PlanInputs) {
+  if (volumes === undefined) return proposed;
+  const { view, content } = proposed;
+  const { request, findings } = nameImplicitVolumes(view, { ...accepted, services: content.Services }, volumes.images);
+  return withFindings({ ...proposed, content: { ...content, Services: request.services } }, findings);
+}
+
+/** Replaces the names of networks, secrets and configs with IDs, and prepares the creation of the missing ones. */
+function resolveNames(proposed: ProposedRevision, { accepted }: DeployRequest, { now, random, caller }: PlanInputs) {
+  caller.authorizeNetworks(accepted.networks);
+  const request = { ...accepted, services: proposed.content.Services };
+  const { permissions, visible } = caller;
+  const resolved = proposeRequest(proposed.view, request, { now, random, permissions, visible });
+  return { ...resolved, findings: [...proposed.findings, ...resolved.findings] };
+}
+
+/** An anonymous volume gets its name only just before the commit, so the inventory of its node does not list it yet. */
+function adoptExistingVolumes(proposed: ProposedRevision, _: DeployRequest, { now, random, volumes }: PlanInputs) {
+  if (volumes === undefined) return proposed;
+  const { anonymous, inventory } = volumes;
+  const named = anonymous.map(({ nodeId, volume }) => ({ NodeID: nodeId, Name: volume.Name, Stack: proposed.stack }));
+  const others = inventory.volumes.filter(
+    ({ Name, NodeID }) => !named.some((volume) => volume.Name === Name && volume.NodeID === NodeID),
+  );
+  return withExistingVolumes(proposed, { ...inventory, volumes: [...named, ...others] }, { now, random });
+}
