@@ -868,7 +868,6 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
-export { fromLegacyMove, fromLegacyRestore, toLegacyMove, toLegacyRestore } from './volume/legacy-operations.ts';
 export {
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
