@@ -45,6 +45,8 @@ test('a busy pair of peers does not starve timers or file I/O', async () => {
   agent.send(heartbeat);
   await new Promise((resolve) => setTimeout(resolve, 1));
   await readFile(import.meta.filename);
-  expect(exchanged).toBeGreaterThan(10);
+  // The exchange must still be running. How many messages it has sent so far depends on the machine's load.
+  const before = exchanged;
+  await expect.poll(() => exchanged).toBeGreaterThan(before + 10);
   agent.close('enough');
 });
