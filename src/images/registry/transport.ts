@@ -296,10 +296,17 @@ export async function loadCertificates(directories: readonly string[], host: str
   return { ca, ...client };
 }
 
+/** The context that was created last, with its `TlsFiles` as JSON. Most hosts have no files, so they can share one. */
+let lastContext: { readonly key: string; readonly context: SecureContext } | undefined;
+
 /** All connections to a host share the context, because parsing hundreds of CA certificates takes 20 ms of CPU. */
-function secureContextOf({ ca, ...client }: TlsFiles): SecureContext {
+function secureContextOf(files: TlsFiles): SecureContext {
+  const key = JSON.stringify(files);
+  if (lastContext?.key === key) return lastContext.context;
+  const { ca, ...client } = files;
   const trusted = new Set([...getCACertificates('default'), ...getCACertificates('system'), ...ca]);
-  return createSecureContext({ ...client, ca: [...trusted] });
+  lastContext = { key, context: createSecureContext({ ...client, ca: [...trusted] }) };
+  return lastContext.context;
 }
 
 async function listDirectory(folder: string): Promise<readonly string[]> {
