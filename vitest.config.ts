@@ -1,13 +1,15 @@
 import { defineConfig } from 'vitest/config';
 import { isFastTier } from './test/support/tier.ts';
+import { pureFolders } from './test/tidy/rules.ts';
 import { bundleHelpers } from './tools/bundle.ts';
 import { shareCompileCache } from './tools/compile-cache.ts';
+import { changesOfBranch } from './tools/test-changes.ts';
 import { filesOmittedFromFastTier } from './tools/test-suites.ts';
 
 shareCompileCache();
 
 const shared = {
-  exclude: isFastTier ? filesOmittedFromFastTier([]) : [],
+  exclude: isFastTier ? filesOmittedFromFastTier(changesOfBranch()) : [],
   // Many tests start programs. In a shared process, each `fork` would copy the page tables of all workers and stall them.
   pool: 'forks',
   // These deadlines only end a test that hangs. They are generous so that the tests pass on a slow, busy machine.
@@ -23,6 +25,8 @@ const shared = {
 /** The simulator replaces the global clock, so it cannot share a worker with tests that leave real timers running. */
 const simulator = 'test/sim/**/*.test.ts';
 
+const pure = pureFolders.map((folder) => `${folder}**/*.test.ts`);
+
 export default defineConfig({
   test: {
     // Use more workers than CPUs, because tests of whole nodes spend much of their time waiting for elections.
@@ -35,9 +39,11 @@ export default defineConfig({
         test: {
           ...shared,
           name: 'unit',
+          exclude: [...shared.exclude, ...pure],
           include: ['{src,bench,tools}/**/*.test.ts', 'test/{tidy,support,conformance,golden}/**/*.test.ts'],
         },
       },
+      { test: { ...shared, name: 'pure', include: pure } },
       { test: { ...shared, name: 'simulator', include: [simulator] } },
     ],
   },

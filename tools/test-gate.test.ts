@@ -57,9 +57,10 @@ test('runs each file that the fast tier omits for a change to its package', () =
   }
 });
 
-test('the fast tier keeps a slow file if its folder has changed', () => {
+test('the fast tier keeps a slow file if it or the code in its folder has changed', () => {
   const slow = 'test/tidy/bundle.test.ts';
-  expect(filesOmittedFromFastTier(['test/golden/golden.ts'])).toContain(slow);
+  expect(filesOmittedFromFastTier(['test/golden/golden.ts', 'test/tidy/rules.test.ts'])).toContain(slow);
+  expect(filesOmittedFromFastTier([slow])).not.toContain(slow);
   expect(filesOmittedFromFastTier(['test/tidy/rules.ts'])).not.toContain(slow);
 });
 

@@ -5,7 +5,7 @@ import { type Costs, costOf, totalCost } from './test-costs.ts';
 import { isUnitFile } from './test-suites.ts';
 
 /** Two cores offer 3,600 CPU seconds in half an hour, but the tests also wait. */
-export const GATE_BUDGET = 2900;
+export const GATE_BUDGET = 3000;
 const SIMULATOR_BUDGET = 300;
 
 /** The end-to-end files that the gate always runs. Each one leaves less time for the tests of a change. */

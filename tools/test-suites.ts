@@ -50,13 +50,14 @@ function unitFilesWhere(condition: (text: string) => boolean): string[] {
 }
 
 /**
- * Returns the unit files that the fast tier does not run. It keeps a slow file if something in the same folder has
- * changed, because that file is then the most likely one to fail.
+ * Returns the unit files that the fast tier does not run. It keeps a slow file if the file itself or the code in its
+ * folder has changed, because that file is then the most likely one to fail.
  */
 export function filesOmittedFromFastTier(changedFiles: readonly string[]): string[] {
-  const changedFolders = new Set(changedFiles.map((file) => dirname(file)));
+  const changedFolders = new Set(changedFiles.filter((file) => !isUnitFile(file)).map((file) => dirname(file)));
+  const isNearChange = (file: string) => changedFiles.includes(file) || changedFolders.has(dirname(file));
   const slowFiles = unitFilesWhere((text) => text.startsWith(SLOW_MARKER));
-  return [...slowFiles.filter((file) => !changedFolders.has(dirname(file))), ...LONG_SIMULATION_FILES];
+  return [...slowFiles.filter((file) => !isNearChange(file)), ...LONG_SIMULATION_FILES];
 }
 
 /** Returns the unit files that are marked as slow, or have a test with the option `gateOnly`. */

@@ -13,7 +13,6 @@ import { killNow } from '../src/os/index.ts';
 import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
 import { installDebian13Programs } from '../test/support/debian-13-programs.ts';
 import { installReferenceEngine, requiresReferenceDocker } from '../test/support/reference-docker.ts';
-import { pureFolders } from '../test/tidy/rules.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
 import { changesOfBranch, takeSnapshot } from './test-changes.ts';
 import { costOf, readCosts, totalCost } from './test-costs.ts';
@@ -150,19 +149,23 @@ async function interrupt(): Promise<void> {
 }
 
 async function runFastTier(): Promise<void> {
-  // The type check and the simulations never wait, so they use the CPU time that the unit tests leave. One worker runs all
-  // simulations, because each further one would load and optimize the same code again.
-  const computations = runQueue([
+  const unitTests = (project: string, workers: number) =>
+    vitest(project, 'vitest.config.ts', [`--project=${project}`, `--maxWorkers=${workers}`]);
+  const checks: Step[] = [
     { name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] },
     { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
     { name: 'web-types', command: ['node_modules/.bin/tsc', '-p', 'web'] },
-    vitest('simulator', 'vitest.config.ts', ['--project=simulator', '--maxWorkers=1']),
+  ];
+  // Each further worker loads and optimizes the same code again, so tests that never wait get only one.
+  const computations = [unitTests('pure', 1), unitTests('simulator', 1)];
+  const systemTests = isLinux ? [unitTests('unit', 2)] : [];
+  if (!isLinux) results.skippedSuites.push({ name: 'unit', reason: 'requires Linux, except for the pure packages' });
+  process.stdout.write('Running the fast tier. Each suite prints a line when it ends.\n');
+  const [hasBundle] = await Promise.all([
+    runQueue(checks).then(buildBundle),
+    runQueue(computations),
+    runQueue(systemTests),
   ]);
-  await runStep(vitest('unit', 'vitest.config.ts', ['--project=unit', ...(isLinux ? [] : pureFolders)]));
-  if (!isLinux)
-    results.skippedSuites.push({ name: 'unit', reason: `requires Linux, except for ${pureFolders.join(', ')}` });
-  const hasBundle = await buildBundle();
-  await computations;
   if (canRunOnKernel(['smoke'], hasBundle)) await runEndToEnd('smoke', ['test/smoke/']);
   await checkForLeaks();
   process.stdout.write('\nThe slow unit tests and the end-to-end tests run with `npm run test:gate`.\n');

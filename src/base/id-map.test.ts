@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { randomCases } from '../../test/support/tier.ts';
 import { IdMap } from './id-map.ts';
 
 const anyKey = fc.oneof(fc.string({ maxLength: 3 }), fc.constantFrom('task1', 'task2', 'task12'));
@@ -56,7 +57,7 @@ function modifyAtRandom(maps: Array<IdMap<string, number> | Map<string, number>>
 
 test('matches Map when modified during iteration', () => {
   const random = new SeededRandom(2);
-  for (let round = 0; round < 50; round++) {
+  for (let round = 0; round < randomCases(50); round++) {
     const byId = new IdMap<string, number>();
     const reference = new Map<string, number>();
     for (let number = 0; number < 300; number++) for (const map of [byId, reference]) map.set(`task${number}`, number);

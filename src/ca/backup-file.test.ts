@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { gateOnly } from '../../test/support/skip.ts';
 import { encryptBackup, openBackup } from './backup-file.ts';
 
 const metadata = { clusterId: 'c1', createdAt: '2026-01-02T03:04:05Z' };
@@ -48,7 +49,7 @@ test('distinguishes other files and newer formats from damaged backups', async (
   }
 });
 
-test('detects modified, truncated and appended bytes', async () => {
+test('detects modified, truncated and appended bytes', gateOnly, async () => {
   const backup = await createBackup();
   const body = backup.indexOf('\n') + 1;
   const results = new Set<string>();

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { gateOnly } from '../../test/support/skip.ts';
 import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';
 import type { OpenOptions } from './log.ts';
 import { openLog } from './open.ts';
@@ -124,7 +125,7 @@ describe('appending', () => {
     await log.append([record(1)]);
   });
 
-  test('rejects an append whose records together exceed the size limit', async () => {
+  test('rejects an append whose records together exceed the size limit', gateOnly, async () => {
     const disk = new SimulatedDisk();
     const { log } = await open(disk);
     const large = (index: number) => ({ index, term: 1, bytes: new Uint8Array(9 * 1024 * 1024) });

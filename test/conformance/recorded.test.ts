@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { checkResponses, cleanVerdict, fastGroups } from './check.ts';
 import { startApi } from './harness/start-api.ts';

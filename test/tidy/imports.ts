@@ -16,12 +16,19 @@ export interface SourceFile {
 
 const root = resolve(import.meta.dirname, '../..');
 
+/** Most checks read the same thousands of files, and they share a process. */
+const filesByFolder = new Map<string, readonly SourceFile[]>();
+
 /** Returns all TypeScript files below `folder`. */
-export function sourceFiles(folder: string): SourceFile[] {
-  return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-    .filter((name) => /\.tsx?$/.test(name))
-    .map((name) => read(join(folder, name)))
-    .sort((a, b) => a.path.localeCompare(b.path));
+export function sourceFiles(folder: string): readonly SourceFile[] {
+  const files =
+    filesByFolder.get(folder) ??
+    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+      .filter((name) => /\.tsx?$/.test(name))
+      .map((name) => read(join(folder, name)))
+      .sort((a, b) => a.path.localeCompare(b.path));
+  filesByFolder.set(folder, files);
+  return files;
 }
 
 /** Returns the TypeScript files in the root of the repository. */

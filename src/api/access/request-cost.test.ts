@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type RequestOptions, request } from 'node:https';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { gateOnly } from '../../../test/support/skip.ts';
 
 let api: AccessApi;
 let operator: RequestOptions;
@@ -23,7 +24,7 @@ async function statusWithoutBody({ headers }: RequestOptions, method: string, pa
   return response.statusCode;
 }
 
-test('denies the changes of viewers and strangers before it reads their bodies', async () => {
+test('denies the changes of viewers and strangers before it reads their bodies', gateOnly, async () => {
   const names: Record<string, string> = { service: 'shop_web', container: 'shop_web.1', network: 'shop_net' };
   const changes = api.state.routes.filter(
     ({ method, resource, verb }) =>

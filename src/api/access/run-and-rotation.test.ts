@@ -1,3 +1,5 @@
+// @slow
+
 import type { RequestOptions } from 'node:https';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';

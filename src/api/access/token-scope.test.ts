@@ -1,3 +1,5 @@
+// @slow
+
 import type { RequestOptions } from 'node:https';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, bearer, PASSWORD, stackService, startAccessApi } from '../../../test/support/access.ts';

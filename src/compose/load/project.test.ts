@@ -1,3 +1,4 @@
+// @slow
 // test/e2e/conformance/compose.test.ts compares the loader with Docker Compose. These tests need no other program.
 import { describe, expect, test } from 'vitest';
 import { problemsIn, requestOf } from '../../../test/support/compose-model.ts';

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { gateOnly } from '../../../test/support/skip.ts';
 import type { ScanMessage } from '../interface/task-logs.ts';
 import { runScan, type ScanJob } from './scan.ts';
 
@@ -61,7 +62,7 @@ test('finds exactly the matching lines, however they are split into fragments an
   await fc.assert(property, { seed: 1, numRuns: 50 });
 });
 
-test('finds every match in a file of many chunks, and in a line that is longer than a chunk', async () => {
+test('finds every match in a file of many chunks, and in a line that is longer than a chunk', gateOnly, async () => {
   const texts = Array.from({ length: 20_000 }, (_, at) => `${at === 9_007 ? 'x'.repeat(1_040_000) : ''}line ${at}`);
   const logs = [await writeLog({ log: texts.map((text) => record(1, text)) })];
   const found = await scan({ logs, pattern: '[1-9]$' });

@@ -1,3 +1,5 @@
+// @slow
+
 import dns from 'node:dns/promises';
 import type { ServerResponse } from 'node:http';
 import { syncBuiltinESMExports } from 'node:module';

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { buildArchive, inChunks, member } from '../../../test/support/images/archive.ts';
+import { gateOnly } from '../../../test/support/skip.ts';
 import { END_OF_ARCHIVE, encodeHeader, encodeSparseStart, padding } from './encode.ts';
 import { BARE_HEADER, encodePax, type TarHeader } from './header.ts';
 import { normalizeTar } from './normalize.ts';
@@ -107,7 +108,7 @@ test('keeps holes, links, long names and times that a ustar header cannot hold',
   expect(execFileSync('tar', ['--compare', '-f', '-', '-C', copy], { input: original, encoding: 'utf8' })).toBe('');
 });
 
-test('accepts a sparse file whose list of regions has more than 1 MiB', async () => {
+test('accepts a sparse file whose list of regions has more than 1 MiB', gateOnly, async () => {
   const regions = Array.from({ length: 60_000 }, (_, index) => ({ offset: 1e14 + index * 1024, sizeBytes: 512 }));
   const start = encodeSparseStart({ ...BARE_HEADER, name: 'table', sizeBytes: 2e14 }, regions);
   expect(start.length).toBeGreaterThan(1024 ** 2);

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import type { TSchema } from 'typebox';
 import { describe, expect, test } from 'vitest';
+import { gateOnly } from '../../../test/support/skip.ts';
 import { RucheError } from '../../base/index.ts';
 import { decodeJson, encodeJson, parseJson, secretSpecSchema, serviceSpecSchema, swarmSpecSchema } from '../index.ts';
 import { bool, bytes, duration, float32, int64, list, map, string, struct, time, uint16, uint64 } from './schema.ts';
@@ -202,7 +203,7 @@ describe('decoding', () => {
 
 describe('the cost of decoding', () => {
   // If each repetition copied the map, this test would take many minutes.
-  test('merges a map that is repeated many times, also inside a repeated struct', () => {
+  test('merges a map that is repeated many times, also inside a repeated struct', gateOnly, () => {
     const Labels = Object.fromEntries(Array.from({ length: 30_000 }, (_, index) => [`k${index}`, '']));
     const repeat = (first: object, again: string) => `${JSON.stringify(first).slice(0, -1)}${again.repeat(30_000)}}`;
     const flat = decodeJson(serviceSpecSchema, repeat({ Labels }, ',"labels":{"k0":"last"}'));

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { BusyRecords } from '../../../test/support/network/busy-records.ts';
 import { nodeIdOf, RandomNetworks } from '../../../test/support/random-networks.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import type { EndpointRecord } from '../../model/index.ts';
 import { buildDesiredState } from './build-desired-state.ts';
 import { flushStaleConnections } from './conntrack.ts';
@@ -32,7 +33,7 @@ test('an incremental plan, its diff and its stale flows equal those that are com
     flushStaleConnections(before, after),
   ];
   let previous: DesiredNetworks | undefined;
-  for (let step = 0; step < 300; step++) {
+  for (let step = 0; step < randomCases(300); step++) {
     cluster.change();
     // As in the agent, a record keeps its identity until it changes.
     const records = cluster.recordsFor(1).map((record) => {

@@ -1,3 +1,4 @@
+// @slow
 // The jobs run in real runners, against the real status of a cluster whose control loops run too.
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../test/support/control/stack-world.ts';

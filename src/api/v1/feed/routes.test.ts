@@ -1,3 +1,5 @@
+// @slow
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { globalWeb, job, toImage, toImageWith, toReplicas, web } from '../../../../test/support/control/specs.ts';

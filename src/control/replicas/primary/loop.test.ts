@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { database, MemberWorld } from '../../../../test/support/control/member-world.ts';
 import { toReplicas } from '../../../../test/support/control/specs.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { acceptServiceSpec, type ServiceMode, type ServiceSpec } from '../../../model/index.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { toImage, toReplicas } from '../../../../../test/support/control/specs.ts';
 import { StackWorld, service } from '../../../../../test/support/control/stack-world.ts';

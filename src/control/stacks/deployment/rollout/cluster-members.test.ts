@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { stackOf } from '../../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../../test/support/control/operation-world.ts';

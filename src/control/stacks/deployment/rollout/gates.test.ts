@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { ReleaseWorld } from '../../../../../test/support/control/release-world.ts';
 import { routed } from '../../../../../test/support/control/route-world.ts';
