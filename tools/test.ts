@@ -427,7 +427,8 @@ function testsNamed(name: string): string[] {
   if (allSuites.includes(name)) return testsOfSuite(name);
   const path = relative('.', name);
   if (isEndToEndFile(path) && path.endsWith('.test.ts') && existsSync(path)) return [path];
-  throw new Error(`"${name}" is neither an end-to-end file nor a suite; the suites are ${allSuites.join(', ')}`);
+  if (testsOfSuite('unit').includes(path)) return [path];
+  throw new Error(`"${name}" is neither a file of the full tier nor a suite; the suites are ${allSuites.join(', ')}`);
 }
 
 function readArguments() {
