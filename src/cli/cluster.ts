@@ -13,7 +13,6 @@ import {
   removeNode,
   SshSession,
   upgradeCluster,
-  upgradeRisks,
 } from '../provision/index.ts';
 import { announceManagers, withdrawManager } from './access/endpoint-names.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
@@ -124,14 +123,12 @@ export function registerCluster(
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
     .option(...packagesOption)
     .option(...keyOption)
-    .option('-y, --yes', 'Do not prompt if the new version may leave out routes')
-    .action(async (names: string[], flags: InstallFlags & { yes?: true }) => {
+    // Scripts for version 0.5 pass this option, although the command no longer asks anything.
+    .addOption(new Option('-y, --yes').hideHelp())
+    .action(async (names: string[], flags: InstallFlags) => {
       await noteNewerRelease(flags);
       const packages = await openPackages(flags);
       const daemon = await resolveDaemon(flags);
-      const risks = await upgradeRisks(daemon);
-      for (const risk of risks) printPlain(`Warning: ${risk}`);
-      if (risks.length > 0 && !flags.yes) await confirm('Upgrade anyway?');
       await withSession((session) => upgradeCluster(session, daemon, names, packages));
     });
   withConnection(cluster.command('reboot [nodes...]'))

@@ -43,8 +43,7 @@ export interface ProjectFlags {
 export interface ClusterReader {
   /** Returns the names of the cluster's volumes. It is called only for a valid project that mounts directories. */
   listVolumes(): Promise<ReadonlySet<string>>;
-  /** Returns `undefined` if the manager is too old to tell. */
-  readDeployed(stack: string): Promise<DeployedCheckout | undefined>;
+  readDeployed(stack: string): Promise<DeployedCheckout>;
 }
 
 const emptyCluster: ClusterReader = { listVolumes: async () => new Set(), readDeployed: async () => NOTHING_DEPLOYED };

@@ -1,9 +1,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
-import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { Stack } from '../compose/index.ts';
-import { type DeployedCheckout, type Plan, v1 } from '../contract/index.ts';
+import { type Plan, v1 } from '../contract/index.ts';
 import {
   type ConflictResolution,
   conflictResolutions,
@@ -114,7 +113,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const connect = () => (connection ??= resolveDaemon(flags));
   const project = await readStack(flags, services, {
     listVolumes: async () => listVolumeNames(await connect()),
-    readDeployed: async (name) => readDeployed(await connect(), name),
+    readDeployed: async (name) => fetchApi(await connect(), v1('GET /stacks/{name}/checkout', { name })),
   });
   const { directories, existingVolumes, outsideFiles, checkout } = project;
   const { choosePullOrBuild } = await import('./build/pull-or-build.ts');
@@ -196,13 +195,4 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
 function hasFiles(path: string): boolean {
   const info = statSync(path, { throwIfNoEntry: false });
   return info !== undefined && (!info.isDirectory() || readdirSync(path).length > 0);
-}
-
-async function readDeployed(daemon: DaemonAddress, name: string): Promise<DeployedCheckout | undefined> {
-  try {
-    return await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name }));
-  } catch (error) {
-    if (error instanceof RucheError && error.code === 'daemon-too-old') return undefined;
-    throw error;
-  }
 }

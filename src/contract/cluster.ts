@@ -517,7 +517,7 @@ export const statusSchema = named('ClusterStatus', {
   Standbys: optional(list(standbySummarySchema)),
   Warnings: list(
     named('Warning', {
-      Code: optional(text('The kind of warning, such as `backup`. Version 0.4 omits it and the subject.')),
+      Code: optional(text('The kind of warning, such as `backup`.')),
       Subject: optional(text('The name of the stack, or else `cluster`. The key can identify an object in it.')),
       Message: text(),
       Stack: stack,

@@ -11,7 +11,5 @@ export type WarningDetail = Type.Static<typeof warningDetail>;
 /** The properties of a response that has warnings. */
 export const warningProperties = {
   Warnings: list(text()),
-  WarningDetails: Type.Optional(
-    list(warningDetail, 'All warnings of the response, with codes. Version 0.4 omits this.'),
-  ),
+  WarningDetails: Type.Optional(list(warningDetail, 'All warnings of the response, with codes.')),
 };

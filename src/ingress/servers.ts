@@ -63,7 +63,7 @@ export class WorkerServers {
         const state = current.get(server.name);
         if (state?.isEnabled) continue;
         if (state === undefined) await this.#add(backend, server);
-        // The checks of an added server start disabled. A server of version 0.4 has none, so the response is ignored.
+        // The checks of an added server start disabled.
         await this.#haproxy.command(`enable health ${backend.name}/${server.name}`);
         await this.#change(`set server ${backend.name}/${server.name} state ready`);
         // Otherwise, one failed check would suffice, and the first can come before the kernel knows the task.

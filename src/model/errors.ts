@@ -24,7 +24,7 @@ export const modelError = defineErrors({
   'state-too-old': {
     kind: 'invalid',
     message: ({ level }: { level: number }) =>
-      `this state has feature level ${level}, so it is from a swarm that was created before Ruche 0.4, which cannot be upgraded: keep using the version that wrote it, or create a new swarm in an empty state directory`,
+      `this state has feature level ${level}, so it is from a swarm that was created by an unpublished version of Ruche, and cannot be upgraded: keep using the version that wrote it, or create a new swarm in an empty state directory`,
   },
   // JSON decoding. The messages are those of Go's encoding/json and of Docker's request reader.
   'json-empty': { kind: 'invalid', message: () => 'got EOF while reading request body' },

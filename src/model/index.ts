@@ -105,8 +105,8 @@ export {
   HOLD_LABEL,
   hasFeatureLevel,
   isFeatureLevelHeld,
-  LEVEL_0_4,
   LEVEL_0_5,
+  LEVEL_0_6,
   type RucheVersion,
   releaseOfLevel,
 } from './cluster/feature-level.ts';

@@ -18,7 +18,6 @@ import { stackKind } from './stack/stack.ts';
 import { stackVariablesKind } from './stack/variables.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/kind.ts';
-import { legacyMoveKind, legacyRestoreKind } from './volume/legacy-operations.ts';
 import { volumeKind } from './volume/volume.ts';
 import { volumeHoldKind } from './volume/volume-hold.ts';
 import { volumeOperationKind } from './volume/volume-operation.ts';
@@ -54,10 +53,8 @@ const registry = {
   registryLogin: registryLoginKind,
   backupRepository: backupRepositoryKind,
   backupRecord: backupRecordKind,
-  volumeRestore: legacyRestoreKind,
   volumeHold: volumeHoldKind,
   destination: destinationKind,
-  volumeMove: legacyMoveKind,
   volumeRecord: volumeRecordKind,
   clusterRestore: clusterRestoreKind,
   recovery: recoveryKind,

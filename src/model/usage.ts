@@ -55,7 +55,7 @@ export interface UsageReport {
   readonly points: readonly UsagePoint[];
   /** The latest sample of each selected task that is running, or of each service for a summary. */
   readonly latest: ReadonlyArray<UsagePoint & { readonly id: string }>;
-  /** Confirms the step of the query. A manager of version 0.4 requires that. */
+  /** Repeats the step of the query. */
   readonly stepMs?: number;
 }
 

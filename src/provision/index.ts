@@ -19,5 +19,4 @@ export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';
 export { tearDown } from './teardown.ts';
 export { upgradeCluster } from './upgrade.ts';
-export { upgradeRisks } from './upgrade-risks.ts';
 export { waitUntilClear } from './wait.ts';

@@ -109,7 +109,7 @@ export class StoreStateMachine implements StateMachine {
 
   /**
    * Throws if the cluster's feature level is newer than this version supports, because later entries could be
-   * unreadable or misread. A lower level is tolerated as far back as Ruche 0.4, since replayed entries can predate
+   * unreadable or misread. A lower level is tolerated if its formats are readable, since replayed entries can predate
    * the current level.
    */
   #checkFeatureLevel(): void {

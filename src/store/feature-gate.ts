@@ -7,7 +7,6 @@ import {
   hasFeatureLevel,
   isFeatureLevelHeld,
   kinds,
-  LEVEL_0_4,
   LEVEL_0_5,
   nameOf,
   releaseOfLevel,
@@ -20,15 +19,15 @@ import type { View } from './view.ts';
 
 /** An older manager rejects an entry with a precondition that it does not know. */
 const preconditionLevels: Readonly<Record<Precondition['kind'], FeatureLevel>> = {
-  revision: LEVEL_0_4,
-  version: LEVEL_0_4,
-  exists: LEVEL_0_4,
-  absent: LEVEL_0_4,
-  nameFree: LEVEL_0_4,
-  unused: LEVEL_0_4,
-  portFree: LEVEL_0_4,
-  hostFree: LEVEL_0_4,
-  networkFree: LEVEL_0_4,
+  revision: LEVEL_0_5,
+  version: LEVEL_0_5,
+  exists: LEVEL_0_5,
+  absent: LEVEL_0_5,
+  nameFree: LEVEL_0_5,
+  unused: LEVEL_0_5,
+  portFree: LEVEL_0_5,
+  hostFree: LEVEL_0_5,
+  networkFree: LEVEL_0_5,
   locksFree: LEVEL_0_5,
 };
 

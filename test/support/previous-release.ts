@@ -8,7 +8,7 @@ import { skipUnless } from './skip.ts';
 
 /** The releases from which the upgrade tests start. They are named by commit, because a clone may have no tags. */
 const commits = {
-  '0.4.0': '8ca376cd2b16ef2f4dddc44457def8f60ada80eb',
+  '0.5.0': 'b2b8379e527ebeedc35305162a0d481b090489a6',
 };
 type Version = keyof typeof commits;
 

@@ -27,7 +27,7 @@ const FOREIGN_TEXT = [
 
 /** These files read Ruche's own text. Do not add to them: give the error, status or warning a code instead. */
 const OWN_TEXT = [
-  // Version 0.4 stores or sends these facts only as text.
+  // These facts are stored or sent only as text.
   'ca/verify-peer.ts',
   'control/services/update/fallback.ts',
   'manager/dispatcher/liveness/node-states.ts',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { loadProject, memoryFiles, type Stack, translateProject } from '../../compose/index.ts';
-import { Checkout } from '../checkout/checkout.ts';
+import { Checkout, NOTHING_DEPLOYED } from '../checkout/checkout.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
 import { buildStack } from './build-stack.ts';
 import type { Builder } from './builder.ts';
@@ -42,7 +42,7 @@ test.each([
     server.close();
     await rm(directory, { recursive: true });
   });
-  const checkout = await Checkout.open({ name: 'shop', directory, composeFile: directory }, undefined);
+  const checkout = await Checkout.open({ name: 'shop', directory, composeFile: directory }, NOTHING_DEPLOYED);
   await expect(buildStack(socket, stackOf({ web: { build: '.' } }), checkout, {})).rejects.toThrow(error);
 });
 

@@ -15,7 +15,8 @@ import { BuildLog } from './log.ts';
 import { requestBuild } from './request.ts';
 
 /** Creates a context with these files, and a daemon that decodes builds as the embedded engine does. */
-async function setUp(files: Record<string, string>, components = ['Ruche'], Version = '0.4.0') {
+async function setUp(files: Record<string, string>, components = ['Ruche']) {
+  const Version = '0.5.0';
   const directory = await mkdtemp(join(tmpdir(), 'ruche-request-'));
   const context = join(directory, 'context');
   for (const [name, content] of Object.entries({ Dockerfile: 'FROM a', ...files })) {
@@ -133,14 +134,6 @@ test('passes the options, the secrets and the logins', async () => {
   expect(options).toMatchObject({ ...common, stack: 'shop', alwaysPull: false, usesCache: false, hostConfig });
   expect([...(secrets ?? [])].map(String)).toEqual([`file,${large}`, 'variable,value']);
   expect(JSON.parse(atob(selectRegistryAuth(logins, 'example.com')))).toMatchObject({ username: 'a', password: 'b' });
-});
-
-test('sends no secret to a daemon that would store it', async () => {
-  const { send, seen } = await setUp({}, ['Ruche'], '0.3.0');
-  const secrets = [{ id: 'a', variable: 'A', content: Buffer.from('value') }];
-  await expect(send({ secrets })).rejects.toThrow('build secrets need Ruche 0.4');
-  expect(seen.secrets).toBeUndefined();
-  expect((await send()).files).toHaveProperty('Dockerfile');
 });
 
 const requiresRawNames = skipUnless(process.platform === 'linux', 'other systems need valid Unicode in file names');

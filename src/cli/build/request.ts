@@ -30,14 +30,9 @@ export interface BuildRequest {
 
 /** Sends the context, writes the builder's output to the log, and returns the image ID that it reports. */
 export async function requestBuild(
-  { address, kind, rucheVersion = '' }: Builder,
+  { address, kind }: Builder,
   { build, stack, repository, platform, signal, log }: BuildRequest,
 ): Promise<string> {
-  // These versions would take the secrets for the start of the context, and write them to their disk.
-  if (build.secrets.length > 0 && /^0\.[0-3]\./.test(rucheVersion))
-    throw deployBuildError('deploy-build-stopped', {
-      reason: `build secrets need Ruche 0.4, but the manager runs ${rucheVersion}; upgrade it, or build with Docker on this machine`,
-    });
   const { dockerfile, archive } = await packContext(build, repository);
   const secrets = await encodeSecrets(build);
   const query = new URLSearchParams([

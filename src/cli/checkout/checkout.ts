@@ -81,26 +81,20 @@ export class Checkout {
   }
 
   /**
-   * @param deployed It is undefined for a manager of version 0.4. Files then travel as they did in that version.
    * @param removals The paths, relative to the project, below which no deployed file is kept.
    */
   static async open(
     location: ProjectLocation,
-    deployed: DeployedCheckout | undefined,
+    deployed: DeployedCheckout,
     removals: readonly string[] = [],
   ): Promise<Checkout> {
-    const withoutGit = (warning: string) => {
-      const checkout = new Checkout(location, deployed ?? NOTHING_DEPLOYED, undefined, removals);
-      checkout.warnings.add(warning);
-      return checkout;
-    };
-    if (deployed === undefined)
-      return withoutGit('This manager is too old to keep the untracked files that this checkout does not have.');
     try {
       return new Checkout(location, deployed, await Repository.open(location.directory), removals);
     } catch (error) {
       if (!(error instanceof ExecError || error instanceof RucheError)) throw error;
-      return withoutGit(`It is unknown which files Git tracks: ${messageOf(error)}`);
+      const checkout = new Checkout(location, deployed, undefined, removals);
+      checkout.warnings.add(`It is unknown which files Git tracks: ${messageOf(error)}`);
+      return checkout;
     }
   }
 

@@ -69,8 +69,8 @@ function attributesOf({ Kind, UID, GID, Mode }: DeployedCheckout['Payloads'][num
 }
 
 /**
- * Root and the owner of the project differ between checkouts, so a private file of theirs keeps its deployed owner. Version 0.4 let every
- * user in the container read such a file. That stays too, because a running program may depend on it.
+ * Root and the owner of the project differ between checkouts, so a private file of theirs keeps its deployed owner. If every
+ * user in the container can read the deployed file, that stays too, because a running program may depend on it.
  */
 function untrackedFile(checkout: Checkout, path: string, info: FileInfo, project: FileInfo['owner']): FileInfo {
   const { owner, ...withoutOwner } = info;

@@ -1,4 +1,3 @@
-import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,7 +22,7 @@ const read = (name: string) => readFile(join(directory, name), 'utf8');
 const write = (name: string, text: string) => writeFile(join(directory, name), text);
 const recipe: Recipe = { name: 'test', description: '', passwordFiles: [], usage: [] };
 const release = (files: RecipeFiles, version = '0.5.0') => ({ recipe, version, files });
-const update = async (files: RecipeFiles) => Object.fromEntries((await updateCopy(release(files), directory)).results);
+const update = async (files: RecipeFiles) => Object.fromEntries(await updateCopy(release(files), directory));
 
 async function add(name: string): Promise<string> {
   const program = new Command();
@@ -66,14 +65,6 @@ test('updates only the files that the user has not changed, and reports a confli
   expect(await update(next)).toEqual({ both: 'conflict' });
   await rm(join(directory, 'both.new'));
   expect(await update(next)).toEqual({});
-});
-
-test('updates a copy of version 0.4, which has no manifest', async () => {
-  await createCopy(release({ file: '1' }), directory);
-  await rm(join(directory, MANIFEST_FILE));
-  const firstRelease = { digests: { file: hash('sha256', '1').slice(0, 16) }, updateAdvice: ['stop it'] };
-  const result = await updateCopy({ ...release({ file: '2' }), recipe: { ...recipe, firstRelease } }, directory);
-  expect(result).toEqual({ results: new Map([['file', 'updated']]), advice: ['stop it'] });
 });
 
 test('refuses a foreign directory, a newer copy, a damaged manifest and paths that lead outside', async () => {

@@ -73,14 +73,14 @@ async function create(release: RecipeRelease, directory: string): Promise<void> 
 }
 
 async function update(release: RecipeRelease, directory: string): Promise<void> {
-  const { results, advice } = await updateCopy(release, directory);
+  const results = await updateCopy(release, directory);
   if (results.size === 0) return printPlain(`${directory} is up to date.`);
   const lines = Array.from(results, ([name, result]) => RESULT_LINES[result](join(directory, name)));
   const hasConflicts = [...results.values()].includes('conflict');
   const nextStep = hasConflicts
     ? `The files depend on each other, so merge and delete each ${CONFLICT_SUFFIX} file before you deploy.`
     : 'Review the changes, and run "ruche deploy".';
-  printPlain(...lines, '', nextStep, ...advice);
+  printPlain(...lines, '', nextStep);
   if (hasConflicts) process.exitCode = 1;
 }
 

@@ -46,20 +46,16 @@ export async function createCopy(release: RecipeRelease, directory: string): Pro
 /**
  * Updates the files that the user has not changed. It never writes a password, because a clone lacks those that are in use.
  *
- * @returns The files that have changed or need attention, and the recipe's advice for this update.
+ * @returns The files that have changed or need attention.
  * @throws {RucheError} `recipe-not-updatable`, before it changes anything.
  */
-export async function updateCopy(
-  release: RecipeRelease,
-  directory: string,
-): Promise<{ results: Map<string, FileResult>; advice: readonly string[] }> {
+export async function updateCopy(release: RecipeRelease, directory: string): Promise<Map<string, FileResult>> {
   const root = await realpath(directory);
   const refuse = (reason: string) => cliError('recipe-not-updatable', { directory, reason });
   const { recipe, version, files } = release;
-  const recorded = await readManifest(root).catch((error: unknown) => {
+  const manifest = await readManifest(root).catch((error: unknown) => {
     throw refuse(`${MANIFEST_FILE} is invalid (${messageOf(error)}); restore it from Git`);
   });
-  const manifest = recorded ?? assumedManifest(recipe, root);
   if (manifest?.recipe !== recipe.name)
     throw refuse(`it is not a copy of the recipe ${recipe.name}; choose another place with --directory`);
   if (manifest.version.localeCompare(version, 'en', { numeric: true }) > 0)
@@ -75,7 +71,7 @@ export async function updateCopy(
   }
   // This comes last, so that an interrupted update can be repeated.
   await replace(join(root, MANIFEST_FILE), formatManifest(release));
-  return { results, advice: recorded === undefined ? (recipe.firstRelease?.updateAdvice ?? []) : [] };
+  return results;
 }
 
 /** Compares three versions of a file. An undefined digest or text means that the version does not have the file. */
@@ -103,14 +99,6 @@ async function readManifest(root: string): Promise<Manifest | undefined> {
   if ([recipe, version, ...Object.values(digests)].some((value) => typeof value !== 'string'))
     throw new TypeError('a field is not a string');
   return { recipe, version, digests };
-}
-
-/** Version 0.4 wrote no manifest. A directory with most of its files counts as its copy. */
-function assumedManifest({ name, firstRelease }: Recipe, root: string): Manifest | undefined {
-  const digests = firstRelease?.digests ?? {};
-  const names = Object.keys(digests);
-  const present = names.filter((each) => existsSync(join(root, each)));
-  return present.length > names.length / 2 ? { recipe: name, version: '0.4.0', digests } : undefined;
 }
 
 function formatManifest({ recipe, version, files }: RecipeRelease): string {

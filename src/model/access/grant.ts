@@ -1,5 +1,5 @@
 import * as Type from 'typebox';
-import { type Feature, type FeatureLevel, LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_5 } from '../cluster/feature-level.ts';
 
 export const roles = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof roles)[number];
@@ -35,27 +35,27 @@ export type ValuedPrivilegeName = (typeof valuedPrivileges)[number];
 
 /** An older manager cannot change any grant of a user or group that has a privilege that it does not know. */
 const privilegeLevels: Readonly<Record<ValuedPrivilegeName | (typeof plainPrivileges)[number], FeatureLevel>> = {
-  bind: LEVEL_0_4,
-  capability: LEVEL_0_4,
-  config: LEVEL_0_4,
-  containers: LEVEL_0_4,
-  devices: LEVEL_0_4,
-  host: LEVEL_0_4,
-  'host-address': LEVEL_0_4,
-  'host-device': LEVEL_0_4,
-  'host-namespace': LEVEL_0_4,
-  images: LEVEL_0_4,
-  label: LEVEL_0_4,
-  'log-driver': LEVEL_0_4,
-  network: LEVEL_0_4,
-  'network-options': LEVEL_0_4,
-  nodes: LEVEL_0_4,
-  port: LEVEL_0_4,
-  privileged: LEVEL_0_4,
-  secret: LEVEL_0_4,
-  'security-options': LEVEL_0_4,
-  volume: LEVEL_0_4,
-  'volume-options': LEVEL_0_4,
+  bind: LEVEL_0_5,
+  capability: LEVEL_0_5,
+  config: LEVEL_0_5,
+  containers: LEVEL_0_5,
+  devices: LEVEL_0_5,
+  host: LEVEL_0_5,
+  'host-address': LEVEL_0_5,
+  'host-device': LEVEL_0_5,
+  'host-namespace': LEVEL_0_5,
+  images: LEVEL_0_5,
+  label: LEVEL_0_5,
+  'log-driver': LEVEL_0_5,
+  network: LEVEL_0_5,
+  'network-options': LEVEL_0_5,
+  nodes: LEVEL_0_5,
+  port: LEVEL_0_5,
+  privileged: LEVEL_0_5,
+  secret: LEVEL_0_5,
+  'security-options': LEVEL_0_5,
+  volume: LEVEL_0_5,
+  'volume-options': LEVEL_0_5,
 };
 
 /** Something that an operator may do only with an explicit grant. docs/guides/users.md describes each one. */
@@ -90,15 +90,12 @@ export const grantSchema = Type.Object(grantFields, {
 });
 export type Grant = Type.Static<typeof grantSchema>;
 
-/** Returns the privileges and the fields that grants use, with their feature levels. */
+/** Returns the privileges that grants use, with their feature levels. */
 export function grantFeatures(grants: readonly Grant[]): Feature[] {
   const used = new Set(grants.flatMap(({ Allow = [] }) => Allow.map((privilege) => privilege.split(':')[0])));
-  const privileges = Object.entries(privilegeLevels)
+  return Object.entries(privilegeLevels)
     .filter(([name]) => used.has(name))
     .map(([name, level]) => ({ name: `the privilege ${name}`, level }));
-  // An older manager would take such a grant for one that covers the stack itself.
-  const hasPreviewsOnly = grants.some(({ PreviewsOnly }) => PreviewsOnly);
-  return hasPreviewsOnly ? [...privileges, { name: 'a grant for previews', level: LEVEL_0_5 }] : privileges;
 }
 
 /** The user who supplied an image or a file, with their grants at that time. It must not run with privileges beyond those. */

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { type Grant, grantFeatures } from './grant.ts';
@@ -25,11 +25,8 @@ export interface User extends Meta {
 }
 
 export const userKind: Kind<User, 'subject'> = {
-  level: LEVEL_0_4,
-  features: ({ Spec }) => [
-    ...grantFeatures(Spec.Grants),
-    ...(Spec.Trust ? [{ name: 'a trust rule', level: LEVEL_0_5 } as const] : []),
-  ],
+  level: LEVEL_0_5,
+  features: ({ Spec }) => grantFeatures(Spec.Grants),
   nameOf: (user) => user.Spec.Name,
   lookupIgnoresCase: true,
   indexes: { subject: (user) => user.Internal.Sso?.Subject },
@@ -58,7 +55,7 @@ export interface Credential extends Meta {
 }
 
 export const credentialKind: Kind<Credential, 'user' | 'digest'> = {
-  level: LEVEL_0_4,
+  level: LEVEL_0_5,
   indexes: { user: ({ Spec }) => Spec.UserID, digest: ({ Internal }) => Internal.Digest },
 };
 
@@ -110,7 +107,7 @@ export interface SsoProvider {
 }
 
 export const httpsEndpointKind: Kind<HttpsEndpoint> = {
-  level: LEVEL_0_4,
+  level: LEVEL_0_5,
   features: ({ Spec }) => grantFeatures(Spec.GroupGrants.flatMap(({ Grants }) => Grants)),
   indexes: {},
 };

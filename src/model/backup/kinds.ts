@@ -1,6 +1,6 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -64,7 +64,7 @@ export interface BackupRepository extends Meta {
 }
 
 export const backupRepositoryKind: Kind<BackupRepository> = {
-  level: LEVEL_0_4,
+  level: LEVEL_0_5,
   indexes: {},
 };
 
@@ -125,7 +125,7 @@ export interface BackupRecord extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_4, indexes: {} };
+export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_5, indexes: {} };
 
 /** Returns the first 12 digits of an image ID. */
 export const shortImageId = (id: string): string => id.replace('sha256:', '').slice(0, 12);

@@ -1,4 +1,4 @@
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from '../labels/rule.ts';
 import type { LabelType } from '../labels/value-types.ts';
 import { cronType } from '../schedule/cron.ts';
@@ -16,7 +16,7 @@ export const backupLabels = {
   'ruche.backup.command': {
     scope: 'service',
     type: commandType,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     defaultText: 'the files of the volumes',
     description:
@@ -25,7 +25,7 @@ export const backupLabels = {
   'ruche.backup.restore-command': {
     scope: 'service',
     type: commandType,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Loads the output of ruche.backup.command from its standard input. A restore runs it with /bin/sh in a task that has started with an empty volume, while the stack's other services are stopped.",
@@ -33,7 +33,7 @@ export const backupLabels = {
   'ruche.backup.schedule': {
     scope: 'service',
     type: cronType,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.backup.command or ruche.volume.snapshots, the task is paused during the copy.",

@@ -1,16 +1,16 @@
 import type { Cluster } from './cluster.ts';
 
-/** The feature level of everything that Ruche 0.4, the first published version, understands. */
-export const LEVEL_0_4 = 3;
-/** The feature level of the kinds, labels and fields that Ruche 0.5 adds. */
+/** The feature level of everything that Ruche 0.5, the first published version, understands. */
 export const LEVEL_0_5 = 4;
+/** The feature level of the kinds, labels and fields that Ruche 0.6 adds. */
+export const LEVEL_0_6 = 5;
 
-export type FeatureLevel = typeof LEVEL_0_4 | typeof LEVEL_0_5;
+export type FeatureLevel = typeof LEVEL_0_5 | typeof LEVEL_0_6;
 
 /** The first release that supports each feature level. */
 export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = {
-  [LEVEL_0_4]: '0.4',
   [LEVEL_0_5]: '0.5',
+  [LEVEL_0_6]: '0.6',
 };
 
 /** Something that a cluster may store only from a certain feature level on. */
@@ -33,8 +33,8 @@ export interface RucheVersion {
  * reached it. See docs/checklists/new-feature-level.md.
  */
 export const featureLevels = {
-  OldestLevel: LEVEL_0_4,
-  NewestLevel: LEVEL_0_5,
+  OldestLevel: LEVEL_0_5,
+  NewestLevel: LEVEL_0_6,
 } as const satisfies Partial<RucheVersion>;
 
 /** Reports whether the cluster has reached a feature level. Control loops check this before they use a new feature. */

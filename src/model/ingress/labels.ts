@@ -1,4 +1,4 @@
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { sizeType } from '../labels/option-types.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
@@ -26,8 +26,8 @@ export const routeProtocols = ['http', 'h2c'] as const;
 
 export const LETS_ENCRYPT_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory';
 
-const routeOption = { scope: 'service', level: LEVEL_0_4, privilege: 'none', hasGroups: true } as const;
-const setting = { scope: 'cluster', level: LEVEL_0_4, privilege: 'none' } as const;
+const routeOption = { scope: 'service', level: LEVEL_0_5, privilege: 'none', hasGroups: true } as const;
+const setting = { scope: 'cluster', level: LEVEL_0_5, privilege: 'none' } as const;
 
 /** The entries of the label registry for HTTP routes and for the proxy that serves them. */
 export const ingressLabels = {
@@ -84,7 +84,7 @@ export const ingressLabels = {
   },
   'ruche.http.redirect-from': {
     ...routeOption,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: exactHostListType,
     privilege: { name: 'host', valuesOf: (text: string) => exactHostListType.parse(text) ?? [] },
     description:
@@ -92,21 +92,21 @@ export const ingressLabels = {
   },
   'ruche.http.strip-path': {
     ...routeOption,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: booleanType,
     default: 'false',
     description: 'Removes `ruche.http.path` from the path of each request, and sends it in `X-Forwarded-Prefix`.',
   },
   'ruche.http.basic-auth': {
     ...routeOption,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: secretType,
     description:
       'Admits only the users in this secret, which has a line `USER:PASSWORD` or `USER:HASH` for each. Others get status 401.',
   },
   'ruche.http.maintenance': {
     ...routeOption,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: booleanType,
     default: 'false',
     description: 'Responds with a maintenance page and status 503. The tasks keep running.',
@@ -173,7 +173,7 @@ export const ingressLabels = {
   },
   'ruche.ingress.floating-address': {
     ...setting,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: floatingAddressType,
     description: 'Keeps this address on one working ingress node, with keepalived.',
   },
@@ -214,14 +214,14 @@ export const ingressLabels = {
   },
   'ruche.ingress.default-certificate': {
     ...setting,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: hostType,
     defaultText: 'a certificate that no client trusts',
     description: 'Serves the certificate of this host name to clients that send no server name, or an unknown one.',
   },
   'ruche.ingress.error-page': {
     ...setting,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     type: errorPageType,
     defaultText: 'a built-in page',
     description: "Replaces the page for the proxy's own errors and for maintenance.",

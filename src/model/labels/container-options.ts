@@ -1,4 +1,4 @@
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { isLoopbackAddress } from '../network/address.ts';
 import {
   cpusetType,
@@ -14,7 +14,7 @@ import {
 import type { LabelRule, ValuePrivilege } from './rule.ts';
 import { booleanType, choiceType } from './value-types.ts';
 
-const option = { scope: 'container', level: LEVEL_0_4 } as const;
+const option = { scope: 'container', level: LEVEL_0_5 } as const;
 
 /*
  * An invalid value needs no privilege in the functions below. That is safe, because validation uses the same parser and

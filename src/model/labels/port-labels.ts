@@ -1,4 +1,4 @@
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { choiceType, type LabelType, wholeNumberType } from './value-types.ts';
 
@@ -39,7 +39,7 @@ export const portLabels = {
   'ruche.limits.ports': {
     scope: 'cluster',
     type: portRangesType,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     default: '1024-32767',
     description:
@@ -48,7 +48,7 @@ export const portLabels = {
   'ruche.limits.stack-ports': {
     scope: 'cluster',
     type: wholeNumberType('count', 1_000_000),
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     default: '500',
     description:

@@ -1,6 +1,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { findViolation } from '../json/validate.ts';
 import { VOLUME_NAME } from '../volume/volume-reference.ts';
 import type { LabelRule } from './rule.ts';
@@ -46,7 +46,7 @@ export const projectLabels = {
   [PROJECT_DIRECTORIES_LABEL]: {
     scope: 'container',
     type: directoriesType,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Names the uploaded files of the relative bind mounts of a Compose project. The command ruche deploy sets it.',
@@ -54,7 +54,7 @@ export const projectLabels = {
   [UNTRACKED_FILES_LABEL]: {
     scope: 'service',
     type: textType,
-    level: LEVEL_0_4,
+    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Lists the volumes that got files which Git does not track, so that a checkout without those files does not delete them. The command ruche deploy sets it.',

@@ -1,4 +1,4 @@
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
@@ -9,7 +9,7 @@ import { tunnelKeyPrefix } from './data-path.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
-  level: LEVEL_0_4,
+  level: LEVEL_0_5,
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
     tunnelKeyPrefix: ({ Description }) => {

@@ -1,5 +1,5 @@
 import type { Static } from 'typebox';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -49,7 +49,7 @@ const secretApiSchema = struct('Secret', {
 });
 
 export const secretKind: Kind<Secret, PayloadIndex> = {
-  level: LEVEL_0_4,
+  level: LEVEL_0_5,
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
   indexes: payloadIndexes,

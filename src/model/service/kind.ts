@@ -1,5 +1,5 @@
 import { STACK_LABEL } from '../access/grant.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
 import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
@@ -44,14 +44,10 @@ type ServiceIndex =
   | 'has';
 
 export const serviceKind: Kind<Service, ServiceIndex> = {
-  level: LEVEL_0_4,
+  level: LEVEL_0_5,
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
-    ...(containerOf(service)?.UserNamespace ? [{ name: 'user namespaces', level: LEVEL_0_5 } as const] : []),
-    ...(['KeepsCompletion', 'CompletedBeforeRestore'] as const)
-      .filter((field) => service.Internal[field])
-      .map((field) => ({ name: `the field ${field}`, level: LEVEL_0_5 }) as const),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {

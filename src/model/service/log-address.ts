@@ -13,7 +13,7 @@ const drivers: Readonly<Record<ShippingLogDriver, { schemes: readonly string[]; 
   syslog: { schemes: ['tcp', 'tcp+tls', 'udp', 'unix', 'unixgram'], fallback: 'unixgram:///dev/log', port: 514 },
 };
 
-/** Nodes of version 0.4 pass a socket path to socat, so it must not contain socat's separators or quotes. */
+/** A socket path has only plain characters, and fits into `sockaddr_un`. */
 const SOCKET_PATH = /^\/[\w./@+-]{1,106}$/;
 const HOST_AND_PORT = /^(?:\[([\da-f:.]+)\]|([\w.-]*))(?::(\d+))?\/?$/i;
 

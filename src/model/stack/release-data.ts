@@ -1,4 +1,4 @@
-/** What deployments store about snapshots, from `LEVEL_0_5` on. See docs/design/snapshots.md. */
+/** What deployments store about snapshots. See docs/design/snapshots.md. */
 import type { Instant } from '../../base/index.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { Task } from '../task/task.ts';

@@ -1,5 +1,5 @@
 import type { Author } from '../access/grant.ts';
-import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkSpec } from '../network/network.ts';
@@ -61,9 +61,7 @@ export interface RevisionContent {
   readonly Services: readonly RevisionService[];
   readonly Networks: readonly RevisionNetwork[];
   readonly Payloads: readonly RevisionPayload[];
-  /** It is stored from `LEVEL_0_5` on. */
   readonly Checkout?: CheckoutRecord;
-  /** It is stored from `LEVEL_0_5` on. */
   readonly Inputs?: RevisionInputs;
 }
 
@@ -77,4 +75,4 @@ export interface StackRevision extends Meta {
 
 export const stackRevisionId = (stack: string, number: number): string => `${stackId(stack)}:${number}`;
 
-export const stackRevisionKind: Kind<StackRevision> = { level: LEVEL_0_4, indexes: {} };
+export const stackRevisionKind: Kind<StackRevision> = { level: LEVEL_0_5, indexes: {} };

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -60,7 +60,7 @@ export interface RevisionRecord {
   readonly Origin: RevisionOrigin;
   /** It is absent if the request came through a socket, which has no users. */
   readonly User?: string;
-  /** A rollback and an adopted revision have that of the revision that they derive from. It is stored from `LEVEL_0_5` on. */
+  /** A rollback and an adopted revision have that of the revision that they derive from. */
   readonly Source?: RevisionSource;
   readonly CreatedAt: Timestamp;
   readonly EndedAt?: Timestamp;
@@ -151,7 +151,7 @@ export interface StoredStack extends Meta {
   readonly History: readonly RevisionRecord[];
   /** The deployment of the last entry of `History`. */
   readonly Deployment: Deployment;
-  /** Always empty. It is still written, because a manager of version 0.4 requires the field. */
+  /** Always empty, and never read. The volume records say where the data of a stack is. */
   readonly Volumes: readonly [];
   /**
    * The first revision that was deployed with all its services. Earlier ones keep services of `docker stack deploy`, whose
@@ -172,8 +172,7 @@ export function isInProgress(state: DeploymentState): boolean {
 }
 
 export const stackKind: Kind<StoredStack, 'parent'> = {
-  level: LEVEL_0_4,
-  features: ({ Previews, Preview }) => (Previews || Preview ? [{ name: 'a preview', level: LEVEL_0_5 }] : []),
+  level: LEVEL_0_5,
   nameOf: (stack) => stack.Spec.Name,
   indexes: { parent: ({ Spec, Preview }) => Preview && parentStackOf(Spec.Name) },
   events: {

@@ -1,4 +1,4 @@
-import { type Feature, type FeatureLevel, LEVEL_0_4, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Task, TaskInternal, TaskStatus } from './task.ts';
 
 /*
@@ -9,58 +9,58 @@ import type { Task, TaskInternal, TaskStatus } from './task.ts';
 type FieldLevels<T> = Readonly<Record<keyof T, FeatureLevel>>;
 
 const taskLevels: FieldLevels<Task> = {
-  ID: LEVEL_0_4,
-  Version: LEVEL_0_4,
-  CreatedAt: LEVEL_0_4,
-  UpdatedAt: LEVEL_0_4,
-  Name: LEVEL_0_4,
-  Labels: LEVEL_0_4,
-  ServiceID: LEVEL_0_4,
-  Slot: LEVEL_0_4,
-  NodeID: LEVEL_0_4,
-  Status: LEVEL_0_4,
-  DesiredState: LEVEL_0_4,
-  NetworksAttachments: LEVEL_0_4,
-  GenericResources: LEVEL_0_4,
-  JobIteration: LEVEL_0_4,
-  Internal: LEVEL_0_4,
+  ID: LEVEL_0_5,
+  Version: LEVEL_0_5,
+  CreatedAt: LEVEL_0_5,
+  UpdatedAt: LEVEL_0_5,
+  Name: LEVEL_0_5,
+  Labels: LEVEL_0_5,
+  ServiceID: LEVEL_0_5,
+  Slot: LEVEL_0_5,
+  NodeID: LEVEL_0_5,
+  Status: LEVEL_0_5,
+  DesiredState: LEVEL_0_5,
+  NetworksAttachments: LEVEL_0_5,
+  GenericResources: LEVEL_0_5,
+  JobIteration: LEVEL_0_5,
+  Internal: LEVEL_0_5,
 };
 
 const statusLevels: FieldLevels<TaskStatus> = {
-  Timestamp: LEVEL_0_4,
-  State: LEVEL_0_4,
-  Message: LEVEL_0_4,
-  Err: LEVEL_0_4,
-  ContainerStatus: LEVEL_0_4,
-  PortStatus: LEVEL_0_4,
-  IsFailing: LEVEL_0_4,
-  Probes: LEVEL_0_4,
-  Reason: LEVEL_0_4,
-  ErrReason: LEVEL_0_4,
+  Timestamp: LEVEL_0_5,
+  State: LEVEL_0_5,
+  Message: LEVEL_0_5,
+  Err: LEVEL_0_5,
+  ContainerStatus: LEVEL_0_5,
+  PortStatus: LEVEL_0_5,
+  IsFailing: LEVEL_0_5,
+  Probes: LEVEL_0_5,
+  Reason: LEVEL_0_5,
+  ErrReason: LEVEL_0_5,
 };
 
 const internalLevels: FieldLevels<TaskInternal> = {
-  Revision: LEVEL_0_4,
-  SpecVersion: LEVEL_0_4,
-  AppliedAt: LEVEL_0_4,
-  RanSince: LEVEL_0_4,
-  FirstUnreadyAt: LEVEL_0_4,
-  LastUnreadyAt: LEVEL_0_4,
-  ReadyAgainAt: LEVEL_0_4,
-  IsPrimary: LEVEL_0_4,
-  StartAt: LEVEL_0_4,
-  StartAfter: LEVEL_0_4,
-  StartBy: LEVEL_0_4,
-  HasSlot: LEVEL_0_4,
-  LeaveBy: LEVEL_0_4,
+  Revision: LEVEL_0_5,
+  SpecVersion: LEVEL_0_5,
+  AppliedAt: LEVEL_0_5,
+  RanSince: LEVEL_0_5,
+  FirstUnreadyAt: LEVEL_0_5,
+  LastUnreadyAt: LEVEL_0_5,
+  ReadyAgainAt: LEVEL_0_5,
+  IsPrimary: LEVEL_0_5,
+  StartAt: LEVEL_0_5,
+  StartAfter: LEVEL_0_5,
+  StartBy: LEVEL_0_5,
+  HasSlot: LEVEL_0_5,
+  LeaveBy: LEVEL_0_5,
   StoppingSince: LEVEL_0_5,
-  MoveTo: LEVEL_0_4,
-  Attachment: LEVEL_0_4,
-  ByUpdate: LEVEL_0_4,
-  IsRestart: LEVEL_0_4,
-  CreatedAt: LEVEL_0_4,
-  VolumeNotice: LEVEL_0_4,
-  Volumes: LEVEL_0_4,
+  MoveTo: LEVEL_0_5,
+  Attachment: LEVEL_0_5,
+  ByUpdate: LEVEL_0_5,
+  IsRestart: LEVEL_0_5,
+  CreatedAt: LEVEL_0_5,
+  VolumeNotice: LEVEL_0_5,
+  Volumes: LEVEL_0_5,
 };
 
 /** Yields the fields of a task that are newer than the task kind itself. */
@@ -73,6 +73,6 @@ export function* taskFeatures(task: Task): Generator<Feature> {
 function* newerFields<T>(path: string, object: T, levels: FieldLevels<T>): Generator<Feature> {
   for (const field in object) {
     const level = levels[field];
-    if (level > LEVEL_0_4 && object[field] !== undefined) yield { name: `the task field ${path}${field}`, level };
+    if (level > LEVEL_0_5 && object[field] !== undefined) yield { name: `the task field ${path}${field}`, level };
   }
 }

@@ -65,7 +65,7 @@ test('accepts a supported feature level, and a node without one', async () => {
   await requireSupportedLevel(stateDirectory, '0.1.0');
   await writeMemberAtLevel();
   await requireSupportedLevel(stateDirectory, '0.1.0');
-  await writeMemberAtLevel(3);
+  await writeMemberAtLevel(4);
   await requireSupportedLevel(stateDirectory, '0.1.0');
 });
 
@@ -75,7 +75,7 @@ test.each([
 ] as const)('rejects a %s whose level is too high, and names the version to install', async (role) => {
   await writeMemberAtLevel(7, role);
   await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
-    'feature level 7, but Ruche 0.5.0 only supports levels up to 4: install Ruche 0.7.0 or later',
+    'feature level 7, but Ruche 0.5.0 only supports levels up to 5: install Ruche 0.7.0 or later',
   );
 });
 
@@ -83,11 +83,16 @@ test.each([
   ['manager', 1],
   ['manager', 2],
   ['worker', 2],
-] as const)('refuses the state of a %s at level %i, which is from before Ruche 0.4', async (role, level) => {
+] as const)('refuses the state of a %s at level %i, which is from an unpublished version', async (role, level) => {
   await writeMemberAtLevel(level, role);
   await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
-    'created before Ruche 0.4, which cannot be upgraded',
+    'created by an unpublished version of Ruche, and cannot be upgraded',
   );
+});
+
+test('tells a manager of version 0.4 to upgrade through another version', async () => {
+  await writeMemberAtLevel(3, 'manager');
+  await expect(requireSupportedLevel(stateDirectory, '0.6.0')).rejects.toThrow('only supports levels 4 and above');
 });
 
 test("a manager records the swarm's feature level in its member file", async () => {
@@ -96,7 +101,7 @@ test("a manager records the swarm's feature level in its member file", async () 
     const node = await nodes.open('node1');
     await node.init(initAt(uniqueListenAddress()), new AbortController().signal);
     const { memberFile } = new SwarmDirectory(join(nodes.directory, 'node1'));
-    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 4, featureVersion: '0.0.0' });
+    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 5, featureVersion: '0.0.0' });
   } finally {
     await nodes.dispose();
   }

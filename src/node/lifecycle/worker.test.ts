@@ -196,7 +196,7 @@ test('a removed worker reports its removal, also after a restart, and can leave 
 test("a worker records the swarm's feature level in its member file", async () => {
   await cluster();
   const { memberFile } = new SwarmDirectory(join(directory, 'node2'));
-  await expect.poll(() => readMember(memberFile)).toMatchObject({ role: 'worker', featureLevel: 4 });
+  await expect.poll(() => readMember(memberFile)).toMatchObject({ role: 'worker', featureLevel: 5 });
 });
 
 test('a worker that has left can be removed immediately', async () => {

@@ -325,7 +325,6 @@ const loadReport = object({
 /** How busy a manager is. */
 export type LoadReport = Static<typeof loadReport>;
 
-/** Needs the feature level of version 0.4. */
 export const managerLoad = callMethod({
   name: 'manager.load',
   callers: ['manager'],

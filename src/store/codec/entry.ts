@@ -4,6 +4,7 @@ import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type T
 import { storeError } from '../errors.ts';
 import { packer } from './packer.ts';
 import { packPorts, packPreconditions, unpackPorts, unpackPreconditions } from './port-ranges.ts';
+import { isRetiredTable } from './retired-tables.ts';
 
 // entry: | u8 format version | u32 epoch | f64 store time in ms | u32 transaction count | transaction … |
 // transaction: | u32 length | msgpack [preconditions, changes] |
@@ -125,12 +126,18 @@ function decodeTransaction(body: Uint8Array): Transaction {
   if (!Array.isArray(value) || !Array.isArray(value[0]) || !Array.isArray(value[1]))
     throw corruptEntry('a transaction is malformed');
   // The casts are safe because `encodeTransaction` wrote this data and the WAL verifies its integrity.
-  const changes = value[1].map((change) => unpackAssign(change) ?? (change as Change));
+  const preconditions = value[0].filter(isCurrent) as Precondition[];
+  const changes = value[1].filter(isCurrent).map((change) => unpackAssign(change) ?? (change as Change));
   try {
-    return { preconditions: unpackPreconditions(value[0] as Precondition[]), changes: changes.map(withUnpackedPorts) };
+    return { preconditions: unpackPreconditions(preconditions), changes: changes.map(withUnpackedPorts) };
   } catch (cause) {
     throw corruptEntry(messageOf(cause), cause);
   }
+}
+
+/** `checkEntry` has not run yet, so a precondition or a change may be null. */
+function isCurrent(item: { readonly table?: unknown } | null): boolean {
+  return !isRetiredTable(item?.table);
 }
 
 function withUnpackedPorts(change: Change): Change {

@@ -3,7 +3,7 @@ import { cluster, clusterObject, put, write } from '../../../test/support/store/
 import { packer } from './packer.ts';
 import { readSnapshot, snapshotSlices } from './snapshot.ts';
 
-test('refuses a snapshot from before Ruche 0.4, instead of reporting its unknown tables as corrupt', async () => {
+test('refuses a snapshot from an unpublished version, instead of reporting its unknown tables as corrupt', async () => {
   const current = clusterObject();
   const old = { ...current, Internal: { ...current.Internal, FeatureLevel: 2 } };
   const store = cluster();

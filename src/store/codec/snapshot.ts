@@ -5,6 +5,7 @@ import { storeError } from '../errors.ts';
 import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
 import { packer } from './packer.ts';
 import { packPorts, unpackPorts } from './port-ranges.ts';
+import { isRetiredTable } from './retired-tables.ts';
 
 // snapshot: header chunk | slice chunk … | end chunk
 // header: | u8 format version | msgpack { index, storeTime } |
@@ -81,14 +82,15 @@ export async function readSnapshot(
       isComplete = true;
       continue;
     }
-    if (!isTableName(slice.table) || !Array.isArray(slice.objects))
-      throw corruptSnapshot('a slice has an invalid table or object list');
+    if (!Array.isArray(slice.objects)) throw corruptSnapshot('a slice has an invalid object list');
+    objects += slice.objects.length;
+    if (isRetiredTable(slice.table)) continue;
+    if (!isTableName(slice.table)) throw corruptSnapshot('a slice has an invalid table');
     // The casts are safe because a manager wrote this data and the WAL verifies its integrity.
     // The cluster is the first table, so a state that is too old is refused before its unknown tables are reached.
     if (slice.table === 'cluster')
       for (const { Internal } of slice.objects as Cluster[]) requireReadableState(Internal);
     for (const object of slice.objects) put(slice.table, unpackPorts(slice.table, object as Tables[TableName]));
-    objects += slice.objects.length;
   }
   if (header === undefined || !isComplete) throw corruptSnapshot('the end marker is missing');
   return header;

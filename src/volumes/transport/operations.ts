@@ -75,7 +75,7 @@ export interface AdoptionRequest {
   readonly isDryRun: boolean;
 }
 
-/** Asks for an archive that lists the project's files. Version 0.4 ignores it. See `project/archived-state.ts`. */
+/** Asks for an archive that lists the project's files. See `project/archived-state.ts`. */
 export interface SnapshotOptions {
   readonly hasUntracked: boolean;
 }
@@ -98,7 +98,7 @@ export type VolumeRequest =
   | ({ readonly operation: 'revert' } & RevertRequest)
   | ({ readonly operation: 'swap' } & SwapRequest);
 
-/** The requests that a node's `SnapshotHost` serves. Version 0.4 has none of them. */
+/** The requests that a node's `SnapshotHost` serves. */
 export type SnapshotRequest =
   | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
   | { readonly operation: 'snapshot-retire'; readonly current: ExpectedVolume; readonly snapshots: SnapshotGroup }

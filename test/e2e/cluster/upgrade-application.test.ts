@@ -10,8 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
-import { LEVEL_0_4, LEVEL_0_5 } from '../../../src/model/index.ts';
-import { apiCall } from '../../support/api-call.ts';
+import { LEVEL_0_6 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -61,11 +60,11 @@ async function visit(host: string, ca: string): Promise<string> {
   return `${routed} ${await published.text()} ${fingerprint}`;
 }
 
-describe('an application that version 0.4.0 has deployed', withRelease('0.4.0'), () => {
+describe('an application that version 0.5.0 has deployed', withRelease('0.5.0'), () => {
   test('keeps its volumes, ports, routes, certificates and backups in an upgrade', requiresRestic, async () => {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
-    const oldRelease = { version: '0.4.0', program: await buildPreviousRelease('0.4.0') };
+    const oldRelease = { version: '0.5.0', program: await buildPreviousRelease('0.5.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 1);
     const socket = swarm.socketOf('node1');
@@ -100,7 +99,7 @@ describe('an application that version 0.4.0 has deployed', withRelease('0.4.0'),
 
     const tasks = await runningTaskIds(swarm);
     for (const host of swarm.hosts) await install(newRelease, host);
-    await expect.poll(featureLevel).toBe(LEVEL_0_5);
+    await expect.poll(featureLevel).toBe(LEVEL_0_6);
     expect(await runningTaskIds(swarm)).toEqual(tasks);
 
     // The new version reads the same file in the same way.
@@ -114,50 +113,5 @@ describe('an application that version 0.4.0 has deployed', withRelease('0.4.0'),
     const [snapshot] = await snapshots('shop_db');
     await ruche(`volume restore shop_db --yes --snapshot ${snapshot?.ID}`);
     await expect.poll(() => inside('db', 'cat /data/row')).toBe('saved');
-    // Even a new task of an existing service has no user namespace.
-    expect(await inside('db', 'xargs </proc/self/uid_map')).toBe('0 0 4294967295');
   });
-
-  test(
-    'finishes a move and a restore that were in progress, before the feature level rises',
-    requiresRestic,
-    async () => {
-      const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
-      onTestFinished(() => rm(directory, { recursive: true, force: true }));
-      const oldRelease = { version: '0.4.0', program: await buildPreviousRelease('0.4.0') };
-      const newRelease = { version, program: resolve('dist/ruche.mjs') };
-      const { swarm, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 1);
-      const socket = swarm.socketOf('node1');
-      const { ruche, snapshots } = commandsOn(() => socket);
-      const docker = (line: string) => succeed('docker', ['-H', `unix://${socket}`, ...line.trim().split(/\s+/)]);
-      const inside = (service: string, script: string) => ruche(`exec -n ${service} sh -c`, [script]);
-      await setHeartbeat(socket, 'long');
-      for (const host of swarm.hosts) await importImages({ socket: swarm.socketOf(host) }, { 'app:1': [] });
-      await ruche(
-        `backup repository set ${directory}/repository --password-file ${writeProjectFile(directory, 'password', 'sesame')}`,
-      );
-      for (const name of ['moved', 'restored']) {
-        // The task ignores SIGTERM, so its operation waits until the test kills it.
-        const options = `--stop-grace-period 10m --label ruche.volume.nodes=node1 --mount src=${name},dst=/data`;
-        await docker(`service create -q --no-resolve-image --name ${name} ${options} app:1 sleep 86400`);
-        await inside(name, 'echo saved > /data/row');
-      }
-      await ruche('volume backup restored');
-      await inside('restored', 'echo later > /data/row');
-      const Snapshots = (await snapshots('restored')).map(({ ID }) => ID);
-      await expect(ruche('volume move moved node2')).rejects.toThrow('too old for this command');
-      await apiCall(socket, 'POST', '/ruche/v1/moves', { Service: 'moved', Node: 'node2', Confirmed: true });
-      await apiCall(socket, 'POST', '/ruche/v1/restores', { Snapshots, Confirmed: true });
-      await expect.poll(() => docker('service ps --no-trunc moved')).toContain('waiting for move');
-      await expect.poll(() => docker('service ps --no-trunc restored')).toContain('waiting for restore');
-
-      for (const host of swarm.hosts) await install(newRelease, host);
-      await expect.poll(() => ruche('volume history')).toMatch(/stopping.*stopping/s);
-      expect(await featureLevel()).toBe(LEVEL_0_4);
-      await docker(`kill ${await docker('ps -q')}`);
-      await expect.poll(() => ruche('volume history')).toMatch(/complete.*complete/s);
-      await expect.poll(featureLevel).toBe(LEVEL_0_5);
-      for (const name of ['moved', 'restored']) await expect.poll(() => inside(name, 'cat /data/row')).toBe('saved');
-    },
-  );
 });

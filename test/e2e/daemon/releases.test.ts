@@ -39,11 +39,8 @@ describe.each(releases)('an upgrade from version %s', (release) => {
     // The exit status is 2, because the route has no task.
     expect(await shell('ruche ingress status || test $? = 2')).toContain('app.example.com');
     expect(await shell('ruche stack history app')).toMatch(/^1 .* succeeded\n2\* .* succeeded$/m);
-    const hasTeamFeatures = release !== '0.4.0';
-    if (hasTeamFeatures) {
-      expect(await shell('ruche env ls -p app --show-values')).toMatch(/^MODE\b.*production/m);
-      expect(await shell('ruche sso trust ls')).toMatch(/^ci .*repository_id=1234/m);
-    }
+    expect(await shell('ruche env ls -p app --show-values')).toMatch(/^MODE\b.*production/m);
+    expect(await shell('ruche sso trust ls')).toMatch(/^ci .*repository_id=1234/m);
     return { daemon, shell };
   }
 

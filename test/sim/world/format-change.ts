@@ -35,9 +35,7 @@ export function formatChange(changed: Changed, view: View): string | undefined {
       const details = [State, `${Claims.length} claims`, Released?.Reason, Problem].filter(Boolean);
       return `${name} on ${Hostname} g${Generation}: ${details.join(', ')}`;
     }
-    case 'volumeOperation':
-    case 'volumeMove':
-    case 'volumeRestore': {
+    case 'volumeOperation': {
       const { Phase = 'removed', Error: reason = '' } = changed.after?.Status ?? {};
       return `${changed.table} ${shortId(changed.id)} ${Phase} ${reason}`;
     }

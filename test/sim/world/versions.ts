@@ -1,4 +1,4 @@
-import { featureLevels, LEVEL_0_5, type RucheVersion } from '../../../src/model/index.ts';
+import { featureLevels, type RucheVersion } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
@@ -15,9 +15,9 @@ export const versionForLevel = (level: number): RucheVersion => ({
  * features. Every fifth has the oldest or the previous one, at which the control loops must not use anything newer.
  */
 export function initialVersion(seed: number): RucheVersion {
-  const { NewestLevel } = featureLevels;
+  const { OldestLevel, NewestLevel } = featureLevels;
   if (seed % 5 !== 0) return versionForLevel(NewestLevel);
-  return versionForLevel(LEVEL_0_5);
+  return versionForLevel(seed % 10 === 0 ? OldestLevel : NewestLevel - 1);
 }
 
 /**

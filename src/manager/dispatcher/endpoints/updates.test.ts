@@ -6,7 +6,7 @@ import { put, serviceObject, write } from '../../../../test/support/store/fixtur
 import { attach as attachContainer } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
-  LEVEL_0_4,
+  LEVEL_0_5,
   type Network,
   type NetworkId,
   type NodeId,
@@ -267,7 +267,7 @@ test('sends the address of a node only while the proxies must exclude it from a 
     const object = {
       ...cluster,
       Spec: { ...cluster.Spec, Labels },
-      Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_4 },
+      Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_5 },
     };
     write(store, [{ kind: 'put', table: 'cluster', object }]);
   };

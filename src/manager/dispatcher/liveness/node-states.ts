@@ -15,7 +15,7 @@ export const DAEMON_EXITED =
 export const HOST_UNREACHABLE = "the node's host does not respond";
 
 /**
- * Returns what a node without a session is known to have lost. Version 0.4 stores only the message, so the three messages
+ * Returns what a node without a session is known to have lost. The node's status has only the message, so the three messages
  * above are part of the stored format, and only this function reads them.
  */
 export function lossOf({ Status: { Message } }: Node): 'daemon' | 'host' | undefined {

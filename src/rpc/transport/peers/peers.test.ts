@@ -331,19 +331,19 @@ describe('connections', () => {
 
   test('rejects incompatible versions with upgrade advice', async () => {
     const cluster = managers();
-    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 6, oldest: 5 } };
+    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 7, oldest: 6 } };
     const newer = cluster.node('b', { versions });
     const message =
-      'the other daemon supports feature version 3 to 4, but this one supports 5 to 6: upgrade the other daemon to an intermediate version';
+      'the other daemon supports feature version 4 to 5, but this one supports 6 to 7: upgrade the other daemon to an intermediate version';
     await expect(newer.call(a, echo, x)).rejects.toThrow(message);
     expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
 
-  test('rejects a peer from before Ruche 0.4', async () => {
+  test('rejects a peer from an unpublished version', async () => {
     const cluster = managers();
     const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 2, oldest: 1 } };
     await expect(cluster.node('b', { versions }).call(a, echo, x)).rejects.toThrow(
-      'the other daemon supports feature version 3 to 4, but this one supports 1 to 2: upgrade this daemon',
+      'the other daemon supports feature version 4 to 5, but this one supports 1 to 2: upgrade this daemon',
     );
     expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
@@ -357,9 +357,9 @@ describe('connections', () => {
 
   test("accepts overlapping versions and exposes the peer's feature levels", async () => {
     const cluster = managers();
-    const versions = { protocol: { newest: 2, oldest: 1 }, featureLevel: { newest: 3, oldest: 1 } };
+    const versions = { protocol: { newest: 2, oldest: 1 }, featureLevel: { newest: 4, oldest: 1 } };
     const newer = cluster.node('b', { versions });
     expect(textOf(await newer.call(a, echo, x))).toBe('x');
-    expect(cluster.server.helloOf(b)?.featureLevel).toEqual({ newest: 3, oldest: 1 });
+    expect(cluster.server.helloOf(b)?.featureLevel).toEqual({ newest: 4, oldest: 1 });
   });
 });
