@@ -1,4 +1,4 @@
-// Runs Gitea under load while its nodes fail between good and bad releases. See "Run the game day" in CONTRIBUTING.md.
+// Runs Gitea under load while its nodes fail between good and bad releases. See "Run the game day" in docs/testing.md.
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';

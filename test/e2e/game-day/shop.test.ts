@@ -1,4 +1,4 @@
-// Runs the tutorial's shop under load while nodes fail at random. See "Run the game day" in CONTRIBUTING.md.
+// Runs the tutorial's shop under load while nodes fail at random. See "Run the game day" in docs/testing.md.
 import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
