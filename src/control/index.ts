@@ -107,6 +107,7 @@ export {
   operationCancellation,
   operationCreation,
   operationProgress,
+  type PromotionSubject,
   phaseCompletion,
   planDataRollback,
   planDeparture,
@@ -128,8 +129,11 @@ export {
   type VolumeOperationIo,
 } from './data/operations/index.ts';
 export {
+  type FailoverGroup,
+  failoverGroupsOn,
   findStandbyGroup,
   mainWriterOf,
+  nameOfGroup,
   type PassPlan,
   planPass,
   planRetirement,
@@ -350,6 +354,7 @@ export {
   dataQueryOf,
   describeRecordProblem,
   describeVolumeRecord,
+  findLockHolder,
   findOperation,
   findVolumeLocation,
   findVolumeRecord,

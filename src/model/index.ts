@@ -878,8 +878,10 @@ export {
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
 export {
+  copyHolderOf,
   type FailoverDecision,
   findCompleteCopy,
+  findCopy,
   type HandoverProgress,
   isStandbyHolder,
   REPLACED_DATA_MS,

@@ -4,18 +4,22 @@ import type { Problem } from '../contract/index.ts';
 import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import {
   describeReturn,
+  type FailoverGroup,
+  failoverGroupsOn,
   findDepartureObstacle,
   findFailoverRefusal,
+  findLockHolder,
   findOperation,
   findStandbyGroup,
   findStartObstacle,
+  hostnameOfData,
   isPrimaryLost,
   jobsToRepeat,
   listOperations,
   mainWriterOf,
+  nameOfGroup,
   type StandbyGroup,
   stackOf,
-  standbyGroupsOn,
   standbyNodeOf,
   timeOfDay,
 } from '../control/index.ts';
@@ -23,6 +27,7 @@ import { slotKeyOf } from '../control/replicas/tasks/index.ts';
 import {
   type ClusterProblem,
   clockOffsetMs,
+  copyHolderOf,
   describeVolumes,
   hasOperationEnded,
   nameOf,
@@ -30,6 +35,8 @@ import {
   TAKEOVER_DELAY_MS,
   type Task,
   type Timestamp,
+  type VolumeRecord,
+  volumeLock,
   volumesOfOperation,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -42,10 +49,11 @@ type Finding = ClusterStatus['Warnings'][number];
  */
 export function failoverFindings(view: View, now: Instant, permissions: Permissions | undefined): Finding[] {
   const primaries = new Set([...view.list('volumeRecord')].flatMap(({ NodeID, Standby }) => (Standby ? NodeID : [])));
-  const groups = [...primaries].flatMap((nodeId) => standbyGroupsOn(view, nodeId));
-  const visibleGroups = groups.filter(({ services }) =>
-    services.every((each) => permissions?.views(stackOf(each)) ?? true),
-  );
+  const groups = [...primaries].flatMap((nodeId) => failoverGroupsOn(view, nodeId));
+  const visibleGroups = groups.filter(({ services, records }) => {
+    const stacks = services.length > 0 ? services.map(stackOf) : records.map(({ Stack }) => Stack);
+    return stacks.every((stack) => permissions?.views(stack) ?? true);
+  });
   const isVisible = ({ Stack }: Finding) => permissions?.views(Stack) ?? true;
   const past = pastFailovers(view).filter(isVisible);
   return [
@@ -99,15 +107,16 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
   return [...problems.values()];
 }
 
-function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding | undefined {
-  const { records, services } = group;
-  const [record] = records;
-  const claims = records.flatMap(({ Claims }) => Claims);
-  const writers = services.filter(({ ID }) => claims.some(({ ServiceID }) => ServiceID === ID));
-  const writer = mainWriterOf(group);
-  if (record === undefined || writer === undefined) return undefined;
-  const { service, slot } = writer;
-  const Stack = stackOf(service);
+function describeGroup(view: View, failoverGroup: FailoverGroup, now: Instant): Finding | undefined {
+  const [record] = failoverGroup.records;
+  if (record === undefined) return undefined;
+  const group = findStandbyGroup(view, record);
+  const writer = group && mainWriterOf(group);
+  if (group === undefined || writer === undefined) return describeUnsyncedGroup(view, failoverGroup, record);
+
+  const claims = group.records.flatMap(({ Claims }) => Claims);
+  const writers = group.services.filter(({ ID }) => claims.some(({ ServiceID }) => ServiceID === ID));
+  const Stack = stackOf(writer.service);
   const names = formatList(writers.map((each) => nameOf('service', each)).sort());
   const primary = view.get('node', group.nodeId);
   const host = primary === undefined ? record.Hostname : nameOf('node', primary);
@@ -134,10 +143,24 @@ function describeGroup(view: View, group: StandbyGroup, now: Instant): Finding |
   if (holder === undefined) return { ...subject, Message: `${refusal} restore a backup` };
   const remedy: Remedy = {
     Kind: 'switch-to-standby',
-    Replica: `${nameOf('service', service)}.${slot}`,
+    Replica: nameOfGroup(group),
     Node: nameOf('node', holder),
   };
   return { ...subject, Message: `${refusal} run: ${commandOf(remedy)}`, Remedies: [remedy] };
+}
+
+/** Names the copy of lost volumes whose service or label was removed. Only a user promotes that copy. */
+function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeRecord): Finding | undefined {
+  const holder = view.get('node', copyHolderOf(record) ?? '');
+  const isBeingPromoted = findLockHolder(view, [volumeLock(record.NodeID, record.Name)]) !== undefined;
+  if (holder === undefined || isBeingPromoted || !isPrimaryLost(view, group)) return undefined;
+
+  const { ID, Stack } = record;
+  const volumes = describeVolumes(group.records.map(({ Name }) => Name));
+  const host = hostnameOfData(view, record);
+  const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
+  const Message = `the data of ${volumes} on ${host} is not available, and the standby ${remedy.Node} has a copy; to lose nothing, bring ${host} back, or else run: ${commandOf(remedy)}`;
+  return { Key: `failover/${ID}`, Message, Remedies: [remedy], ...(Stack && { Stack }) };
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */

@@ -2,7 +2,15 @@
 import { formatShellArgument as quote } from '../base/index.ts';
 import type { Remedy } from '../contract/index.ts';
 import { canRebuild, findRepository, hostnameOfData, isLeftBehind, missingVolumes } from '../control/index.ts';
-import { conditionsOf, isHostPath, type Node, nameOf, type ServiceId, type VolumeRecord } from '../model/index.ts';
+import {
+  conditionsOf,
+  copyHolderOf,
+  isHostPath,
+  type Node,
+  nameOf,
+  type ServiceId,
+  type VolumeRecord,
+} from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 /** @param id The second part of the problem's key. */
@@ -49,6 +57,8 @@ function volumeRemedies(view: View, id: string): Remedy[] {
   if (isLeftBehind(record) && !isOnRemovedNode)
     return [command(`ruche volume reset ${quote(record.Name)} --to ${hostnameOfData(view, record)}`)];
   const restores = isHostPath(record.Name) ? [] : [remedyOfVolume('list-snapshots', record)];
+  // The warning about the failover has the remedy that uses the standby's copy.
+  if (view.get('node', copyHolderOf(record) ?? '') !== undefined) return restores;
   // With any other problem, the data still exists somewhere.
   const isLost = record.Problem === 'missing' || record.Problem === 'replaced' || isOnRemovedNode;
   return isLost ? [...restores, remedyOfVolume('reset-volume', record)] : restores;

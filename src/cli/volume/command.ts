@@ -53,7 +53,10 @@ export function registerVolume(program: Command): void {
   withConnection(volume.command('move [service] [node]'))
     .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes')
     .option('--dry-run', 'Print the plan, and change nothing')
-    .option('--accept-data-loss', 'Start from the copy on the node, which is the standby of a lost node')
+    .option(
+      '--accept-data-loss',
+      'Start from the copy on the node, which is the standby of a lost node. A volume may be named instead of a service',
+    )
     .option('-y, --yes', 'Do not prompt before replacing a volume on the node or stopping other replicas')
     .addOption(
       new Option('-d, --detach', 'Return as soon as the move has started').conflicts(['dryRun', 'cancel', 'json']),

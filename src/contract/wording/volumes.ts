@@ -39,7 +39,9 @@ export function describeMovePlan(
         ]
       : [
           `Use the copy of ${volumes} on ${Target}, and give up what was written on ${Source} after ${formatTime(WritesMissingSince)}.`,
-          `Start ${formatList(Replicas)} on ${Target}.`,
+          Replicas.length === 0
+            ? `Services that mount the data will run on ${Target}.`
+            : `Start ${formatList(Replicas)} on ${Target}.`,
         ];
   return [
     first,
@@ -99,7 +101,7 @@ export function describeOperationStep(operation: VolumeOperationInfo): string | 
 }
 
 export function describeMoveResult(
-  { Replicas }: MovePlanInfo,
+  { Replicas, Volumes }: MovePlanInfo,
   { Target, StoppedMs = 0, WritesMissingSince }: VolumeOperationInfo,
   formatTime: TimeFormat = formatTimestamp,
 ): string {
@@ -108,7 +110,8 @@ export function describeMoveResult(
     WritesMissingSince === undefined
       ? `The stop lasted ${seconds} seconds.`
       : `The writes after ${formatTime(WritesMissingSince)} are missing.`;
-  return `Moved ${formatList(Replicas)} to ${Target}. ${cost}`;
+  const subject = Replicas.length > 0 ? formatList(Replicas) : describeVolumes(Volumes.map(({ Name }) => Name));
+  return `Moved ${subject} to ${Target}. ${cost}`;
 }
 
 /** Returns a line for each snapshot of the last backup. */

@@ -26,6 +26,11 @@ export interface StandbyAssignment {
   readonly Failover?: FailoverDecision;
 }
 
+/** Returns the node with the last complete copy of a volume. A former standby has it until its successor does. */
+export function copyHolderOf({ Standby }: { readonly Standby?: StandbyAssignment | undefined }): NodeId | undefined {
+  return Standby?.FormerNodeID ?? (Standby?.HasCopy ? Standby.NodeID : undefined);
+}
+
 /** What the leader has decided about one outage of the primary, which is identified by the node's `DownSince`. */
 export type FailoverDecision =
   | { readonly DownSince: Instant; readonly OperationID: string }
@@ -74,25 +79,32 @@ export type StandbyResponse =
 /** A node is absent if it has not responded recently, and its call has not failed yet. */
 export type StandbyResponses = ReadonlyMap<NodeId, StandbyResponse>;
 
-/** Snapshots on a standby that show all volumes of a group at one instant. The lists are in the order of the volumes. */
+/** The snapshots that a standby has of the volumes of a group. The lists are in the order of the volumes. */
 export interface StandbyCopy {
   readonly snapshotIds: readonly string[];
   readonly generations: readonly number[];
   /** A store time. The copy has every write from before it. */
   readonly confirmedAt: Instant;
+  /** One sync has brought all the snapshots, so they show one instant. */
+  readonly isAtomic: boolean;
 }
 
-/** Returns the copy of exactly these volumes, or `undefined` if no single pass has brought all of them. */
-export function findCompleteCopy({ entries }: StandbyInventory, recordIds: readonly string[]): StandbyCopy | undefined {
+/** Returns the newest snapshot of each of these volumes, or `undefined` if the standby lacks one. */
+export function findCopy({ entries }: StandbyInventory, recordIds: readonly string[]): StandbyCopy | undefined {
   const found = recordIds.flatMap((id) => entries.find(({ recordId }) => recordId === id) ?? []);
-  const [first] = found;
-  if (first === undefined || found.length < recordIds.length) return undefined;
-  if (found.some(({ sequence }) => sequence !== first.sequence)) return undefined;
+  if (found.length === 0 || found.length < recordIds.length) return undefined;
   return {
     snapshotIds: found.map(({ snapshotId }) => snapshotId),
     generations: found.map(({ generation }) => generation),
-    confirmedAt: first.confirmedAt,
+    confirmedAt: Math.min(...found.map(({ confirmedAt }) => confirmedAt)),
+    isAtomic: new Set(found.map(({ sequence }) => sequence)).size === 1,
   };
+}
+
+/** Like `findCopy`, but only for a copy that shows all the volumes at one instant. */
+export function findCompleteCopy(inventory: StandbyInventory, recordIds: readonly string[]): StandbyCopy | undefined {
+  const copy = findCopy(inventory, recordIds);
+  return copy?.isAtomic ? copy : undefined;
 }
 
 /** Returns the name under which both nodes hold the snapshots that the passes of a volume need. */

@@ -2,21 +2,25 @@ import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DataReplica, MovePlanInfo, MoveRequest } from '../../../contract/index.ts';
 import {
   chooseCopy,
+  isLeftBehind,
   type MovePlan,
   nameOfReplica,
   type OperationPlan,
   operationCreation,
+  type PromotionSubject,
   planManualFailover,
   planMove,
   replicasWithDataOn,
   timeOfDay,
   visibleView,
+  warning,
 } from '../../../control/index.ts';
 import {
+  copyHolderOf,
   type Node,
   nameOf,
   newId,
-  type Service,
+  type Permissions,
   type StandbyInventory,
   sourceAs,
   subjectOfOperation,
@@ -64,7 +68,7 @@ interface MoveKind<Plan extends OperationPlan> {
   readonly noun: string;
   /** Completes the sentence "the move ..., so it must be confirmed". */
   readonly risk: string;
-  plan(view: View, request: { service: Service; slot: number | undefined; target: Node }, now: Instant): Plan;
+  plan(view: View, request: MoveRequest, permissions: Permissions | undefined, now: Instant): Plan;
   describe(ports: ApiPorts, view: View, plan: Plan, signal: AbortSignal): Promise<MovePlanInfo>;
 }
 
@@ -79,9 +83,7 @@ async function start<Plan extends OperationPlan>(
   const permissions = exchange.identity?.permissions;
   const ID = newId(ports.random);
   const decide = (view: View, now: Instant) => {
-    const service = findObject(visibleView(view, permissions), 'service', request.Service);
-    const target = findObject(view, 'node', request.Node);
-    const plan = authorizeOperation(view, permissions, kind.plan(view, { service, slot: request.Slot, target }, now));
+    const plan = authorizeOperation(view, permissions, kind.plan(view, request, permissions, now));
     return { plan, creation: operationCreation(view, ID, plan, now) };
   };
 
@@ -100,7 +102,10 @@ async function start<Plan extends OperationPlan>(
 const move: MoveKind<MovePlan> = {
   noun: 'move',
   risk: 'replaces a volume, stops other replicas or has warnings',
-  plan: planMove,
+  plan(view, request, permissions) {
+    const service = findObject(visibleView(view, permissions), 'service', request.Service);
+    return planMove(view, { service, slot: request.Slot, target: findObject(view, 'node', request.Node) });
+  },
   async describe(ports, _view, { spec: Spec, replicas, warnings }, signal) {
     const Volumes = await volumesOnTarget(ports, Spec, signal);
     return {
@@ -118,7 +123,10 @@ const move: MoveKind<MovePlan> = {
 const failover: MoveKind<OperationPlan> = {
   noun: 'failover',
   risk: 'gives up the latest writes',
-  plan: planManualFailover,
+  plan(view, request, permissions, now) {
+    const target = findObject(view, 'node', request.Node);
+    return planManualFailover(view, { ...findPromotionSubject(view, request, permissions, target), target }, now);
+  },
   async describe(ports, view, { spec: Spec, services, warnings }, signal) {
     const recordIds = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
     const inventory = await readInventory(ports, Spec.Target, recordIds, signal);
@@ -127,6 +135,8 @@ const failover: MoveKind<OperationPlan> = {
       throw invalid(
         `${copy.refusal}; return to the volume on a former node with "ruche volume reset --to", or see: ruche volume snapshot ls`,
       );
+    const skew = `the volumes were not synced together, so their copies on ${Spec.Target.Hostname} may show different instants`;
+    const ofCopy = copy.isAtomic ? [] : [warning('data-at-risk', sourceAs('standby', { Spec }).Replica, skew)];
     const names = new Map(services.map((service) => [service.ID, nameOf('service', service)]));
     return {
       Source: sourceAs('standby', { Spec }).Hostname,
@@ -135,11 +145,29 @@ const failover: MoveKind<OperationPlan> = {
       WritesMissingSince: timeOfDay(view, copy.confirmedAt),
       Replicas: Spec.MovedSlots.map(({ ServiceID, Slot }) => `${names.get(ServiceID)}.${Slot}`),
       Services: [...names.values()],
-      ...warningFields(warnings),
+      ...warningFields([...warnings, ...ofCopy]),
       NeedsConfirmation: true,
     };
   },
 };
+
+/** The name is that of a service, or else that of a volume, which no service needs to use. */
+function findPromotionSubject(
+  view: View,
+  { Service: name, Slot: slot }: MoveRequest,
+  permissions: Permissions | undefined,
+  target: Node,
+): PromotionSubject {
+  const visible = visibleView(view, permissions);
+  // The client takes the end of a name such as `data.1` for a slot.
+  const volume = slot === undefined ? name : `${name}.${slot}`;
+  const records = [...view.find('volumeRecord', 'volume', volume)].filter(
+    (record) => !isLeftBehind(record) && (permissions?.operates(record.Stack) ?? true),
+  );
+  const record = records.find((each) => copyHolderOf(each) === target.ID) ?? records[0];
+  if (record !== undefined && visible.byName('service', name).length === 0) return { record };
+  return { service: findObject(visible, 'service', name), slot };
+}
 
 /** Asks a standby what it has of some volume records. */
 export function readInventory(

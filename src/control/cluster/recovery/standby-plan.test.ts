@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import { web } from '../../../../test/support/control/specs.ts';
+import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../../../test/support/control/standby-world.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import type { BackupSnapshot } from '../../../model/index.ts';
+import { type BackupSnapshot, STACK_LABEL } from '../../../model/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
 import { nodeRecovery, planNodeRecovery } from './node-plan.ts';
 
 /** Loses a node with two independent services. Their backups are newer than their copies by `backupLeadMs`. */
@@ -36,6 +38,31 @@ test('the removal of a lost node starts a failover for each group, and restores 
   const failover = { Spec: { Source: { Kind: 'standby' }, Target: { NodeID: standby } } };
   expect([...world.view.list('volumeOperation')]).toMatchObject([failover, failover]);
   expect([world.view.get('node', node.ID), world.view.count('recovery')]).toEqual([undefined, 0]);
+});
+
+test('promotes the volumes of a removed stack together, although they were synced separately', () => {
+  const world = new StandbyWorld();
+  world.setAvailability(world.standby, 'pause');
+  world.addWriter('shop', 'files', AUTOMATIC_FAILOVER);
+  const records = [...world.view.list('volumeRecord')];
+  const Standby = { NodeID: world.standby, HasCopy: true } as const;
+  world.setAvailability(world.standby, 'active');
+  world.loseNode(world.primary);
+  world.apply(records.map((record) => putIfUnchanged('volumeRecord', { ...record, Standby })));
+  for (const { ID } of [...world.view.list('service')]) world.removeService(ID);
+  world.run(60);
+
+  const entries = records.map(({ ID: recordId }, sequence) => {
+    return { recordId, snapshotId: 's1', generation: 1, sequence, confirmedAt: 0 };
+  });
+  const inventories = new Map([[world.standby, { sequence: 1, entries, snapshotIds: [] }]]);
+  const { promotions, recoveries } = planNodeRecovery(world.view, world.node(world.primary), {
+    snapshots: [],
+    inventories,
+  });
+  const volumes = ['shop_db', 'shop_files'].map((Name) => ({ Volume: { Name, Labels: { [STACK_LABEL]: 'shop' } } }));
+  expect(promotions).toMatchObject([{ failover: { spec: { Stack: 'shop', Volumes: volumes } } }]);
+  expect(recoveries).toEqual([]);
 });
 
 test.each([

@@ -19,7 +19,7 @@ import {
   operationCreation,
   planFailover,
 } from '../../data/operations/index.ts';
-import { type StandbyGroup, standbyGroupsOn } from '../../data/standby/index.ts';
+import { type FailoverGroup, failoverGroupsOn } from '../../data/standby/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { timeOfDay, type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
 import { snapshotsOfRecord } from './data-plan.ts';
@@ -33,7 +33,7 @@ export interface RecoverySources {
 }
 
 interface GroupCopy {
-  readonly group: StandbyGroup;
+  readonly group: FailoverGroup;
   readonly holder: Node;
 }
 
@@ -45,7 +45,7 @@ export interface Promotion extends GroupCopy {
 
 /** Returns the groups of a node, each with the node that should have its copy. A former standby has it until the next one does. */
 export function copiesOfNode(view: View, nodeId: NodeId): GroupCopy[] {
-  return standbyGroupsOn(view, nodeId).flatMap((group) => {
+  return failoverGroupsOn(view, nodeId).flatMap((group) => {
     const { NodeID, FormerNodeID } = group.records[0]?.Standby ?? {};
     const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
     return holder === undefined ? [] : { group, holder };

@@ -1,7 +1,8 @@
 /** Plans the promotion of a standby's copy. See docs/design/standby.md. */
-import { formatList, type Instant } from '../../../base/index.ts';
+import { assert, formatList, type Instant } from '../../../base/index.ts';
 import {
   affinityRules,
+  copyHolderOf,
   isExclusive,
   isIgnoredMount,
   isJob,
@@ -12,18 +13,26 @@ import {
   type Service,
   STACK_LABEL,
   type VolumeOperation,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findUnstoppedWriter, slotKey } from '../../replicas/tasks/index.ts';
 import { warning } from '../../runtime/write-context.ts';
-import { findVolumeLocations, hostnameOfData, placeOf } from '../../volumes/records/index.ts';
-import { findStandbyGroup, fitsOnStandby, mainWriterOf, type StandbyGroup, standbyNodeOf } from '../standby/index.ts';
+import { findVolumeLocations, hostnameOfData, locateReplica, placeOf } from '../../volumes/records/index.ts';
+import {
+  type FailoverGroup,
+  findFailoverGroup,
+  fitsOnStandby,
+  mainWriterOf,
+  nameOfGroup,
+  standbyNodeOf,
+} from '../standby/index.ts';
 import { impossible } from './errors.ts';
 import { labelsOf, localMountsOn } from './move-plan.ts';
 import type { OperationPlan } from './steps.ts';
 
 /** Returns the replicas that write to a group's volumes, and the first replica of each other member. */
-function replicasOfGroup({ services, records }: StandbyGroup) {
+function replicasOfGroup({ services, records }: FailoverGroup) {
   const claims = records.flatMap(({ Claims }) => Claims);
   return services.flatMap((service) => {
     const slots = new Set(claims.flatMap(({ ServiceID, Slot }) => (ServiceID === service.ID ? (Slot ?? []) : [])));
@@ -33,7 +42,7 @@ function replicasOfGroup({ services, records }: StandbyGroup) {
 }
 
 /** Returns why a group would lack some data on its standby. */
-export function findMissingData(group: StandbyGroup, standby: Node): string | undefined {
+export function findMissingData(group: FailoverGroup, standby: Node): string | undefined {
   const shared = group.records.find(({ Claims }) => Claims.some(({ Slot }) => Slot === undefined));
   if (shared !== undefined) return `a global service also writes to volume ${shared.Name}, and it cannot move`;
   for (const replica of replicasOfGroup(group)) {
@@ -47,7 +56,7 @@ export function findMissingData(group: StandbyGroup, standby: Node): string | un
 }
 
 /** Returns why a group that has a standby would not fail over by itself, whatever that standby's copy is. */
-export function findFailoverObstacle(view: View, group: StandbyGroup): string | undefined {
+export function findFailoverObstacle(view: View, group: FailoverGroup): string | undefined {
   const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (standby === undefined) return 'it has no standby';
   // A job cannot have a lease. What it writes on a lost node is lost like any other write that no pass has copied.
@@ -58,7 +67,7 @@ export function findFailoverObstacle(view: View, group: StandbyGroup): string | 
 }
 
 /** Returns why a group does not fail over by itself from a primary that is down, whatever its standby's copy is. */
-export function findFailoverRefusal(view: View, group: StandbyGroup, primary: Node): string | undefined {
+export function findFailoverRefusal(view: View, group: FailoverGroup, primary: Node): string | undefined {
   return primary.Internal.MarkedDown?.HasLostDaemon ? describeLostDaemon(primary) : findFailoverObstacle(view, group);
 }
 
@@ -69,7 +78,7 @@ function describeLostDaemon({ Description }: Node): string {
 }
 
 /** A service that others follow, and that follows neither data nor any of them, could restart on a node other than the standby. */
-function findUnboundLeader(group: StandbyGroup): string | undefined {
+function findUnboundLeader(group: FailoverGroup): string | undefined {
   const isFollowing = (service: Service) =>
     affinityRules(service.Spec).some(
       ({ kind, isRequired, topology }) => kind === 'with' && isRequired && topology === undefined,
@@ -81,14 +90,14 @@ function findUnboundLeader(group: StandbyGroup): string | undefined {
 }
 
 /** A task has a lease only if its service had the label when the task was created. */
-function hasLeases(view: View, { ID, Spec }: Service, { nodeId }: StandbyGroup): boolean {
+function hasLeases(view: View, { ID, Spec }: Service, { nodeId }: FailoverGroup): boolean {
   const tasks = [...view.tasksOfService(ID)].filter((task) => task.NodeID === nodeId && !isTerminal(task.Status.State));
   const templates = tasks.map(({ Internal }) => view.template(ID, Internal.SpecVersion));
   return isExclusive(Spec.Labels) && templates.every((template) => isExclusive(template?.ServiceLabels));
 }
 
 /** Returns why a group could not start on its standby now. A promotion would then give up writes without ending the outage. */
-export function findStartObstacle(view: View, group: StandbyGroup, standby: Node): string | undefined {
+export function findStartObstacle(view: View, group: FailoverGroup, standby: Node): string | undefined {
   const name = nameOf('node', standby);
   if (standby.Status.State !== 'ready') return `the standby ${name} is not ready`;
   if (isShuttingDown(standby)) return `the standby ${name} is shutting down`;
@@ -104,9 +113,9 @@ export function findStartObstacle(view: View, group: StandbyGroup, standby: Node
  */
 export function describeReturn(
   view: View,
-  { records }: StandbyGroup,
+  { records }: FailoverGroup,
 ): { readonly advice: string; readonly command: string } | undefined {
-  const hasCopy = records.some(({ Standby }) => Standby?.HasCopy || Standby?.FormerNodeID !== undefined);
+  const hasCopy = records.some((record) => copyHolderOf(record) !== undefined);
   const [nodeId = '', ...others] = new Set(records.map(({ FormerPrimaries }) => FormerPrimaries?.at(-1)));
   const former = view.get('node', nodeId);
   if (hasCopy || former === undefined || others.length > 0) return undefined;
@@ -116,7 +125,7 @@ export function describeReturn(
 }
 
 /** Reports whether the primary cannot hand over its data, so that an ordinary move is impossible. */
-export function isPrimaryLost(view: View, { nodeId, records }: StandbyGroup): boolean {
+export function isPrimaryLost(view: View, { nodeId, records }: FailoverGroup): boolean {
   const state = view.get('node', nodeId)?.Status.State ?? 'down';
   return state === 'down' || records.some(({ Problem }) => Problem !== undefined);
 }
@@ -126,7 +135,7 @@ export function isPrimaryLost(view: View, { nodeId, records }: StandbyGroup): bo
  *
  * @param downSince Set for an automatic failover, to the store time at which the primary was marked down.
  */
-export function planFailover(view: View, group: StandbyGroup, target: Node, downSince?: Instant): OperationPlan {
+export function planFailover(view: View, group: FailoverGroup, target: Node, downSince?: Instant): OperationPlan {
   const { nodeId, records, services } = group;
   const replicas = replicasOfGroup(group);
   const writers = replicas.filter(({ isWriter }) => isWriter);
@@ -134,20 +143,22 @@ export function planFailover(view: View, group: StandbyGroup, target: Node, down
   const held = writers.filter(({ service }) => !isJob(service.Spec));
   const named = mainWriterOf(group);
   const [first] = records;
-  if (named === undefined || first === undefined) throw impossible('no service writes to the volumes');
-  const Stack = named.service.Spec.Labels?.[STACK_LABEL];
+  assert(first !== undefined, 'a group has a volume');
+  const Stack = named === undefined ? first.Stack : named.service.Spec.Labels?.[STACK_LABEL];
+  // Without a service, no mount declares the labels of a volume.
+  const ownerLabels = Stack === undefined ? {} : { [STACK_LABEL]: Stack };
   const spec: VolumeOperation['Spec'] = {
     Source: {
       Kind: 'standby',
       NodeID: nodeId,
       Hostname: hostnameOfData(view, first),
-      Replica: `${nameOf('service', named.service)}.${named.slot}`,
+      Replica: nameOfGroup(group),
       ...(downSince !== undefined && { DownSince: downSince }),
     },
     Target: placeOf(target),
     ...(Stack !== undefined && { Stack }),
     Volumes: records.map(({ ID, Name }) => ({
-      Volume: { Name, Labels: labelsOf(Name, mounts), IsPooled: true },
+      Volume: { Name, Labels: named === undefined ? ownerLabels : labelsOf(Name, mounts), IsPooled: true },
       RecordID: ID,
     })),
     HeldSlots: held.map(({ service, slot }) => slotKey(service.ID, { kind: 'slot', slot })).sort(),
@@ -156,18 +167,25 @@ export function planFailover(view: View, group: StandbyGroup, target: Node, down
   return { spec, node: target, services, warnings: [], rejection: findStartObstacle(view, group, target) };
 }
 
+/** What a user has named for a promotion. */
+export type PromotionSubject =
+  | { readonly service: Service; readonly slot: number | undefined }
+  | { readonly record: VolumeRecord };
+
 /**
  * Plans the promotion that a user asks for, who accepts a copy of any age. It does not authorize.
  *
- * @throws {RucheError} `volume-operation-impossible` unless `target` is the standby of the service's data.
+ * @throws {RucheError} `volume-operation-impossible` unless `target` is the standby of that data.
  */
 export function planManualFailover(
   view: View,
-  { service, slot, target }: { readonly service: Service; readonly slot: number | undefined; readonly target: Node },
+  request: PromotionSubject & { readonly target: Node },
   now: Instant,
 ): OperationPlan {
-  const name = nameOf('service', service);
-  const group = findGroupOfReplica(view, service, slot);
+  const { target } = request;
+  const name = 'record' in request ? request.record.Name : nameOf('service', request.service);
+  const record = 'record' in request ? request.record : findRecordOfReplica(view, request.service, request.slot);
+  const group = record && findFailoverGroup(view, record);
   const holders = group?.records.flatMap(({ Standby }) => [Standby?.NodeID, Standby?.FormerNodeID]) ?? [];
   if (group === undefined || !holders.includes(target.ID))
     throw impossible(`${nameOf('node', target)} is not the standby of ${name}; see: ruche status`);
@@ -180,17 +198,22 @@ export function planManualFailover(
   return { ...plan, warnings };
 }
 
-function findGroupOfReplica(view: View, service: Service, slot: number | undefined): StandbyGroup | undefined {
+/** Returns a record with the data of a replica that has a standby. */
+function findRecordOfReplica(view: View, service: Service, slot: number | undefined): VolumeRecord | undefined {
   const name = nameOf('service', service);
   const locations = findVolumeLocations(view, service.ID).filter(({ Slot }) => slot === undefined || Slot === slot);
   const [nodeId, ...others] = new Set(locations.map(({ NodeID }) => NodeID));
   if (others.length > 0)
     throw impossible(`${name} has several replicas with their own data; name one, such as ${name}.1`);
-  const record = [...view.find('volumeRecord', 'service', service.ID)].find(({ NodeID }) => NodeID === nodeId);
-  return record && findStandbyGroup(view, record);
+  const claimed = [...view.find('volumeRecord', 'service', service.ID)].filter(({ NodeID }) => NodeID === nodeId);
+
+  // A service that was created during the outage has no claims, and waits for the data that the scheduler has found.
+  const placement = locateReplica(view, service, slot ?? 1);
+  const awaited = placement.kind === 'anywhere' ? [] : placement.records;
+  return [...claimed, ...awaited].find(({ Standby }) => Standby !== undefined);
 }
 
-function describeUnstoppedTask(view: View, { nodeId }: StandbyGroup, now: Instant): string | undefined {
+function describeUnstoppedTask(view: View, { nodeId }: FailoverGroup, now: Instant): string | undefined {
   const primary = view.get('node', nodeId);
   if (primary?.Status.State !== 'down') return undefined;
   const writer = findUnstoppedWriter(view, primary, now);

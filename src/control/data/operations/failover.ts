@@ -8,6 +8,7 @@ import { formatMs, type Instant } from '../../../base/index.ts';
 import {
   equalCanonical,
   findCompleteCopy,
+  findCopy,
   type StandbyCopy,
   type StandbyInventory,
   sourceAs,
@@ -17,7 +18,7 @@ import type { View } from '../../../store/index.ts';
 import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { dataRelocation } from '../../volumes/records/index.ts';
-import { findStandbyGroup, type StandbyGroup, standbyReport } from '../standby/index.ts';
+import { type FailoverGroup, findFailoverGroup, findStandbyGroup, standbyReport } from '../standby/index.ts';
 import { findStartObstacle, isPrimaryLost } from './failover-plan.ts';
 import type { Verdict } from './steps.ts';
 
@@ -26,10 +27,10 @@ type Specified = Pick<VolumeOperation, 'Spec'>;
 const GROUP_HAS_CHANGED = 'the volumes or their services have changed in the meantime';
 
 /** Returns the group of an operation, unless it has gained or lost a volume. */
-function groupOf(view: View, { Spec }: Specified): StandbyGroup | undefined {
+function groupOf(view: View, { Spec }: Specified): FailoverGroup | undefined {
   const planned = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
   const record = view.get('volumeRecord', planned[0] ?? '');
-  const group = record && findStandbyGroup(view, record);
+  const group = record && findFailoverGroup(view, record);
   const current = group?.records.map(({ ID }) => ID);
   return equalCanonical(current, planned) ? group : undefined;
 }
@@ -62,14 +63,17 @@ export function chooseCopy(
   if (group === undefined) return { refusal: GROUP_HAS_CHANGED };
   const { records } = group;
   const recordIds = records.map(({ ID }) => ID);
-  const copy = findCompleteCopy(inventory, recordIds);
+  // A user also accepts volumes that were synced separately, because they were not one group before the outage.
+  const copy = (DownSince === undefined ? findCopy : findCompleteCopy)(inventory, recordIds);
   if (copy === undefined) return { refusal: `${Hostname} has no complete copy` };
   // The promoted data would get a generation that already stands for other data.
   if (records.some(({ Generation }, at) => (copy.generations[at] ?? 0) > Generation))
     return { refusal: `the copy on ${Hostname} is newer than the state from which the cluster was restored` };
   if (DownSince === undefined) return copy;
 
-  const report = standbyReport(group, inventory, now, DownSince);
+  const synced = records[0] && findStandbyGroup(view, records[0]);
+  if (synced === undefined) return { refusal: GROUP_HAS_CHANGED };
+  const report = standbyReport(synced, inventory, now, DownSince);
   if (report.state === 'current') return copy;
   if (report.state === 'behind')
     return { refusal: `the copy on ${Hostname} was ${formatMs(report.ageMs)} behind when the node was lost` };

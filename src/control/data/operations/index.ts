@@ -13,6 +13,7 @@ export {
   findMissingData,
   findStartObstacle,
   isPrimaryLost,
+  type PromotionSubject,
   planFailover,
   planManualFailover,
 } from './failover-plan.ts';

@@ -1,9 +1,11 @@
 import { compareText } from '../../../base/index.ts';
 import {
+  copyHolderOf,
   isHostPath,
   isJob,
   labelValue,
   type NodeId,
+  nameOf,
   type Service,
   type SnapshotGroup,
   type StandbyVolume,
@@ -15,13 +17,17 @@ import { relationsOf, servicesRunningWith } from '../../placement/affinity/index
 import { canSnapshot, snapshotGroupOf } from '../../volumes/records/index.ts';
 
 /** The services and the volumes on one node that can only change their node together. */
-export interface StandbyGroup {
+export interface FailoverGroup {
   /** The node with the data, which is called the primary. */
   readonly nodeId: NodeId;
   /** They are sorted by name. A volume with which no task has run yet has nothing to copy, so it is left out. */
   readonly records: readonly VolumeRecord[];
-  /** They include the services without data. */
+  /** They include the services without data. The list is empty if no service uses the volumes. */
   readonly services: readonly Service[];
+}
+
+/** A group that is synced to a standby, because one of its services has the label. */
+export interface StandbyGroup extends FailoverGroup {
   /** The shortest interval that a service asks for. */
   readonly intervalMs: number;
 }
@@ -39,6 +45,46 @@ export interface PassPlan {
 
 /** Returns the group of a volume, or `undefined` if none of its services has the label `ruche.volume.standby`. */
 export function findStandbyGroup(view: View, record: VolumeRecord): StandbyGroup | undefined {
+  const group = connectedGroup(view, record);
+  const intervals = group.services.flatMap(({ Spec }) => labelValue(Spec, 'ruche.volume.standby') ?? []);
+  if (intervals.length === 0 || !group.records.some(({ ID }) => ID === record.ID)) return undefined;
+  return { ...group, intervalMs: Math.min(...intervals) };
+}
+
+/**
+ * Returns the volumes that are promoted together with one whose standby has a copy, and their services.
+ *
+ * A copy belongs to its volume record. Users remove stacks and labels during an outage, and the copy must remain
+ * usable afterward. The unused volumes of a stack form one group, because the records no longer say which of them
+ * belong together.
+ */
+export function findFailoverGroup(view: View, record: VolumeRecord): FailoverGroup | undefined {
+  const synced = findStandbyGroup(view, record);
+  const holder = copyHolderOf(record);
+  if (synced !== undefined || holder === undefined) return synced;
+
+  const hasSameHolder = (other: VolumeRecord) => copyHolderOf(other) === holder;
+  if (!isUnused(view, record)) {
+    const group = connectedGroup(view, record);
+    const records = group.records.filter(hasSameHolder);
+    return records.some(({ ID }) => ID === record.ID) ? { ...group, records } : undefined;
+  }
+
+  const neighbors = record.Stack === undefined ? [record] : [...view.find('volumeRecord', 'stack', record.Stack)];
+  const records = neighbors
+    .filter((other) => other.NodeID === record.NodeID && hasSameHolder(other) && isUnused(view, other))
+    .sort((a, b) => compareText(a.Name, b.Name));
+  return { nodeId: record.NodeID, records, services: [] };
+}
+
+/** Reports whether no service writes to a volume. A one-off task does not count. */
+export function isUnused(view: View, { Claims }: VolumeRecord): boolean {
+  const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+  return writers.every(({ Internal }) => Internal.Run !== undefined);
+}
+
+/** Returns the services and the volumes that are connected to a volume by claims or by placement rules. */
+function connectedGroup(view: View, record: VolumeRecord): FailoverGroup {
   const nodeId = record.NodeID;
   const writersOf = ({ Claims }: VolumeRecord) =>
     Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
@@ -52,20 +98,31 @@ export function findStandbyGroup(view: View, record: VolumeRecord): StandbyGroup
       if (canMove(other)) members.add(other);
   }
   const services = [...members].sort((a, b) => compareText(a.ID, b.ID));
-  const intervals = services.flatMap(({ Spec }) => labelValue(Spec, 'ruche.volume.standby') ?? []);
   const records = [...found.values()]
     .filter(({ Name, State }) => State !== 'new' && !isHostPath(Name))
     .sort((a, b) => compareText(a.Name, b.Name));
-  if (intervals.length === 0 || !records.some(({ ID }) => ID === record.ID)) return undefined;
-  return { nodeId, records, services, intervalMs: Math.min(...intervals) };
+  return { nodeId, records, services };
 }
 
 /** Returns the groups whose primary is a node, if they have an assignment. */
 export function standbyGroupsOn(view: View, nodeId: NodeId): StandbyGroup[] {
-  const groups: StandbyGroup[] = [];
+  return groupsOn(view, nodeId, findStandbyGroup);
+}
+
+/** Like `standbyGroupsOn`, but it includes the groups that are no longer synced and still have their copy. */
+export function failoverGroupsOn(view: View, nodeId: NodeId): FailoverGroup[] {
+  return groupsOn(view, nodeId, findFailoverGroup);
+}
+
+function groupsOn<Group extends FailoverGroup>(
+  view: View,
+  nodeId: NodeId,
+  findGroup: (view: View, record: VolumeRecord) => Group | undefined,
+): Group[] {
+  const groups: Group[] = [];
   for (const record of view.find('volumeRecord', 'node', nodeId)) {
     if (record.Standby === undefined || groups.some(({ records }) => records.includes(record))) continue;
-    const group = findStandbyGroup(view, record);
+    const group = findGroup(view, record);
     if (group !== undefined) groups.push(group);
   }
   return groups;
@@ -86,7 +143,7 @@ function companionsOf(view: View, service: Service): Service[] {
 }
 
 /** Returns the replica by which commands and messages name a group. It is a job only if nothing else writes to the volumes. */
-export function mainWriterOf({ records, services }: StandbyGroup): { service: Service; slot: number } | undefined {
+export function mainWriterOf({ records, services }: FailoverGroup): { service: Service; slot: number } | undefined {
   const claims = records.flatMap(({ Claims }) => Claims);
   const writers = claims.flatMap(({ ServiceID, Slot: slot }) => {
     const service = services.find(({ ID }) => ID === ServiceID);
@@ -95,8 +152,14 @@ export function mainWriterOf({ records, services }: StandbyGroup): { service: Se
   return writers.find(({ service }) => !isJob(service.Spec)) ?? writers[0];
 }
 
+/** Returns the argument of `ruche volume move` for a group: a replica such as `db.1`, or else one of its volumes. */
+export function nameOfGroup(group: FailoverGroup): string {
+  const writer = mainWriterOf(group);
+  return writer === undefined ? (group.records[0]?.Name ?? '') : `${nameOf('service', writer.service)}.${writer.slot}`;
+}
+
 /** Returns the standby of a group. It is `undefined` while the records disagree, as after a volume has joined the group. */
-export function standbyNodeOf({ records }: StandbyGroup): NodeId | undefined {
+export function standbyNodeOf({ records }: FailoverGroup): NodeId | undefined {
   const [nodeId, ...others] = new Set(records.map(({ Standby }) => Standby?.NodeID));
   return others.length === 0 ? nodeId : undefined;
 }

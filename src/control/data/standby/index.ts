@@ -3,8 +3,12 @@
  * is in docs/design/standby.md.
  */
 export {
+  type FailoverGroup,
+  failoverGroupsOn,
+  findFailoverGroup,
   findStandbyGroup,
   mainWriterOf,
+  nameOfGroup,
   type PassPlan,
   planPass,
   type StandbyGroup,

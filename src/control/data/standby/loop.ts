@@ -1,5 +1,6 @@
 /** Chooses the standby of each group, and stores it in the group's volume records. */
 import {
+  copyHolderOf,
   isJob,
   type Node,
   nameOf,
@@ -16,7 +17,7 @@ import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { findVolumeRecord, hasVolumeHost, isLeftBehind, RecordWrites } from '../../volumes/records/index.ts';
-import { findStandbyGroup, type StandbyGroup } from './group.ts';
+import { type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
 
 /** Whether a node fits depends on all its tasks, so a group is examined at this interval instead of after each change. */
 const RECHECK_MS = 15_000;
@@ -69,10 +70,20 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   const isInDoubt = view.get('node', record.NodeID)?.Status.State !== 'ready' || records.some(({ Problem }) => Problem);
   if (isInDoubt && !isLeftBehind(record)) return { transactions: [], recheckAt };
 
-  const Standby = group && assign(view, group, context);
+  const Standby = group === undefined ? keptAssignment(view, record) : assign(view, group, context);
   const writes = new RecordWrites(view, context);
   for (const member of records) writes.update(member, { Standby });
   return { transactions: writes.transactions(), recheckAt };
+}
+
+/**
+ * A volume keeps its copy when its service is removed, because the next deployment uses that data again. Without an
+ * assignment, as after the label was removed, the standby moves its copy to the trash.
+ */
+function keptAssignment(view: View, record: VolumeRecord): StandbyAssignment | undefined {
+  const holder = view.get('node', copyHolderOf(record) ?? '');
+  if (holder === undefined || !isUnused(view, record) || isLeftBehind(record)) return undefined;
+  return { NodeID: holder.ID, HasCopy: true };
 }
 
 function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyAssignment {
@@ -125,7 +136,7 @@ function findObstacle({ records, services }: StandbyGroup): string | undefined {
 }
 
 /** Returns a service for each task that the standby would have to run. */
-function tasksOf(view: View, { nodeId, services }: StandbyGroup): Service[] {
+function tasksOf(view: View, { nodeId, services }: FailoverGroup): Service[] {
   return services.flatMap((service) => {
     const local = [...view.tasksOfService(service.ID)].filter((task) => isLive(task) && task.NodeID === nodeId);
     const slots = isJob(service.Spec) ? 1 : new Set(local.map(({ Slot }) => Slot)).size;
@@ -134,11 +145,11 @@ function tasksOf(view: View, { nodeId, services }: StandbyGroup): Service[] {
 }
 
 /** Reports whether all tasks of a group could start on another node now. */
-export function fitsOnStandby(view: View, group: StandbyGroup, node: Node): boolean {
+export function fitsOnStandby(view: View, group: FailoverGroup, node: Node): boolean {
   return fits(view, group, tasksOf(view, group), node);
 }
 
-function fits(view: View, { nodeId, records }: StandbyGroup, tasks: readonly Service[], node: Node): boolean {
+function fits(view: View, { nodeId, records }: FailoverGroup, tasks: readonly Service[], node: Node): boolean {
   if (node.ID === nodeId || !hasVolumeHost(node)) return false;
   // A node has one volume of each name, so the group could not start where other data has or may get that name.
   const isNameTaken = ({ ID, Name }: VolumeRecord) => {

@@ -10,6 +10,7 @@ import {
   operationCreation,
   phaseCompletion,
   planImport,
+  planManualFailover,
   snapshotHoldJob,
 } from '../operations/index.ts';
 import {
@@ -169,13 +170,33 @@ test('nothing takes the copy away while the primary is down', () => {
   expect(record().Standby).toMatchObject({ NodeID: standby, HasCopy: true });
 });
 
-test.each(['label', 'service'])('the standby ends with its %s', (what) => {
-  const { world, primary, db, record, addNode, holdersOn, plan } = start();
+test('the standby ends with its label', () => {
+  const { world, primary, db, record, addNode, finishPass, holdersOn, plan } = start();
   const standby = addNode();
-  if (what === 'service') world.removeService(db);
-  else world.updateService(db, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '24h' } }));
+  finishPass();
+  world.updateService(db, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '24h' } }));
   world.run(30);
   expect([record().Standby, plan(), holdersOn(primary), holdersOn(standby)]).toEqual([undefined, undefined, 0, 0]);
+});
+
+test('a volume keeps its copy when its service is removed, and the next service continues with that standby', () => {
+  const { world, db, record, addNode, finishPass, holdersOn, plan } = start();
+  const [standby] = [addNode(), addNode(), addNode()];
+  finishPass();
+  world.removeService(db);
+  world.run(30);
+  expect([record().Standby, plan(), holdersOn(standby)]).toEqual([{ NodeID: standby, HasCopy: true }, undefined, 1]);
+  world.createService(specOf('db', STANDBY, [volume('data')]));
+  world.run(30);
+  expect(plan()?.to).toBe(standby);
+});
+
+test('a standby without a copy ends with its service', () => {
+  const { world, db, record, addNode } = start();
+  addNode();
+  world.removeService(db);
+  world.run(30);
+  expect(record().Standby).toBeUndefined();
 });
 
 test('the nodes exchange their roles when the data goes to the standby', () => {
@@ -234,6 +255,34 @@ test('fails over when the lease has ended, and the nodes exchange their roles', 
   expect(record().Standby?.NodeID).toBe(primary);
   const running = [...world.view.tasksOfService(db)].filter(({ DesiredState }) => DesiredState === 'running');
   expect(running).toMatchObject([{ NodeID: standby }]);
+});
+
+test.each([
+  'removed',
+  'deployed again',
+  'deployed again without the label',
+  'stripped of the label',
+])('the copy can be promoted after its service was %s during the outage', (change) => {
+  const { world, primary, standby, db, record, context, work } = startProtected(
+    specOf('db', STANDBY, [volume('data')]),
+  );
+  world.setState(primary, 'down');
+  const withoutLabel = specOf('db', { 'ruche.volume.affinity': 'require' }, [volume('data')]);
+  if (change === 'stripped of the label')
+    world.updateService(db, (spec) => ({ ...spec, Labels: withoutLabel.Labels ?? {} }));
+  else world.removeService(db);
+  work(40);
+  if (change === 'deployed again') world.createService(specOf('db', STANDBY, [volume('data')]));
+  if (change === 'deployed again without the label') world.createService(withoutLabel);
+  work(40);
+
+  const [service] = world.view.list('service');
+  const subject = service === undefined ? { record: record() } : { service, slot: undefined };
+  const plan = planManualFailover(world.view, { ...subject, target: world.node(standby) }, context().now);
+  world.apply([operationCreation(world.view, 'promotion', plan, context().now)]);
+  work(30);
+  expect(record()).toMatchObject({ NodeID: standby, Generation: 2 });
+  if (service !== undefined) expect(world.live(service.ID)).toMatchObject([{ NodeID: standby }]);
 });
 
 test('never fails over from a node that has lost only its daemon', () => {

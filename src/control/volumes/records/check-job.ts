@@ -19,7 +19,7 @@ import type { View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { activeDumpRestores, changedOperation, findLockHolder } from './operations.ts';
-import { isLeftBehind, RecordWrites, tasksOfRecord } from './records.ts';
+import { isDispensable, RecordWrites, tasksOfRecord } from './records.ts';
 
 const CHECK_INTERVAL_MS = 60_000;
 /**
@@ -146,10 +146,9 @@ function recordCheck(
   record: VolumeRecord,
   { problem, generation = 0, isPooled }: VolumeCheck,
 ): void {
-  const isDispensable = !record.IsRequired || record.State === 'new' || isLeftBehind(record);
-  if (isDispensable && problem === 'missing') {
+  if (isDispensable(record) && problem === 'missing') {
     if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
-  } else if (isDispensable && problem === 'replaced') {
+  } else if (isDispensable(record) && problem === 'replaced') {
     // The new ID keeps the backups of the new volume apart from those of the old one.
     const { ID, Problem: _problem, LastBackup: _backup, ...kept } = record;
     writes.create({ ...kept, State: 'unmarked', Replaces: ID });

@@ -35,8 +35,8 @@ import { implicitMounts, mountsOfReplica, volumeOriginOf } from './mounts.ts';
 import {
   findClaim,
   findVolumeRecord,
+  isDispensable,
   isInRecovery,
-  isLeftBehind,
   isOfGlobalService,
   RecordWrites,
   slotOfClaim,
@@ -83,9 +83,8 @@ export function updateRecordClaims(
 ): void {
   const { view } = writes;
   const endsWithNode = isOfGlobalService(record) && !isInRecovery(view, record);
-  const isDispensable =
-    record.Claims.length === 0 && (!record.IsRequired || record.State === 'new' || isLeftBehind(record));
-  if (view.get('node', record.NodeID) === undefined && (endsWithNode || isDispensable)) {
+  const isUnwanted = record.Claims.length === 0 && isDispensable(record);
+  if (view.get('node', record.NodeID) === undefined && (endsWithNode || isUnwanted)) {
     writes.remove(record);
     return;
   }

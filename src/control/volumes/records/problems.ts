@@ -1,8 +1,10 @@
 import { formatShellArgument } from '../../../base/index.ts';
 import {
   type ClusterProblem,
+  copyHolderOf,
   describeVolumeProblem,
   describeVolumes,
+  nameOf,
   type Permissions,
   type VolumeRecord,
 } from '../../../model/index.ts';
@@ -35,6 +37,13 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
     return canRebuild(view, record)
       ? `${volume} was on ${host}, which was removed, and is not rebuilt yet; if no node is free for it, run: ruche node add`
       : `${volume} was on ${host}, which was removed; it is rebuilt when another replica is ready, or after a restore`;
+  // A backup or a reset would lose more than the standby's copy does.
+  const holder = view.get('node', copyHolderOf(record) ?? '');
+  if (holder !== undefined && (isOnRemovedNode || Problem === 'missing')) {
+    const standby = nameOf('node', holder);
+    const loss = isOnRemovedNode ? `was on ${host}, which was removed` : `is missing on ${host}`;
+    return `${volume} ${loss}; continue with the copy on its standby: ruche volume move ${argument} ${standby} --accept-data-loss`;
+  }
   if (isOnRemovedNode)
     return `${volume} was on ${host}, which was removed; restore it, or continue without its data: ruche volume reset ${argument}`;
   return Problem && describeVolumeProblem(Name, host, Problem);

@@ -6,6 +6,7 @@
 import { assert, compareText } from '../../../base/index.ts';
 import {
   claimKey,
+  copyHolderOf,
   describeVolumes,
   equalCanonical,
   isTerminal,
@@ -78,6 +79,12 @@ export function isOfGlobalService({ Claims }: VolumeRecord): boolean {
 
 export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
   return Claims.length === 0 && Released?.Reason === 'left-behind';
+}
+
+/** Reports whether the cluster may forget a record without a user, once its volume or its node is gone. */
+export function isDispensable(record: VolumeRecord): boolean {
+  const isWanted = record.IsRequired || copyHolderOf(record) !== undefined;
+  return !isWanted || record.State === 'new' || isLeftBehind(record);
 }
 
 /** Returns the tasks that use a record and have not ended. It scans the tasks of the record's node. */
