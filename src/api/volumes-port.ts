@@ -63,7 +63,7 @@ export interface VolumesPort {
     versions: FileVersions<ProjectFileSet>,
     signal: AbortSignal,
   ): Promise<FileComparison>;
-  /** Has a node drop its mark of a volume, and optionally delete the volume. */
+  /** Has a node drop its mark of a volume, and optionally move the volume to the trash. */
   forgetVolume(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void>;
   /** Has a node unpack a tar archive of about `sizeBytes` beside a volume. Returns the receipt for the swap. */
   stageImport(
@@ -85,9 +85,17 @@ export interface VolumesPort {
   describeStandby(nodeId: NodeId, recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory>;
   /** Returns what all standbys have, within a second. It never rejects, and it is empty on a worker. */
   readStandbys(): Promise<StandbyResponses>;
+  /** Lists a node's snapshots, including those that it has as a standby, and the volumes in its trash. */
   listLocalSnapshots(nodeId: NodeId, signal: AbortSignal): Promise<readonly ReportedSnapshot[]>;
   /** Streams a tar archive. The stream is complete, or it throws. */
   readLocalSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Has a node delete copies that are in its trash. Returns the IDs of those that remain, because they are in use. */
+  purgeCopies(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
+  /**
+   * Moves one of this node's volumes to the trash if it has a record, or if `isKnown` says that it is the cluster's data.
+   * Returns false to leave the request to the engine.
+   */
+  removeRecorded(name: string, isKnown: boolean, signal: AbortSignal): Promise<boolean>;
   /** Prunes this node's volumes except for required data. Returns the response, or `undefined` to leave the request to the engine. */
   prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
   /** Reports whether this node is in a cluster that requires the data in one of its volumes. */

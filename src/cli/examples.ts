@@ -166,7 +166,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche backup repository set s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret',
   ],
   'ruche volume inspect': ['ruche volume inspect shop_data'],
-  'ruche volume rm': ['ruche volume rm shop_data --node node2'],
+  'ruche volume rm': ['ruche volume rm shop_data --node node2', 'ruche volume rm --purge shop_data'],
   'ruche volume reset': ['ruche volume reset shop_data', 'ruche volume reset shop_data --to node3'],
   'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
   'ruche volume snapshot ls': ['ruche volume snapshot ls shop_data'],

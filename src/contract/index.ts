@@ -141,6 +141,7 @@ export {
   type TransferPlan,
   type VolumeOperationInfo,
   type VolumeRecordInfo,
+  type VolumeRemovalRequest,
   type VolumeResetRequest,
   volumeTransfer,
 } from './volumes.ts';

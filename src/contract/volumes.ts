@@ -179,7 +179,10 @@ const snapshotsSchema = Type.Array(
           {
             Reason: choice(SNAPSHOT_REASONS, 'Why it was taken.'),
             UnchangedUntil: time('When the volume was last known to have the same data.'),
-            ExpiresAt: time('When the node deletes it at the latest.'),
+            ExpiresAt: time('When its retention ends, or about when it is deleted from the trash.'),
+            Generation: Type.Optional(Type.Integer({ description: 'The generation of the volume that it has.' })),
+            IsStandbyCopy: Type.Optional(flag('Whether its node has received it as a standby.')),
+            TrashedAt: Type.Optional(time('When it was moved to the trash.')),
           },
           {
             description: 'It is set if the snapshot is on its node instead of in the repository. SizeBytes is then 0.',
@@ -334,7 +337,11 @@ const discardFields = {
   Node: Type.Optional(text('the node that has or had the data')),
   Plan: Type.Optional(text('the fingerprint of the plan to carry out; without it, nothing changes')),
 };
-const volumeRemovalRequestSchema = Type.Object(discardFields, strict('VolumeRemovalRequest', 'Name, Node and Plan'));
+const volumeRemovalRequestSchema = Type.Object(
+  { ...discardFields, Purge: Type.Optional(flag('whether to delete what the trash has of the volume')) },
+  strict('VolumeRemovalRequest', 'Name, Node, Purge and Plan'),
+);
+export type VolumeRemovalRequest = Type.Static<typeof volumeRemovalRequestSchema>;
 const volumeResetRequestSchema = Type.Object(
   { ...discardFields, To: Type.Optional(text('the node on which the tasks continue')) },
   strict('VolumeResetRequest', 'Name, Node, To and Plan'),
@@ -541,7 +548,8 @@ export const volumeOperations = {
   },
   'POST /volume-records/remove': {
     id: 'removeVolume',
-    summary: 'Delete a volume that no service uses, or get the plan for that. A host path is only forgotten',
+    summary:
+      'Move a volume that no service uses to the trash, purge it from there, or get the plan for that. A host path is only forgotten',
     permission: ['volumeRecord', 'delete'],
     deadline: 'unbounded',
     request: volumeRemovalRequestSchema,

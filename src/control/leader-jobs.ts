@@ -22,7 +22,14 @@ import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
 import { type ImageResolver, imageJobs } from './services/images/index.ts';
 import { failureLogJob, type LogTailReader, releaseSnapshotJob } from './stacks/deployment/index.ts';
 import { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
-import { snapshotJob, type TakeSnapshots, type VolumeCheckIo, volumeCheckJob } from './volumes/records/index.ts';
+import {
+  copyReviewJob,
+  type ReviewCopies,
+  snapshotJob,
+  type TakeSnapshots,
+  type VolumeCheckIo,
+  volumeCheckJob,
+} from './volumes/records/index.ts';
 
 /** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
 export interface LeaderIo {
@@ -44,6 +51,7 @@ export interface VolumeIo {
   readonly checks: VolumeCheckIo;
   readonly takeSnapshots: TakeSnapshots;
   readonly sendHolders: SendHolders;
+  readonly reviewCopies: ReviewCopies;
   readonly standby: StandbyIo;
   readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
   readonly previews: PreviewVolumeIo;
@@ -75,6 +83,7 @@ function volumeJobs({
   checks,
   takeSnapshots,
   sendHolders,
+  reviewCopies,
   standby,
   retire,
   previews,
@@ -87,6 +96,7 @@ function volumeJobs({
     snapshotJob(takeSnapshots),
     releaseSnapshotJob(takeSnapshots),
     snapshotHoldJob(sendHolders),
+    copyReviewJob(reviewCopies),
     standbyPassJob(standby),
     standbyImageJob(standby),
     retirementJob(retire),

@@ -128,6 +128,7 @@ async function start(
     leaderIo: { volumes: volumes.leaderIo, notifications: notifier },
     projectMounts: volumes.projectMounts,
     checkVolume: volumes.checkVolume,
+    copies: volumes.copies,
     pool,
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),

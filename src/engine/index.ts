@@ -11,6 +11,7 @@ export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
 export { readFiniteCeilings } from './embedded/host/limit-ceilings.ts';
 export { resolveUser } from './embedded/spec/user.ts';
+export { volumeError } from './embedded/volumes/errors.ts';
 export { engineError } from './errors.ts';
 export { accessLogId } from './interface/access-log-id.ts';
 export {

@@ -868,7 +868,9 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
+export { type CopyReview, TRASH_MS } from './volume/copy.ts';
 export {
+  isInHistory,
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
   type ReportedSnapshot,
@@ -884,7 +886,6 @@ export {
   findCopy,
   type HandoverProgress,
   isStandbyHolder,
-  REPLACED_DATA_MS,
   type StandbyAssignment,
   type StandbyCopy,
   type StandbyEntry,

@@ -1,6 +1,7 @@
 import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
 import type { Stopwatch } from '../base/index.ts';
 import type { LeaderIo } from '../control/index.ts';
+import type { NodeCopies } from '../volumes/index.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import type { NodeEngine } from './runtime/node-engine.ts';
 
@@ -18,6 +19,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly checkVolume?: CheckVolume;
   readonly projectMounts?: ProjectMounts;
   readonly pool?: { readonly problem: string | undefined; readonly exists: boolean; readonly isSupported: boolean };
+  readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'freeSpace'>;
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

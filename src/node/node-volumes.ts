@@ -12,6 +12,7 @@ import {
   hasArchivedState,
   isSnapshotRequest,
   isStandbyRequest,
+  type NodeCopies,
   type OpenImage,
   openFileSet,
   operationRunner,
@@ -20,6 +21,7 @@ import {
   Restic,
   type RunOperation,
   resultOf,
+  reviewCopies,
   SnapshotHost,
   StandbyHost,
   StandbyMonitor,
@@ -51,6 +53,7 @@ export interface NodeVolumes {
   readonly checkVolume: CheckVolume;
   readonly projectMounts: ProjectMounts;
   readonly leaderIo: VolumeIo;
+  readonly copies: NodeCopies;
   /** Reports whether this node is the primary or the standby of any volume. It needs no manager. */
   takesPartInStandby(): boolean;
   /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
@@ -75,7 +78,7 @@ export async function openNodeVolumes(
   await subpaths.recover();
   const engines = { engine: node.engine, volumes: subpaths.extend(node.volumes), locatePath, pool };
   const limits = { clock, thresholds: context.configuration, pool };
-  const host = await VolumeHost.open(engines, stateDirectory, limits, log);
+  const host = await VolumeHost.open(engines, stateDirectory, limits, { random, log });
   const attached = Promise.withResolvers<void>();
   let swarm: SwarmNode | undefined;
   const requireSwarm = () => {
@@ -149,6 +152,7 @@ export async function openNodeVolumes(
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
+    copies: host.copies,
     checkVolume: (binding, signal) => host.checkForTask(binding, signal),
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
     port: {
@@ -175,6 +179,16 @@ export async function openNodeVolumes(
       listLocalSnapshots: (nodeId, signal) => transport.listSnapshots(nodeId, signal),
       readLocalSnapshot: (nodeId, id, signal) =>
         transport.readSnapshot(nodeId, { id, listsProjectFiles: false }, signal),
+      async purgeCopies(nodeId, ids, signal) {
+        // The snapshots of a record that was just removed are not in the trash before the next review.
+        await reviewCopies(options, nodeId, signal);
+        return await transport.purgeCopies(nodeId, ids, signal);
+      },
+      async removeRecorded(name, isKnown, signal) {
+        if (!VOLUME_NAME.test(name)) return false;
+        const isPurged = !selfId() && (await host.copies.purgeByEngineName(name));
+        return isPurged || (await host.copies.trashVolume(name, isKnown, signal));
+      },
       prune: (filters, signal) => host.prune(filters, signal),
       isRequired: async (name, signal) =>
         Boolean(selfId()) && VOLUME_NAME.test(name) && (await host.marks.isRequired(name, signal)),
@@ -197,6 +211,7 @@ export async function openNodeVolumes(
       standby: runner,
       retire: (...request) => transport.retire(...request),
       previews: transport,
+      reviewCopies: (nodeId, signal) => reviewCopies(options, nodeId, signal),
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
         const volumes = names.map((Name) => ({ Name, Labels: {} }));

@@ -2,6 +2,7 @@
  * Moves, backs up and restores the data of volumes.
  * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
  * - `pool/` keeps the btrfs file system for volumes with snapshots, and `snapshot-host.ts` takes them.
+ * - `copies/` decides which data is deleted, and keeps the trash.
  * - `standby/` keeps copies of those volumes on other nodes.
  * - `project/` puts the files of Compose projects into volumes.
  * - `operation-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
@@ -9,15 +10,18 @@
 
 export { BackupRunner } from './backups/backup-runner.ts';
 export { Restic } from './backups/restic.ts';
+export { NodeCopies } from './copies/node-copies.ts';
+export { type CopyTransport, reviewCopies } from './copies/review.ts';
+export { type VolumeStorage, VolumeTrash } from './copies/volume-trash.ts';
 export { volumeDataError } from './errors.ts';
 export { exportVolume } from './export.ts';
-export { type VolumeMark, VolumeMarks } from './host/marks.ts';
+export { dataGenerationOf, type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';
 export { HoldReconciler, initialHolds } from './pool/holds.ts';
-export { removeFromPool } from './pool/pooled-data.ts';
-export { chooseForSpace, findObsolete, type LocalSnapshot } from './pool/retention.ts';
+export { removePooledData } from './pool/pooled-data.ts';
+export { intoTrash, type LocalSnapshot, outOfTrash } from './pool/retention.ts';
 export { VolumePool } from './pool/volume-pool.ts';
 export { hasArchivedState } from './project/archived-state.ts';
 export { type OpenImage, openFileSet } from './project/file-set.ts';

@@ -1,29 +1,30 @@
 import { addAbortListener } from 'node:events';
 import { lstat, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { type Clock, messageOf, type Random, RucheError, unreachable, wallTime, withTimeout } from '../base/index.ts';
 import { MAX_COMMENT_BYTES } from '../images/tar/index.ts';
 import {
   describeVolumes,
   type ExpectedVolume,
-  LOCAL_SNAPSHOT_PREFIX,
   type ReportedSnapshot,
   type SnapshotGroup,
   type SnapshotReason,
   STACK_LABEL,
 } from '../model/index.ts';
 import { replaceFile, undefinedIfNotFound } from '../os/index.ts';
+import { disposeOf } from './copies/deletion.ts';
 import { failed, refused } from './errors.ts';
 import { pack } from './host/archive.ts';
 import { type HostEngines, removeEndedTasks, requireDirectory } from './host/directories.ts';
+import { dataGenerationOf } from './host/marks.ts';
 import { measure } from './host/rsync.ts';
 import type { VolumeHost } from './host/volume-host.ts';
 import { hasChangedSince } from './pool/btrfs.ts';
 import { initialHolds } from './pool/holds.ts';
 import { dataOf, subvolumeOf } from './pool/pooled-data.ts';
 import type { LocalSnapshot } from './pool/retention.ts';
-import type { SnapshotStore, WhilePaused } from './pool/snapshot-store.ts';
+import { newSnapshotId, type SnapshotStore, type WhilePaused } from './pool/snapshot-store.ts';
 import type { VolumePool } from './pool/volume-pool.ts';
 import type { ProjectVolumes } from './project/project-volumes.ts';
 import { serveLease } from './streams.ts';
@@ -36,7 +37,6 @@ const ATTEMPTS = 3;
 const RACE_ERRORS: readonly string[] = ['volume-writers-changed', 'container-not-running', 'container-not-found'];
 /** It outlasts the interval of the schedule. A volume that gets no more attempts is then no longer a problem. */
 const FAILURE_REPORT_MS = 15 * 60_000;
-const ID_BYTES = 12;
 /** This file is beside the data in a subvolume, so each snapshot and clone has it, and no container can reach it. */
 const PROJECT_STATE = 'project-files';
 
@@ -49,7 +49,14 @@ export interface SnapshotHostOptions {
 }
 
 /** A volume of a group, as it was found on this node. */
-type Member = SnapshotGroup['volumes'][number] & Pick<LocalSnapshot, 'subvolume' | 'stack'>;
+type Member = SnapshotGroup['volumes'][number] & Pick<LocalSnapshot, 'subvolume' | 'stack' | 'generation'>;
+
+interface OpenCopy extends Disposable {
+  /** The directory with the volume's files. */
+  readonly directory: string;
+  /** It is undefined for a volume in the trash that is not in the pool. */
+  readonly subvolume: string | undefined;
+}
 
 /** Takes and serves the snapshots in this node's pool. See docs/design/snapshots.md. */
 export class SnapshotHost {
@@ -69,20 +76,17 @@ export class SnapshotHost {
       case 'snapshot-retire':
         return await this.#retire(request.current, request.snapshots, signal);
       case 'snapshot-list':
-        return this.#options.engines.pool
-          .listSnapshots()
-          .filter(({ isReceived }) => !isReceived)
-          .map(toReport);
+        return await this.#list(request.includesCopies === true, signal);
       case 'snapshot-hold': {
         using held = new DisposableStack();
-        for (const id of request.ids) held.use(await this.#store.open(id));
+        for (const id of request.ids) held.use(await this.#open(id, signal));
         return yield* serveLease(this.#options.clock, input, signal);
       }
       case 'snapshot-holders':
         return await this.#store.reconcileHolds(request.holders, this.#options.clock.now());
       case 'snapshot-measure': {
-        using snapshot = await this.#store.open(request.id);
-        return await measure(dataOf(snapshot.path), signal);
+        using copy = await this.#open(request.id, signal);
+        return await measure(copy.directory, signal);
       }
       case 'snapshot-read':
         return yield* this.#read(request.id, request.listsProjectFiles, signal);
@@ -122,27 +126,53 @@ export class SnapshotHost {
     });
   }
 
+  /** Managers of version 0.5 expect only the history of this node's own volumes. */
+  async #list(includesCopies: boolean, signal: AbortSignal): Promise<ReportedSnapshot[]> {
+    const { engines, host } = this.#options;
+    const snapshots = engines.pool.listSnapshots().map(toReport);
+    if (!includesCopies) return snapshots.filter(({ isReceived }) => !isReceived);
+    return [...snapshots, ...(await host.copies.listTrashedVolumes(signal))];
+  }
+
+  /** Holds a snapshot or a volume in the trash, until the result is disposed of. */
+  async #open(id: string, signal: AbortSignal): Promise<OpenCopy> {
+    const { engines, host } = this.#options;
+    using held = new DisposableStack();
+    const trashed = held.use(host.copies.openTrashedVolume(id));
+    const directory =
+      trashed === undefined
+        ? dataOf(held.use(await this.#store.open(id)).path)
+        : await requireDirectory(engines, { Name: trashed.name, Labels: {} }, signal);
+    const subvolume = trashed === undefined ? dirname(directory) : await subvolumeOf(directory);
+    const hold = held.move();
+    return { directory, subvolume, [Symbol.dispose]: () => hold.dispose() };
+  }
+
   #retire(current: ExpectedVolume, group: SnapshotGroup, signal: AbortSignal): Promise<void> {
     const { engines, host } = this.#options;
     const save = async () => {
       // This fails while any container could still write to the volume.
       await removeEndedTasks(engines, current.Name, signal);
-      await this.take(group, 'superseded', signal);
+      for (const { id } of await this.take(group, 'superseded', signal)) await host.copies.trashSnapshot(id);
     };
-    const remove = async () => {
-      using _history = this.#store.keepHistory(current.Name);
-      await engines.volumes.remove(current.Name);
-    };
+    const remove = () => disposeOf('snapshotted', () => engines.volumes.remove(current.Name));
     return host.marks.retire(current, { save, remove }, signal);
   }
 
   async #locate(entry: SnapshotGroup['volumes'][number], signal: AbortSignal): Promise<Member> {
-    const { engines } = this.#options;
+    const { engines, host } = this.#options;
     const { Name } = entry.volume;
     const subvolume = await subvolumeOf(await requireDirectory(engines, entry.volume, signal));
     if (subvolume === undefined) throw refused(`volume ${Name} is not in the volume pool yet`);
     const stack = (await engines.engine.findVolume(Name, signal))?.labels?.[STACK_LABEL];
-    return { ...entry, subvolume, ...(stack !== undefined && { stack }) };
+    const mark = await host.marks.markOf(Name, signal);
+    const generation = mark?.ID === entry.recordId ? dataGenerationOf(mark) : undefined;
+    return {
+      ...entry,
+      subvolume,
+      ...(stack !== undefined && { stack }),
+      ...(generation !== undefined && { generation }),
+    };
   }
 
   async #saveProjectState({ volume, hasUntracked, subvolume }: Member, signal: AbortSignal): Promise<void> {
@@ -153,7 +183,10 @@ export class SnapshotHost {
 
   /** Extends the life of the newest snapshots and returns them, if they were taken together and still have the current data. */
   async #renew(members: readonly Member[], retentionMs: number): Promise<LocalSnapshot[] | undefined> {
-    const history = this.#store.list().sort((a, b) => b.takenAt - a.takenAt);
+    const history = this.#store
+      .list()
+      .filter(({ trashedAt }) => trashedAt === undefined)
+      .sort((a, b) => b.takenAt - a.takenAt);
     const newest = members.flatMap(
       ({ subvolume, recordId }) =>
         history.find((one) => one.subvolume === subvolume && one.recordId === recordId) ?? [],
@@ -177,8 +210,7 @@ export class SnapshotHost {
     const { host, clock, random } = this.#options;
     const names = members.map(({ volume }) => volume.Name);
     const snapshots = members.map(({ volume, hasUntracked: _saved, ...origin }) => {
-      const id = LOCAL_SNAPSHOT_PREFIX + Buffer.from(random.bytes(ID_BYTES)).toString('hex');
-      return { ...origin, id, volume: volume.Name, reason, holds: initialHolds(reason) };
+      return { ...origin, id: newSnapshotId(random), volume: volume.Name, reason, holds: initialHolds(reason) };
     });
     const whilePaused: WhilePaused = async (work) => {
       // A snapshot waits until all dirty data is written, and the tasks need not be paused for most of that.
@@ -198,19 +230,20 @@ export class SnapshotHost {
   }
 
   async *#read(id: string, listsProjectFiles: boolean, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    using snapshot = await this.#store.open(id);
+    using copy = await this.#open(id, signal);
     // A stream whose reader is gone never continues.
-    using _listener = addAbortListener(signal, () => snapshot[Symbol.dispose]());
-    const state = await readProjectState(snapshot.path);
+    using _listener = addAbortListener(signal, () => copy[Symbol.dispose]());
+    const state = await readProjectState(copy.subvolume);
     if (listsProjectFiles && state.length > 0) yield state;
-    yield* pack(dataOf(snapshot.path), signal);
+    yield* pack(copy.directory, signal);
   }
 
   async #clone(id: string, staging: Staging, signal: AbortSignal): Promise<string> {
     const { host, projects } = this.#options;
-    using snapshot = await this.#store.open(id);
-    const receipt = await host.stageClone(staging, snapshot.path, signal);
-    await projects.noteRestored(staging.volume.Name, receipt, await readProjectState(snapshot.path));
+    using copy = await this.#open(id, signal);
+    if (copy.subvolume === undefined) return await host.stageDirectory(staging, copy.directory, signal);
+    const receipt = await host.stageClone(staging, copy.subvolume, signal);
+    await projects.noteRestored(staging.volume.Name, receipt, await readProjectState(copy.subvolume));
     return receipt;
   }
 }
@@ -240,10 +273,12 @@ async function retryRaces<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /** The result is empty for a volume that is not a project directory. */
-async function readProjectState(subvolume: string): Promise<Buffer> {
+async function readProjectState(subvolume: string | undefined): Promise<Buffer> {
+  if (subvolume === undefined) return Buffer.alloc(0);
   return (await readFile(join(subvolume, PROJECT_STATE)).catch(undefinedIfNotFound)) ?? Buffer.alloc(0);
 }
 
-function toReport({ subvolume: _path, holds: _holds, ...reported }: LocalSnapshot): ReportedSnapshot {
+function toReport(snapshot: LocalSnapshot): ReportedSnapshot {
+  const { subvolume: _path, holds: _holds, isFormerStandby: _former, trashStart: _start, ...reported } = snapshot;
   return reported;
 }

@@ -44,6 +44,7 @@ const reasons: Record<NonNullable<BackupSnapshot['Local']>['Reason'], string> = 
   manual: 'Taken on request',
   release: 'Taken for a release',
   'before-restore': 'The data that a restore replaced',
+  removed: 'A removed volume',
 };
 
 interface Entry {
@@ -185,13 +186,15 @@ function entryOfSnapshot({ ID, Time, Kind, Hostname, SizeBytes, Local }: BackupS
     return { ...common, kind: 'backup', tone: 'good', title: titleOf('Backup'), details };
   }
   const until = dateTime(Local.UnchangedUntil);
+  const origin = Local.IsStandbyCopy ? 'The copy of a standby' : reasons[Local.Reason];
+  const place = Local.TrashedAt === undefined ? 'on' : 'in the trash of';
   const period = until === dateTime(Time) ? '' : `, unchanged until ${until}`;
   return {
     ...common,
     kind: 'snapshot',
     tone: 'idle',
     title: titleOf('Snapshot'),
-    details: `${reasons[Local.Reason]}, on ${Hostname}${period}`,
+    details: `${origin}, ${place} ${Hostname}${period}`,
   };
 }
 

@@ -242,7 +242,7 @@ function ConfirmRemoval({ record: { ID, Name, NodeID, Hostname } }: { record: Vo
       command={`ruche volume rm ${quote(Name)} --node ${quote(Hostname)}`}
       run={() => submit(plan.Fingerprint).then(refresh('/volumes')).then(refresh(RECORDS))}
     >
-      {plan.Steps.join(' ')} This cannot be undone.
+      {plan.Steps.join(' ')}
     </Confirm>
   );
 }

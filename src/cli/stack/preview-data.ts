@@ -5,6 +5,7 @@ import { type Stack, selectServices } from '../../compose/index.ts';
 import { describeSnapshot, type RestoreRequest, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import {
   type BackupSnapshot,
+  isInHistory,
   nameInPreview,
   Permissions,
   type PreviewName,
@@ -110,7 +111,7 @@ export function chooseSources(
 ): DataSource[] {
   const timeOf = ({ Local, Time }: BackupSnapshot) => Date.parse(Local?.UnchangedUntil ?? Time);
   const oldestFirst = snapshots
-    .filter(({ Stack, Local }) => Stack === preview.parent && Local?.Reason !== 'superseded')
+    .filter(({ Stack, Local }) => Stack === preview.parent && (Local === undefined || isInHistory(Local)))
     .sort((a, b) => timeOf(a) - timeOf(b));
   return volumes.flatMap((volume) => {
     const originals = records.filter(({ Name }) => nameInPreview(preview, Name) === volume);

@@ -7,6 +7,7 @@ import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
 import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
+import { fetchTrash } from '../volume/trash.ts';
 import { removePreview } from './previews.ts';
 import { describeResult, followDeployment } from './wait.ts';
 
@@ -19,7 +20,7 @@ export interface RemoveFlags {
   readonly yes?: true;
 }
 
-/** Removes the named stack, or else that of the project, and waits for its tasks to stop. Only `volumes` deletes the data of an ordinary stack. */
+/** Removes the named stack, or else that of the project, and waits for its tasks to stop. Only `volumes` removes the data of an ordinary stack. */
 export async function removeStack(
   daemon: DaemonAddress,
   givenName: string | undefined,
@@ -31,7 +32,7 @@ export async function removeStack(
   if (parentStackOf(name) !== undefined && (await removePreview(daemon, name, yes === true))) return;
   if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
   if (volumes && !yes)
-    await confirm(`This deletes the data in the volumes of ${name} on all nodes, and its variables. Continue?`);
+    await confirm(`This moves the volumes of ${name} on all nodes to the trash, and deletes its variables. Continue?`);
   else if (givenName === undefined && !yes) await confirm(`Remove the stack ${name}? Its volumes and variables stay.`);
   const exists = await runRemoval(daemon, name, false);
   if (process.exitCode === 1) return;
@@ -40,6 +41,7 @@ export async function removeStack(
   if (!exists && deleted === 0) throw responseError({ status: 404, message: `stack ${name} not found` });
   if (volumes) await runRemoval(daemon, name, true);
   writeOutput(`The stack ${name} is removed.\n`);
+  if (deleted > 0) await printTrashAdvice(daemon, name);
   for (const { Name } of await fetchApi<Array<{ Name: string }>>(daemon, `/networks?filters=${stackFilter(name)}`))
     writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: docker network rm ${Name}`)}\n`);
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
@@ -48,6 +50,14 @@ export async function removeStack(
   const variables = await callApi(daemon, v1('GET /stacks/{name}/variables', { name }));
   if (variables.ok && variables.body.some(({ State }) => State !== 'removed'))
     writeOutput(`Its variables stay. To list them, run: ruche env ls -p ${name}\n`);
+}
+
+async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<void> {
+  const { Snapshots } = await fetchTrash(daemon);
+  const names = [...new Set(Snapshots.flatMap(({ Stack, Volume = '' }) => (Stack === stack ? Volume : [])))].sort();
+  if (names.length === 0) return;
+  writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
+  writeOutput(`${printable(`To free the space now, run: ruche volume rm --purge ${names.join(' ')}`)}\n`);
 }
 
 function stackFilter(stack: string): string {
@@ -70,7 +80,7 @@ async function runRemoval(daemon: DaemonAddress, name: string, forgetsVolumes: b
   return true;
 }
 
-/** Deletes the volumes with the stack's label on every node, and returns their number. External ones have no such label. */
+/** Moves the volumes with the stack's label on every node to the trash, and returns their number. External ones have no such label. */
 async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<number> {
   const filters = stackFilter(stack);
   const problems: string[] = [];
@@ -87,7 +97,7 @@ async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<numb
         problems.push(printable(`${Name} on ${hostname}: ${problem}`));
         continue;
       }
-      writeOutput(`Deleted the volume ${printable(Name)} on ${hostname}.\n`);
+      writeOutput(`Removed the volume ${printable(Name)} on ${hostname}.\n`);
       deleted++;
     }
   }

@@ -10,20 +10,25 @@ import { discardVolumes, inspectVolumes } from './records.ts';
 import { restore } from './restore.ts';
 import { createSnapshots, listSnapshots } from './snapshots.ts';
 import { exportVolume, importVolume } from './transfer.ts';
+import { listTrash } from './trash.ts';
 
 export function registerVolume(program: Command): void {
   const volume = program.command('volume').description('List, move and restore the volumes of all nodes');
   withConnection(volume.command('ls'))
     .description('List the volumes of all nodes, with their size, services and last backup')
     .option('--no-size', 'Do not measure the volumes, which visits every file')
+    .option('--trash', 'List the removed and replaced data that can still be restored')
     .option('--json', 'Print the result as JSON')
     .addOption(quietOption())
-    .action(listVolumes);
+    .action((flags) => (flags.trash ? listTrash(flags) : listVolumes(flags)));
   withConnection(volume.command('inspect [volume...]'))
     .description('Print the ID, node, users and problems of volumes and host paths as JSON, even if their node is down')
     .action(inspectVolumes);
   withDiscardOptions(volume.command('rm <volume...>'))
-    .description('Delete volumes that no service uses. A host path, or a volume on a lost node, is only forgotten')
+    .description(
+      'Move volumes that no service uses to the trash. A host path, or a volume on a lost node, is only forgotten',
+    )
+    .option('--purge', 'Delete what the trash has of these volumes, which cannot be undone')
     .action((names, flags) => discardVolumes('remove', names, flags));
   withDiscardOptions(volume.command('reset <volume...>'))
     .description('Let tasks that wait for lost data continue with an empty volume, or with the one that a node has now')
@@ -77,7 +82,7 @@ export function registerVolume(program: Command): void {
   });
   const snapshot = volume.command('snapshot').description('List and take snapshots of volumes');
   withConnection(snapshot.command('ls [volume-or-service]'))
-    .description('List the snapshots on the nodes and in the backup repository')
+    .description('List the snapshots on the nodes, on standbys, in the trash and in the backup repository')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listSnapshots);

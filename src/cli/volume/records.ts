@@ -8,6 +8,7 @@ import { usageError } from './errors.ts';
 interface DiscardFlags extends ConnectionOptions {
   readonly node?: string;
   readonly to?: string;
+  readonly purge?: true;
   readonly dryRun?: true;
   readonly yes?: true;
 }
@@ -32,7 +33,7 @@ export async function discardVolumes(
     const body = { ...volume, Node: flags.node };
     const request =
       action === 'remove'
-        ? v1('POST /volume-records/remove', { body })
+        ? v1('POST /volume-records/remove', { body: { ...body, ...(flags.purge && { Purge: true }) } })
         : v1('POST /volume-records/reset', { body: { ...body, To: flags.to } });
     return fetchApi(daemon, request, { timeoutMs: 0 });
   };
@@ -40,8 +41,9 @@ export async function discardVolumes(
   printPlain(...plans.flatMap(({ Steps }) => Steps));
   if (flags.dryRun) return;
   if (!flags.yes) await confirm('Continue?');
+  const result = action === 'remove' ? 'Removed' : 'Reset';
   for (const { Name, Fingerprint } of plans) {
     await submit({ Name, Plan: Fingerprint });
-    printPlain(`${action === 'remove' ? 'Removed' : 'Reset'} ${Name}.`);
+    printPlain(`${flags.purge ? 'Purged' : result} ${Name}.`);
   }
 }

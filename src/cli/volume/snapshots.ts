@@ -1,7 +1,7 @@
 import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { type BackupSnapshot, isHostPath, isLocalSnapshotId } from '../../model/index.ts';
+import { type BackupSnapshot, isHostPath, isInHistory, isLocalSnapshotId } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
@@ -38,7 +38,7 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
   const saved = await (local.matching.length === 0 ? savedSnapshotsOf : trySavedSnapshotsOf)(daemon, name);
   const snapshots = [...saved.matching, ...local.matching].sort((a, b) => compareText(a.Time, b.Time));
   if (flags.json) return printJson(snapshots);
-  if (flags.quiet) return printPlain(...snapshots.map(({ ID }) => shortId(ID)));
+  if (flags.quiet) return printPlain(...new Set(snapshots.map(({ ID }) => shortId(ID))));
   printSnapshots(snapshots);
   if (name !== undefined && snapshots.length === 0)
     printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);
@@ -60,7 +60,10 @@ async function localSnapshotsOf(daemon: DaemonAddress, name: string | undefined)
   const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(
     (record) => !isHostPath(record.Name) && (record.Name === name || usersOf(record).includes(name)),
   );
-  const matching = Snapshots.filter(({ VolumeIDs = [] }) => records.some(({ ID }) => VolumeIDs.includes(ID)));
+  // A copy in the trash can have outlived its record.
+  const matching = Snapshots.filter(
+    ({ Volume, VolumeIDs = [] }) => Volume === name || records.some(({ ID }) => VolumeIDs.includes(ID)),
+  );
   return { matching, records, Missing };
 }
 
@@ -129,7 +132,7 @@ export function selectLocalAt(
   at: string,
   name: string,
 ): BackupSnapshot[] {
-  const earlier = snapshots.filter(({ Time, Local }) => Time <= at && Local?.Reason !== 'superseded');
+  const earlier = snapshots.filter(({ Time, Local }) => Time <= at && Local !== undefined && isInHistory(Local));
   if (earlier.length === 0) return [];
   const instants = [...Map.groupBy(earlier, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
   const complete = instants.findLast((taken) =>
@@ -218,6 +221,12 @@ export function selectSnapshots(
   return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
 }
 
+function describeLocation(local: BackupSnapshot['Local']): string {
+  if (local === undefined) return 'repository';
+  if (local.TrashedAt !== undefined) return `trash (${local.IsStandbyCopy ? 'standby' : local.Reason})`;
+  return local.IsStandbyCopy ? 'standby' : `local (${local.Reason})`;
+}
+
 function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
   const hasSeveralClusters = new Set(snapshots.map(({ ClusterID }) => ClusterID)).size > 1;
   const rows = snapshots.map(({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID, Local }) => [
@@ -227,7 +236,7 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
     Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
     Hostname || '-',
     Local === undefined ? formatBytes(SizeBytes) : '-',
-    Local === undefined ? 'repository' : `local (${Local.Reason})`,
+    describeLocation(Local),
     ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
   ]);
   printTable(

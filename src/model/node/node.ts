@@ -74,6 +74,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly RecordingErrors?: RecordingErrors;
     /** Set if the node has a volume pool, whose snapshots can have holds. */
     readonly HasPool?: true;
+    /** Set if the node has removed volumes in its trash, which expire only when the leader reviews them. */
+    readonly HasTrash?: true;
     /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
     readonly PoolProblem?: string;
     /** Set if the node cannot have a volume pool, because it has no btrfs or uses the Docker Engine. */

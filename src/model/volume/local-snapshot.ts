@@ -8,10 +8,19 @@ export const isLocalSnapshotId = (idOrPrefix: string): boolean => idOrPrefix.sta
 
 /**
  * Only `automatic` snapshots are skipped for unchanged data, and thinned with age. A `superseded` one has what a node had when its standby
- * took over. It was taken later, so it does not show the volume at its time, and only its ID selects it.
+ * took over. It was taken later, so it does not show the volume at its time, and only its ID selects it. A `removed` one is a whole volume in the trash.
  */
-export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release', 'superseded'] as const;
+export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release', 'superseded', 'removed'] as const;
 export type SnapshotReason = (typeof SNAPSHOT_REASONS)[number];
+
+/** Reports whether a local snapshot shows its volume at its time, so that a time can select it. Any other needs its ID. */
+export function isInHistory(local: {
+  readonly Reason: SnapshotReason;
+  readonly IsStandbyCopy?: boolean;
+  readonly TrashedAt?: string;
+}): boolean {
+  return local.Reason !== 'superseded' && !local.IsStandbyCopy && local.TrashedAt === undefined;
+}
 
 /** The volumes on one node whose snapshots must show the same instant. */
 export interface SnapshotGroup {
@@ -32,6 +41,12 @@ export interface ReportedSnapshot {
   readonly recordId: string;
   /** The owner according to the volume's label on the node. */
   readonly stack?: string;
+  /** The generation of the record that it has. Version 0.5 did not store this. */
+  readonly generation?: number;
+  /** It has come from another node, as part of a standby's copy. It does not belong to this node's history. */
+  readonly isReceived?: true;
+  /** When it was moved to the trash. */
+  readonly trashedAt?: number;
   readonly reason: SnapshotReason;
   /** It is the same for the snapshots of one pause. */
   readonly takenAt: number;

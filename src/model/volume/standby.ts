@@ -2,9 +2,6 @@
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
 
-/** How long a node keeps the last data of a generation that has been replaced. */
-export const REPLACED_DATA_MS = 7 * 24 * 3_600_000;
-
 /** Where the copy of a volume belongs. All records of a group have the same value, and an ordinary pass does not change it. */
 export interface StandbyAssignment {
   /** It is absent only together with an `Obstacle`. */
@@ -48,6 +45,8 @@ export interface HandoverProgress {
 export interface StandbyVolume {
   readonly recordId: string;
   readonly name: string;
+  /** The owner of the volume. The copy keeps this, because it can outlive the record. */
+  readonly stack?: string;
   readonly generation: number;
 }
 

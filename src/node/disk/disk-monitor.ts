@@ -72,7 +72,7 @@ export class DiskMonitor {
     const { clock, log, reclaim } = this.#options;
     this.#nextReclaimAt = clock.now() + RECLAIM_INTERVAL_MS;
     await reclaim(() => this.#check(), signal).catch((error: unknown) => {
-      if (!signal.aborted) log.warn({ reason: messageOf(error) }, 'failed to remove unused images');
+      if (!signal.aborted) log.warn({ reason: messageOf(error) }, 'failed to free disk space');
     });
     this.#reclaiming = undefined;
   }

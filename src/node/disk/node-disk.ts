@@ -15,7 +15,7 @@ export interface NodeDisk {
 
 /** Starts monitoring the disks of the state directory and of the engine. */
 export async function startNodeDisk(
-  { configuration, node, clock, log }: MemberContext,
+  { configuration, node, copies, clock, log }: MemberContext,
   { isNeeded, onChange }: Pick<PulledImagesOptions, 'isNeeded'> & { readonly onChange: () => void },
 ): Promise<NodeDisk> {
   const { engine, storage, imageLookup: lookup } = node;
@@ -26,14 +26,21 @@ export async function startNodeDisk(
     storage === undefined || configuration.sharedImages !== ''
       ? undefined
       : await PulledImages.open({ file, engine, storage, log, isNeeded });
+  /** Deleting files does not help if another file system than theirs is full. */
+  const isFull = async (directory: string, needsSpace: () => Promise<boolean>, signal: AbortSignal) => {
+    const path = !signal.aborted && (await needsSpace()) ? monitor.report.pressure?.Path : undefined;
+    return path !== undefined && (await stat(path)).dev === (await stat(directory)).dev;
+  };
   const reclaimLogs = async (needsSpace: () => Promise<boolean>, signal: AbortSignal) => {
-    // Deleting logs does not help if another file system is full.
-    const helps = async () => {
-      const path = !signal.aborted && (await needsSpace()) ? monitor.report.pressure?.Path : undefined;
-      return path !== undefined && (await stat(path)).dev === (await stat(configuration.stateDirectory)).dev;
-    };
+    const helps = () => isFull(configuration.stateDirectory, needsSpace, signal);
     const freedBytes = (await node.taskLogs?.archive.reclaim(helps)) ?? 0;
     if (freedBytes > 0) log.warn({ freedBytes }, 'deleted logs of past tasks to free disk space');
+  };
+  const reclaimTrash = async (needsSpace: () => Promise<boolean>, signal: AbortSignal) => {
+    const [engineDirectory = configuration.stateDirectory] =
+      configuration.engine === 'docker' ? (storage?.directories ?? []) : [];
+    const helps = () => isFull(engineDirectory, needsSpace, signal);
+    while (copies?.hasTrashedVolumes && (await helps())) if (!(await copies.freeSpace('disk'))) return;
   };
   const monitor: DiskMonitor = new DiskMonitor({
     paths: storage === undefined ? [] : [...new Set([configuration.stateDirectory, ...storage.directories])],
@@ -47,9 +54,11 @@ export async function startNodeDisk(
         const freedBytes = (await storage?.pruneBuildCache?.()) ?? 0;
         if (freedBytes > 0) log.info({ freedBytes }, 'deleted the build cache to free disk space');
       } finally {
-        // Logs go last, because an image can be pulled again.
+        // An image can be pulled again, unlike a log.
         await Promise.resolve(pulledImages?.reclaim(needsSpace, signal)).finally(() => reclaimLogs(needsSpace, signal));
       }
+      // The trash can have the only copy of some data, so it is given up only after all other steps have succeeded.
+      await reclaimTrash(needsSpace, signal);
     },
   });
   await monitor.start();

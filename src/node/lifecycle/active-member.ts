@@ -241,6 +241,7 @@ export class ActiveMember {
             unreachablePeers: active.#monitors.unreachablePeers,
             proxy: proxy.report,
             hasPool: context.pool?.exists === true,
+            hasTrash: context.copies?.hasTrashedVolumes === true,
             isPoolUnsupported: context.pool?.isSupported !== true || context.configuration.engine === 'docker',
             poolProblem: active.#monitors.poolProblem,
             isShuttingDown: active.#isHostShuttingDown,

@@ -33,6 +33,7 @@ export interface InternalDetails {
   readonly proxy?: ProxyReport | undefined;
   readonly recordingErrors?: RecordingErrors | undefined;
   readonly hasPool?: boolean;
+  readonly hasTrash?: boolean;
   readonly isPoolUnsupported?: boolean;
   readonly isShuttingDown?: boolean;
   readonly poolProblem?: string | undefined;
@@ -74,6 +75,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(details.proxy !== undefined && { Proxy: details.proxy }),
       ...(details.recordingErrors !== undefined && { RecordingErrors: details.recordingErrors }),
       ...(details.hasPool && { HasPool: true }),
+      ...(details.hasTrash && { HasTrash: true }),
       ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
       ...(details.isPoolUnsupported && { PoolUnsupported: true }),
       ...(details.isShuttingDown && { IsShuttingDown: true }),

@@ -204,6 +204,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       Proxy: proxyReport,
       RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
       HasPool: oneOf(true),
+      HasTrash: oneOf(true),
       PoolProblem: conditionMessage,
       PoolUnsupported: oneOf(true),
       IsShuttingDown: oneOf(true),

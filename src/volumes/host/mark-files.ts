@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isHostPath } from '../../model/index.ts';
 import { replaceFile, statHostPath, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
@@ -27,6 +27,12 @@ export async function openMarkFiles(engines: HostEngines, directory: string): Pr
     },
     fingerprint: (name, signal) => fingerprintOfData(engines, name, signal),
   };
+}
+
+/** Reads all marks in a directory. */
+export async function readMarkFiles(directory: string): Promise<VolumeMark[]> {
+  const names = (await readdir(directory)).filter((name) => name.endsWith('.json'));
+  return await Array.fromAsync(names, async (name) => JSON.parse(await readFile(join(directory, name), 'utf8')));
 }
 
 /**

@@ -1,5 +1,6 @@
-import { Semaphore } from '../../base/index.ts';
+import { type Instant, Semaphore } from '../../base/index.ts';
 import { type ExpectedVolume, equalCanonical, type VolumeCheck } from '../../model/index.ts';
+import { failed } from '../errors.ts';
 
 const UNKNOWN_ID = '';
 
@@ -13,6 +14,42 @@ export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Genera
   readonly IsUnidentified?: true;
   /** The superseded volume has been replaced with a snapshot. */
   readonly IsRetired?: true;
+  /** The generation that a superseded volume contains. `Generation` is then that of its successor. */
+  readonly DataGeneration?: number;
+  /** It is set if the volume is in the trash. The ID and the generation are those of the data, and can be unknown. */
+  readonly Trash?: TrashEntry;
+}
+
+export interface TrashEntry {
+  /** Users export and restore the data by this ID, as they would a local snapshot. */
+  readonly ID: string;
+  /** The name and the owner of the volume that was removed. */
+  readonly Volume: string;
+  readonly Stack?: string;
+  /** The wall time of the removal, in milliseconds. */
+  readonly At: number;
+  readonly Start?: TrashStart;
+  readonly IsPooled?: true;
+  /** The volume was that of a former primary. */
+  readonly HasLostWrites?: true;
+  /** The data may not have arrived yet. */
+  readonly IsPending?: true;
+}
+
+/** The store time of the first review that has found a copy in the trash. Its seven days count from then. */
+export interface TrashStart {
+  readonly ClusterID: string;
+  readonly At: Instant;
+}
+
+export type TrashedVolume = VolumeMark & { readonly Trash: TrashEntry };
+
+export const isTrashed = (mark: VolumeMark): mark is TrashedVolume => mark.Trash !== undefined;
+
+/** Returns the generation of the data in a volume, if that is known. */
+export function dataGenerationOf({ ID, Generation, IsSuperseded, DataGeneration }: VolumeMark): number | undefined {
+  if (IsSuperseded) return DataGeneration;
+  return ID === UNKNOWN_ID ? undefined : Generation;
 }
 
 /** The I/O of `VolumeMarks`. A write is durable when it resolves. */
@@ -69,7 +106,9 @@ export class VolumeMarks {
       const isNewer = mark !== undefined && mark.ID !== UNKNOWN_ID && (mark.ID !== ID || mark.Generation >= Generation);
       if (Fingerprint === undefined || isNewer) return;
       const superseded = { ID, Name, Generation, Fingerprint, IsRequired: false, IsSuperseded: true } as const;
-      await this.#storage.write(mark?.ID === ID ? { ...mark, ...superseded } : { ...superseded, IsUnidentified: true });
+      if (mark?.ID !== ID) return await this.#storage.write({ ...superseded, IsUnidentified: true });
+      const DataGeneration = dataGenerationOf(mark);
+      await this.#storage.write({ ...mark, ...superseded, ...(DataGeneration !== undefined && { DataGeneration }) });
     }, signal);
   }
 
@@ -111,6 +150,18 @@ export class VolumeMarks {
     return this.#lock.run(() => this.#storage.remove(name), signal);
   }
 
+  /** Replaces the mark of a volume without any check, or drops it. */
+  set(name: string, mark: VolumeMark | undefined): Promise<void> {
+    return this.#lock.run(() => (mark === undefined ? this.#storage.remove(name) : this.#storage.write(mark)));
+  }
+
+  /** @throws {RucheError} `volume-operation-failed` if the volume does not exist. */
+  async requireFingerprint(name: string, signal: AbortSignal): Promise<string> {
+    const fingerprint = await this.#storage.fingerprint(name, signal);
+    if (fingerprint === undefined) throw failed(`volume ${name} has disappeared`);
+    return fingerprint;
+  }
+
   /** Reports whether a prune must spare a volume. */
   async isProtected(name: string, signal: AbortSignal): Promise<boolean> {
     return (await this.markOf(name, signal))?.IsRequired === true;
@@ -119,7 +170,7 @@ export class VolumeMarks {
   /** Reports whether the cluster would count a volume as lost if it were deleted. */
   async isRequired(name: string, signal: AbortSignal): Promise<boolean> {
     const mark = await this.markOf(name, signal);
-    return mark?.IsRequired === true && mark.ID !== UNKNOWN_ID;
+    return mark?.IsRequired === true && mark.ID !== UNKNOWN_ID && !isTrashed(mark);
   }
 
   /** Returns the mark of a volume, unless it belongs to an earlier volume of that name. */

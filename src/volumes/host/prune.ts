@@ -1,5 +1,6 @@
 import type { LocalVolume } from '../../engine/index.ts';
 import { hasLabel, parseFlagValues } from '../../model/filters/index.ts';
+import type { NodeCopies } from '../copies/node-copies.ts';
 import type { VolumeMarks } from './marks.ts';
 import type { VolumeEngine } from './volume-engine.ts';
 
@@ -14,13 +15,14 @@ export interface PruneReport {
 const ANONYMOUS_VOLUME_LABEL = 'com.docker.volume.anonymous';
 
 /**
- * Does what an engine's prune does, but spares required data. Engines cannot exclude a volume by its name.
+ * Does what an engine's prune does, but spares required data and the trash, and moves the cluster's other data to the
+ * trash. Engines cannot exclude a volume by its name.
  *
  * @returns `undefined` if the request is left to the engine, because the node has no such data or because the engine will reject it.
  */
 export async function pruneUnprotected(
   volumes: VolumeEngine,
-  marks: VolumeMarks,
+  { marks, copies }: { readonly marks: VolumeMarks; readonly copies: NodeCopies },
   filters: PruneFilters,
   signal: AbortSignal,
 ): Promise<PruneReport | undefined> {
@@ -31,8 +33,13 @@ export async function pruneUnprotected(
     ({ Driver, Options }) => Driver === 'local' && Object.keys(Options ?? {}).length === 0,
   );
   const unprotected: LocalVolume[] = [];
-  for (const volume of plain) if (!(await marks.isProtected(volume.Name, signal))) unprotected.push(volume);
-  if (unprotected.length === plain.length) return undefined;
+  const marked = new Set<string>();
+  for (const volume of plain) {
+    const mark = await marks.markOf(volume.Name, signal);
+    if (mark !== undefined) marked.add(volume.Name);
+    if (!mark?.IsRequired) unprotected.push(volume);
+  }
+  if (marked.size === 0) return undefined;
 
   const required = [...(filters.get('label') ?? []), ...(includesNamed ? [] : [ANONYMOUS_VOLUME_LABEL])];
   const matching = unprotected.filter(({ Labels }) => {
@@ -44,11 +51,11 @@ export async function pruneUnprotected(
   for (const { Name } of matching) {
     // Measuring takes time, in which a task may have used the volume.
     if ((await volumes.containersOf(Name)).length > 0 || (await marks.isProtected(Name, signal))) continue;
-    await volumes.remove(Name);
+    await copies.removeVolume(Name, false, signal);
     VolumesDeleted.push(Name);
   }
   const sizes = usage
-    .filter(({ Name }) => VolumesDeleted.includes(Name))
+    .filter(({ Name }) => VolumesDeleted.includes(Name) && !marked.has(Name))
     .map(({ UsageData }) => Number(UsageData?.Size ?? 0));
   return { VolumesDeleted, SpaceReclaimed: sizes.reduce((sum, bytes) => sum + Math.max(0, bytes), 0) };
 }

@@ -18,6 +18,7 @@ import {
   TOOL_ENVIRONMENT,
   undefinedIfNotFound,
 } from '../../os/index.ts';
+import { disposeOf } from '../copies/deletion.ts';
 import { failed, refused } from '../errors.ts';
 import { isLost, isPooled, moveData, removePooledData, subvolumeOf } from '../pool/pooled-data.ts';
 import {
@@ -95,7 +96,7 @@ export async function stageClone(
   // No task stops for a volume that the swap would refuse.
   await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
-  await engines.volumes.remove(staged.Name);
+  await disposeOf('incomplete', () => engines.volumes.remove(staged.Name));
   await reserveInPool(engines, staged.Name, { snapshot });
   return await receiptOf(await createVolume(engines, staged, signal));
 }
@@ -109,7 +110,7 @@ async function createStaged(
   // A volume that the swap would refuse is not worth the transfer.
   await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
-  await engines.volumes.remove(staged.Name);
+  await disposeOf('incomplete', () => engines.volumes.remove(staged.Name));
   if (staging.volume.IsPooled) await reserveInPool(engines, staged.Name, { sizeBytes: staging.sizeBytes });
   const directory = await createVolume(engines, staged, signal);
   await requireSpace(limits, directory, staging.sizeBytes);
@@ -184,11 +185,11 @@ async function receiptOf(directory: string): Promise<string> {
 
 /** Deletes the staged volume, and the empty one that `revert` has left. */
 export async function discard(engines: HostEngines, staging: Staging, signal: AbortSignal): Promise<void> {
-  await engines.volumes.remove(stagedVolume(staging).Name);
+  await disposeOf('incomplete', () => engines.volumes.remove(stagedVolume(staging).Name));
   const { Name } = keptVolume(staging);
   if ((await engines.engine.findVolume(Name, signal)) === undefined) return;
   if (!(await hasData(await requireDirectory(engines, keptVolume(staging), signal))))
-    await engines.volumes.remove(Name);
+    await disposeOf('empty', () => engines.volumes.remove(Name));
 }
 
 /**
@@ -205,9 +206,7 @@ export async function revert(
     const kept = keptVolume({ operationId, volume });
     if (!keptVolumes.includes(kept.Name)) {
       await removeEndedTasks(engines, volume.Name, signal);
-      // The snapshots from before the volume was emptied may be the only copy of its data.
-      using _history = engines.pool?.snapshots.keepHistory(volume.Name);
-      await engines.volumes.remove(volume.Name);
+      await disposeOf('incomplete', () => engines.volumes.remove(volume.Name));
       await marks.forget(volume.Name, signal);
       continue;
     }
@@ -216,8 +215,10 @@ export async function revert(
       await requireUnused(engines, volume.Name, signal);
       const directory = (await findDirectory(engines, volume, signal)) ?? (await createVolume(engines, volume, signal));
       // This comes before any write, because the disk may be full.
-      if (engines.pool !== undefined) await removePooledData(engines.pool, directory);
-      await removeTree(directory);
+      await disposeOf('incomplete', async () => {
+        if (engines.pool !== undefined) await removePooledData(engines.pool, directory);
+        await removeTree(directory);
+      });
       await moveData(engines.pool, previous, directory);
     }
     await mkdir(previous, { recursive: true });
@@ -379,7 +380,7 @@ export async function createVolume(
   return directory;
 }
 
-async function hasData(directory: string): Promise<boolean> {
+export async function hasData(directory: string): Promise<boolean> {
   return (await identityOf(directory)) !== undefined && !(await isEmptyHostDirectory(directory));
 }
 

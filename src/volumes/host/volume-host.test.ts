@@ -8,6 +8,7 @@ import { Readable } from 'node:stream';
 import { pack } from 'tar-stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { succeed, waitFor } from '../../../test/support/command.ts';
 import { buildArchive, inChunks, member } from '../../../test/support/images/archive.ts';
 import { skipUnless } from '../../../test/support/skip.ts';
@@ -66,7 +67,7 @@ async function open() {
   const log = { debug: unused, info: unused, warn: unused, error: unused };
   // The result must not depend on the free space of the machine, so there is no threshold unless a test sets one.
   const thresholds = { diskPressurePercent: 100, diskPressureBytes: 0 };
-  const reopen = () => VolumeHost.open(engines, root, { clock, thresholds }, log);
+  const reopen = () => VolumeHost.open(engines, root, { clock, thresholds }, { random: new SeededRandom(1), log });
   const host = await reopen();
   const run = (request: VolumeRequest, input: AsyncIterable<Uint8Array> = Readable.from([])) =>
     resultOf(host.run(request, input, never));

@@ -1,8 +1,10 @@
 import { join } from 'node:path';
-import { type Clock, type Log, unreachable } from '../../base/index.ts';
+import { json } from 'node:stream/consumers';
+import { type Clock, type Log, type Random, unreachable } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
+  type CopyReview,
   type ExpectedVolume,
   isHostPath,
   isNodeLocal,
@@ -12,11 +14,20 @@ import {
   type VolumeCheck,
   type VolumeReference,
 } from '../../model/index.ts';
+import type { NodeCopies } from '../copies/node-copies.ts';
+import { openNodeCopies } from '../copies/open.ts';
 import { failed, refused, volumeDataError } from '../errors.ts';
 import { isLost, isPooled, replaceLostData, requireReachable } from '../pool/pooled-data.ts';
 import { CONTENT_VOLUME } from '../project/task-mounts.ts';
 import { resultOf, serveLease } from '../streams.ts';
-import type { NodeVolume, OperationStream, Staging, SyncPass, VolumeRequest } from '../transport/operations.ts';
+import type {
+  ForgetRequest,
+  NodeVolume,
+  OperationStream,
+  Staging,
+  SyncPass,
+  VolumeRequest,
+} from '../transport/operations.ts';
 import { pack } from './archive.ts';
 import {
   describeContainer,
@@ -29,7 +40,7 @@ import {
   reserveInPool,
 } from './directories.ts';
 import { dump, load } from './dump.ts';
-import { openMarkFiles } from './mark-files.ts';
+import { openMarkFiles, readMarkFiles } from './mark-files.ts';
 import { VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
 import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
@@ -60,6 +71,7 @@ type Reader<T> = (directory: string) => AsyncGenerator<Uint8Array, T> | Promise<
 /** Runs the operations that managers request on this node's volumes. They are documented in `transport/transport.ts`. */
 export class VolumeHost {
   readonly marks: VolumeMarks;
+  readonly copies: NodeCopies;
   readonly #engines: HostEngines;
   readonly #clock: Clock;
   readonly #limits: SpaceLimits;
@@ -69,8 +81,15 @@ export class VolumeHost {
   readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
   #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
 
-  private constructor(engines: HostEngines, limits: SpaceLimits, pauses: Pauses, marks: VolumeMarks, log: Log) {
+  private constructor(
+    engines: HostEngines,
+    limits: SpaceLimits,
+    pauses: Pauses,
+    { marks, copies }: Pick<VolumeHost, 'marks' | 'copies'>,
+    log: Log,
+  ) {
     this.marks = marks;
+    this.copies = copies;
     this.#engines = engines;
     this.#clock = limits.clock;
     this.#limits = limits;
@@ -78,11 +97,22 @@ export class VolumeHost {
     this.#log = log;
   }
 
-  static async open(engines: HostEngines, stateDirectory: string, limits: SpaceLimits, log: Log): Promise<VolumeHost> {
+  static async open(
+    engines: HostEngines,
+    stateDirectory: string,
+    limits: SpaceLimits,
+    { random, log }: { readonly random: Random; readonly log: Log },
+  ): Promise<VolumeHost> {
     const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
     await pauses.recover();
-    const marks = new VolumeMarks(await openMarkFiles(engines, join(stateDirectory, 'volume-marks')));
-    return new VolumeHost(engines, limits, pauses, marks, log);
+    const markDirectory = join(stateDirectory, 'volume-marks');
+    const marks = new VolumeMarks(await openMarkFiles(engines, markDirectory));
+    const copies = openNodeCopies(engines, marks, await readMarkFiles(markDirectory), {
+      clock: limits.clock,
+      random,
+      log,
+    });
+    return new VolumeHost(engines, limits, pauses, { marks, copies }, log);
   }
 
   close(): Promise<void> {
@@ -104,7 +134,14 @@ export class VolumeHost {
         for (const volume of request.volumes) await this.marks.supersede(volume, signal);
         return undefined;
       case 'forget':
-        return await this.#forget(request.volume, request.deletesData, signal);
+        return await this.#forget(request, signal);
+      case 'copy-records':
+        return this.copies.listRecordIds();
+      case 'copy-review':
+        // Nodes trust managers.
+        return await this.copies.review((await json(input)) as CopyReview, signal);
+      case 'copy-purge':
+        return await this.copies.purge((await json(input)) as string[]);
       case 'pause':
         return yield* this.#pause(request.volumes, input, signal);
       case 'read':
@@ -175,6 +212,17 @@ export class VolumeHost {
   stageClone(staging: Staging, snapshot: string, signal: AbortSignal): Promise<string> {
     return resultOf(
       this.#step(staging.operationId, signal, (inner) => stageClone(this.#engines, staging, snapshot, inner)),
+    );
+  }
+
+  /** Like `stageClone`, for the files in a directory outside the pool. */
+  stageDirectory(staging: Staging, directory: string, signal: AbortSignal): Promise<string> {
+    return resultOf(
+      this.#step(staging.operationId, signal, async (inner) => {
+        const request = { ...staging, sizeBytes: await measure(directory, inner) };
+        await stage(this.#engines, this.#limits, request, pack(directory, inner), inner);
+        return await verify(this.#engines, staging, pack(directory, inner), inner);
+      }),
     );
   }
 
@@ -250,8 +298,11 @@ export class VolumeHost {
   }
 
   /** A host path is never deleted. */
-  async #forget({ Name, Labels }: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
-    const { engine, volumes, pool } = this.#engines;
+  async #forget(
+    { volume: { Name, Labels }, deletesData, isPreview }: ForgetRequest,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { engine, pool } = this.#engines;
     const found = isHostPath(Name) ? undefined : await engine.findVolume(Name, signal);
     if (
       found !== undefined &&
@@ -263,7 +314,8 @@ export class VolumeHost {
       await recreateDeletedDirectory(this.#engines, Name, found.labels ?? {}, signal);
     if (found !== undefined && deletesData) {
       await removeEndedTasks(this.#engines, Name, signal);
-      await volumes.remove(Name);
+      if (isPreview) await this.copies.deletePreviewVolume(Name, signal);
+      else await this.copies.removeVolume(Name, true, signal);
     }
     const directory = this.#dataPath(Name);
     if (pool !== undefined && directory !== undefined) await replaceLostData(pool, directory);
@@ -272,24 +324,29 @@ export class VolumeHost {
 
   /** See `pruneUnprotected`. */
   prune(filters: PruneFilters, signal: AbortSignal): Promise<PruneReport | undefined> {
-    return pruneUnprotected(this.#engines.volumes, this.marks, filters, signal);
+    return pruneUnprotected(this.#engines.volumes, this, filters, signal);
   }
 
   async #list(withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
     const volumes = (await this.#engines.volumes.list(signal)).filter(({ Name }) => !CONTENT_VOLUME.test(Name));
     const sizes = withSizes && volumes.length > 0 ? await this.#measure() : undefined;
-    return await Array.fromAsync(volumes, async ({ Name, Driver, Labels, Options }) => {
-      const mark = Driver === 'local' ? await this.marks.markOf(Name, signal) : undefined;
-      const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
-      return {
-        Name,
-        Driver,
-        ...(Stack !== undefined && { Stack }),
-        ...(SizeBytes >= 0 && { SizeBytes }),
-        ...(!isNodeLocal(Driver, Options ?? {}) && { IsShared: true }),
-        ...(mark?.IsSuperseded && { IsSuperseded: true }),
-      };
-    });
+    const listed = await Array.fromAsync(
+      volumes,
+      async ({ Name, Driver, Labels, Options }): Promise<NodeVolume | []> => {
+        const mark = Driver === 'local' ? await this.marks.markOf(Name, signal) : undefined;
+        if (mark?.Trash !== undefined) return [];
+        const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
+        return {
+          Name,
+          Driver,
+          ...(Stack !== undefined && { Stack }),
+          ...(SizeBytes >= 0 && { SizeBytes }),
+          ...(!isNodeLocal(Driver, Options ?? {}) && { IsShared: true }),
+          ...(mark?.IsSuperseded && { IsSuperseded: true }),
+        };
+      },
+    );
+    return listed.flat();
   }
 
   #measure(): Promise<ReadonlyMap<string, number>> {

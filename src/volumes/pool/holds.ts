@@ -1,5 +1,5 @@
 /** Decides which holds the snapshots of a node have. See docs/design/snapshots.md. */
-import type { SnapshotHolder, SnapshotReason } from '../../model/index.ts';
+import { isStandbyHolder, type SnapshotHolder, type SnapshotReason } from '../../model/index.ts';
 import type { LocalSnapshot } from './retention.ts';
 
 /**
@@ -21,7 +21,7 @@ export class HoldReconciler {
   #omittedSince = new Map<string, number>();
 
   /** Returns the snapshots whose holds must change, with their new holds. `now` is a monotonic time in milliseconds. */
-  reconcile<Snapshot extends Pick<LocalSnapshot, 'id' | 'holds'>>(
+  reconcile<Snapshot extends Pick<LocalSnapshot, 'id' | 'holds' | 'isReceived'>>(
     snapshots: Iterable<Snapshot>,
     holders: readonly SnapshotHolder[],
     now: number,
@@ -39,7 +39,9 @@ export class HoldReconciler {
       const kept = snapshot.holds.filter((holder) => isKept(snapshot.id, holder));
       const added = holders.filter(({ name, ids }) => ids.includes(snapshot.id) && !kept.includes(name));
       if (kept.length === snapshot.holds.length && added.length === 0) return [];
-      return { ...snapshot, holds: [...kept, ...added.map(({ name }) => name)] };
+      const wasStandby = snapshot.isReceived && snapshot.holds.some(isStandbyHolder) && !kept.some(isStandbyHolder);
+      const holds = [...kept, ...added.map(({ name }) => name)];
+      return { ...snapshot, holds, ...(wasStandby && { isFormerStandby: true }) };
     });
     this.#omittedSince = omittedSince;
     return changed;

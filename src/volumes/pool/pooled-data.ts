@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { lstat, mkdir, readlink, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorCode, isEmptyHostDirectory, renameDurably, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
+import { disposeOf } from '../copies/deletion.ts';
 import { failed, volumeDataError } from '../errors.ts';
 import { runTool } from './btrfs.ts';
 import type { VolumePool } from './volume-pool.ts';
@@ -66,7 +67,7 @@ export async function createPooledData(pool: VolumePool, directory: string, init
     await mkdir(dirname(directory), { recursive: true });
     await symlink(data, directory);
   } catch (error) {
-    await pool.deleteSubvolume(subvolume);
+    await disposeOf('incomplete', () => pool.deleteSubvolume(subvolume));
     // Another task with this volume was faster.
     if (errorCode(error) !== 'EEXIST') throw error;
   }
@@ -88,17 +89,11 @@ export async function removePooledData(pool: VolumePool, directory: string): Pro
   await finish();
 }
 
-/** Deletes what the pool has of a volume that the engine removes. One that has left the pool can still have snapshots. */
-export async function removeFromPool(pool: VolumePool, directory: string, name?: string): Promise<void> {
-  if (name !== undefined) await pool.snapshots.deleteHistory(name);
-  await removePooledData(pool, directory);
-}
-
 /** Gives the data of one volume to another, whose directory must be empty or absent. Either can be in the pool. */
 export async function moveData(pool: VolumePool | undefined, from: string, to: string): Promise<void> {
   if (pool !== undefined && (await isPooled(to))) {
     if (!(await isLost(pool, to)) && !(await isEmptyHostDirectory(to))) throw failed(`${to} is not empty`);
-    await removePooledData(pool, to);
+    await disposeOf('empty', () => removePooledData(pool, to));
   }
   // Only a directory can replace a directory.
   if (await isPooled(from)) await rmdir(to).catch(undefinedIfNotFound);

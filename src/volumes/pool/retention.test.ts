@@ -54,9 +54,3 @@ test('does not thin the last 100 requested snapshots, but lets them expire', () 
   expect(findObsolete(history, 600 * MINUTE_MS)).toEqual(history.slice(0, 2));
   expect(findObsolete(history, Number.MAX_SAFE_INTEGER)).toEqual(history);
 });
-
-test('gives up the last writes of a former primary only when no other snapshot is left', () => {
-  const superseded = snapshotAt(0, { reason: 'superseded' });
-  expect(chooseForSpace([superseded, snapshotAt(1)])).toEqual([snapshotAt(1)]);
-  expect(chooseForSpace([superseded])).toEqual([superseded]);
-});

@@ -1,11 +1,16 @@
-/** Decides which local snapshots to delete. All times are wall times in milliseconds. */
-import type { ReportedSnapshot } from '../../model/index.ts';
+/**
+ * Decides which local snapshots a history no longer needs. Whether they may be deleted is up to `decideDeletion`. All
+ * times are wall times in milliseconds.
+ */
+import { type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
+import type { TrashStart } from '../host/marks.ts';
 
 export interface LocalSnapshot extends ReportedSnapshot {
   /** The path of the subvolume of which it was taken. */
   readonly subvolume: string;
-  /** It has come from another node, as part of a standby's copy. It does not belong to this node's history. */
-  readonly isReceived?: true;
+  /** It was received, and the node has stopped being the standby of its volume. */
+  readonly isFormerStandby?: true;
+  readonly trashStart?: TrashStart;
   /** Who needs the snapshot, such as a standby or an operation. With a hold, neither its age nor a lack of space deletes it. */
   readonly holds: readonly string[];
 }
@@ -22,10 +27,21 @@ function spacingAt(ageMs: number): number {
   return ageMs < DAY_MS ? HOUR_MS : DAY_MS;
 }
 
-/** Returns the snapshots without holds for each volume, oldest first. */
+/** Returns a snapshot as it is in the trash. `expiresAt` is only an estimate there, because store time decides. */
+export function intoTrash<Snapshot extends LocalSnapshot>(snapshot: Snapshot, now: number): Snapshot {
+  return snapshot.trashedAt === undefined ? { ...snapshot, trashedAt: now, expiresAt: now + TRASH_MS } : snapshot;
+}
+
+/** Returns a received snapshot as it is when a sync has made it the standby's copy again. */
+export function outOfTrash(snapshot: LocalSnapshot): LocalSnapshot {
+  const { trashedAt: _at, trashStart: _start, isFormerStandby: _former, ...rest } = snapshot;
+  return { ...rest, expiresAt: 0 };
+}
+
+/** Returns the snapshots of each volume record that have no holds and are not in the trash, oldest first. */
 function unheldHistories(snapshots: readonly LocalSnapshot[]): LocalSnapshot[][] {
-  const unheld = snapshots.filter(({ holds }) => holds.length === 0).sort(byTime);
-  return [...Map.groupBy(unheld, ({ volume }) => volume).values()];
+  const unheld = snapshots.filter(({ holds, trashedAt }) => holds.length === 0 && trashedAt === undefined).sort(byTime);
+  return [...Map.groupBy(unheld, ({ recordId }) => recordId).values()];
 }
 
 const byTime = (a: LocalSnapshot, b: LocalSnapshot) => a.takenAt - b.takenAt;
@@ -48,11 +64,10 @@ export function findObsolete(snapshots: readonly LocalSnapshot[], now: number): 
 
 /**
  * Returns the next snapshots to give up for space. It takes every second one, which keeps the reach of each history. When no history has
- * more than two, it takes the oldest. The last writes of a former primary exist nowhere else, so they go last.
+ * more than two, it takes the oldest.
  */
 export function chooseForSpace(snapshots: readonly LocalSnapshot[]): LocalSnapshot[] {
-  const ordinary = unheldHistories(snapshots.filter(({ reason }) => reason !== 'superseded'));
-  const histories = ordinary.length > 0 ? ordinary : unheldHistories(snapshots);
+  const histories = unheldHistories(snapshots);
   const between = histories.flatMap((history) => history.slice(0, -1).filter((_, at) => at % 2 === 1));
   return between.length > 0 ? between.sort(byTime) : histories.flat().sort(byTime).slice(0, 1);
 }

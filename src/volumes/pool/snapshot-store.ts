@@ -1,9 +1,10 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Semaphore } from '../../base/index.ts';
-import { type SnapshotHolder, VOLUME_NAME } from '../../model/index.ts';
+import { type Random, Semaphore } from '../../base/index.ts';
+import { LOCAL_SNAPSHOT_PREFIX, type SnapshotHolder, VOLUME_NAME } from '../../model/index.ts';
 import { renameDurably, replaceFile, undefinedIfNotFound } from '../../os/index.ts';
+import { disposeOf } from '../copies/deletion.ts';
 import { refused } from '../errors.ts';
 import { deleteSubvolume, hasNestedSubvolumes, runTool } from './btrfs.ts';
 import { HoldReconciler } from './holds.ts';
@@ -12,6 +13,12 @@ import type { LocalSnapshot } from './retention.ts';
 const SNAPSHOT_ID = /^[0-9a-z]{1,64}$/;
 /** A standby renews idle snapshots every few seconds. Renewals are written once in this time, which is half the shortest retention. */
 const RENEWAL_WRITE_MS = 5 * 60_000;
+
+const ID_BYTES = 12;
+
+export function newSnapshotId(random: Random): string {
+  return LOCAL_SNAPSHOT_PREFIX + Buffer.from(random.bytes(ID_BYTES)).toString('hex');
+}
 
 type Times = Pick<LocalSnapshot, 'takenAt' | 'unchangedUntil' | 'expiresAt'>;
 /** Runs `work` while nothing writes to the volumes. A snapshot must have no write from after the time that this returns for it. */
@@ -31,8 +38,6 @@ export class SnapshotStore {
   readonly #abandoned = new Set<LocalSnapshot>();
   /** The holds that end with this process. */
   readonly #readers = new Set<{ readonly id: string }>();
-  /** The volumes whose history `deleteHistory` spares for now. */
-  readonly #spared = new Set<string>();
   readonly #holds = new HoldReconciler();
   /** The snapshots whose records lack a change, because the pool was full or read-only. */
   readonly #unsaved = new Set<string>();
@@ -56,9 +61,7 @@ export class SnapshotStore {
   }
 
   list(): LocalSnapshot[] {
-    return Array.from(this.#snapshots.values(), (snapshot) =>
-      this.#isOpen(snapshot) ? { ...snapshot, holds: [...snapshot.holds, 'reader'] } : snapshot,
-    );
+    return Array.from(this.#snapshots.values(), (snapshot) => this.#withReaders(snapshot));
   }
 
   /**
@@ -135,17 +138,11 @@ export class SnapshotStore {
     });
   }
 
-  /** Makes a snapshot part of this node's history, even if it was received. It is not thinned until the wall time `expiresAt`. */
-  keepUntil(id: string, expiresAt: number): Promise<void> {
+  /** Changes the record of a snapshot durably, unless the snapshot has been deleted. */
+  change(id: string, update: (snapshot: LocalSnapshot) => LocalSnapshot): Promise<void> {
     return this.#lock.run(async () => {
-      const { isReceived: _received, ...snapshot } = this.#require(id);
-      const kept = {
-        ...snapshot,
-        reason: 'before-restore',
-        expiresAt: Math.max(expiresAt, snapshot.expiresAt),
-      } as const;
-      await this.#write(kept);
-      this.#snapshots.set(id, kept);
+      const snapshot = this.#snapshots.get(id);
+      if (snapshot !== undefined) await this.#update([update(snapshot)]);
     });
   }
 
@@ -170,20 +167,6 @@ export class SnapshotStore {
     return this.#lock.run(() => this.#update(this.#holds.reconcile(this.#snapshots.values(), holders, now)));
   }
 
-  /** Deletes the history of a volume. A snapshot with a hold expires instead, so it is deleted when that ends. */
-  async deleteHistory(volume: string): Promise<void> {
-    const history = () => [...this.#snapshots.values()].filter((snapshot) => snapshot.volume === volume);
-    if (this.#spared.has(volume) || history().length === 0) return;
-    await this.prune(history());
-    await this.#lock.run(() => this.#update(history().map((snapshot) => ({ ...snapshot, expiresAt: 0 }))));
-  }
-
-  /** Lets a volume be removed without its history, until the result is disposed of. */
-  keepHistory(volume: string): Disposable {
-    this.#spared.add(volume);
-    return { [Symbol.dispose]: () => void this.#spared.delete(volume) };
-  }
-
   /** The changes take effect even if they cannot be written, because a full pool is when holds matter. */
   async #update(changed: readonly LocalSnapshot[]): Promise<void> {
     for (const snapshot of changed) {
@@ -197,17 +180,23 @@ export class SnapshotStore {
     }
   }
 
-  /** Deletes those of the snapshots that have no hold by now, and what failed attempts have left. */
-  async prune(snapshots: readonly LocalSnapshot[]): Promise<void> {
+  /** Deletes a snapshot if `isAllowed` returns true while it cannot get a hold. Returns whether it is gone. */
+  deleteIf(id: string, isAllowed: (snapshot: LocalSnapshot) => boolean): Promise<boolean> {
+    return this.#lock.run(async () => {
+      const snapshot = this.#snapshots.get(id);
+      if (snapshot === undefined) return true;
+      if (!isAllowed(this.#withReaders(snapshot))) return false;
+      await this.#deleteFiles(snapshot);
+      return true;
+    });
+  }
+
+  /** Deletes what failed attempts have left. */
+  async sweep(): Promise<void> {
     for (const snapshot of this.#abandoned) {
-      await this.#lock.run(() => this.#discard(snapshot));
+      await disposeOf('incomplete', () => this.#lock.run(() => this.#deleteFiles(snapshot)));
       this.#abandoned.delete(snapshot);
     }
-    for (const snapshot of snapshots)
-      await this.#lock.run(async () => {
-        if (this.#snapshots.get(snapshot.id)?.holds.length === 0 && !this.#isOpen(snapshot))
-          await this.#discard(snapshot);
-      });
   }
 
   #require(id: string): LocalSnapshot {
@@ -216,11 +205,12 @@ export class SnapshotStore {
     return snapshot;
   }
 
-  #isOpen({ id }: LocalSnapshot): boolean {
-    return [...this.#readers].some((reader) => reader.id === id);
+  #withReaders(snapshot: LocalSnapshot): LocalSnapshot {
+    const isOpen = [...this.#readers].some(({ id }) => id === snapshot.id);
+    return isOpen ? { ...snapshot, holds: [...snapshot.holds, 'reader'] } : snapshot;
   }
 
-  async #discard(snapshot: LocalSnapshot): Promise<void> {
+  async #deleteFiles(snapshot: LocalSnapshot): Promise<void> {
     const path = this.pathOf(snapshot);
     for (const subvolume of [`${path}.new`, path]) await deleteSubvolume(subvolume);
     this.#snapshots.delete(snapshot.id);

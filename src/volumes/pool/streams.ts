@@ -10,6 +10,7 @@ import {
   TOOL_ENVIRONMENT,
   undefinedIfNotFound,
 } from '../../os/index.ts';
+import { disposeOf } from '../copies/deletion.ts';
 import { failed } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import { deleteSubvolume, isSubvolume, nestedDeletion, runTool } from './btrfs.ts';
@@ -76,7 +77,7 @@ export class Inbox {
       const subvolume = await this.#unpack(directory, stream, signal);
       await keep(subvolume);
       // No process of the jail is left, and `#unpack` has checked what the directory contains.
-      await deleteSubvolume(subvolume);
+      await disposeOf('incomplete', () => deleteSubvolume(subvolume));
       await rm(directory, { recursive: true });
     } finally {
       // After a failure, the pool's next sweep deletes the directory.

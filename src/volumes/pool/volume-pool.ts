@@ -1,16 +1,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import {
-  type Clock,
-  formatBytes,
-  type Log,
-  messageOf,
-  type Random,
-  Semaphore,
-  sleep,
-  wallTime,
-} from '../../base/index.ts';
+import { type Clock, formatBytes, type Log, messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
 import { type DiskThresholds, measureDisk, spareBytes } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
@@ -25,7 +16,7 @@ import {
   waitForFreedSpace,
 } from './btrfs.ts';
 import { LoopFile } from './loop-file.ts';
-import { chooseForSpace, findObsolete, type LocalSnapshot } from './retention.ts';
+import type { LocalSnapshot } from './retention.ts';
 import { SnapshotStore } from './snapshot-store.ts';
 import { Inbox } from './streams.ts';
 
@@ -54,6 +45,13 @@ export interface VolumePoolOptions {
   readonly headroomBytes?: number;
 }
 
+/** Decides which of the pool's copies are deleted. See `NodeCopies`. */
+export interface PoolKeeper {
+  applyRetention(): Promise<void>;
+  canFreeSpace(place: 'pool'): boolean;
+  freeSpace(place: 'pool'): Promise<unknown>;
+}
+
 /** The btrfs file system for this node's volumes with snapshots. It is created on first use. See docs/design/snapshots.md. */
 export class VolumePool {
   readonly snapshots: SnapshotStore;
@@ -65,8 +63,11 @@ export class VolumePool {
   readonly #root: string;
   /** Guards the creation, the mount and the size. */
   readonly #lock = new Semaphore(1);
+  /** The keeper can wait for the engine, which can wait for `#lock`, so maintenance has a lock of its own. */
+  readonly #maintaining = new Semaphore(1);
   readonly #closing = new AbortController();
   #watching: Promise<void> | undefined;
+  #keeper: PoolKeeper | undefined;
   /** The flush in progress, and the one that waits for it. */
   #flushing: Promise<unknown> = Promise.resolve();
   #nextFlush: Promise<unknown> | undefined;
@@ -95,6 +96,11 @@ export class VolumePool {
     await pool.#mount().catch((error: unknown) => pool.#report(messageOf(error)));
     pool.#watching = pool.#watch();
     return pool;
+  }
+
+  /** The pool opens before the engine, which has the volumes. Until this call, it deletes no snapshot. */
+  attach(keeper: PoolKeeper): void {
+    this.#keeper = keeper;
   }
 
   /** What is wrong with the pool, and what to do. It has no amounts, because every change is a Raft write. */
@@ -207,40 +213,49 @@ export class VolumePool {
   /** Deletes a result of `createSubvolume`. Its snapshots stay. */
   async deleteSubvolume(subvolume: string): Promise<void> {
     // Without the mount, the subvolume would seem to be gone already.
-    if (!existsSync(subvolume) && this.#file?.exists !== false) await this.#lock.run(() => this.#mount());
+    const mayBeHidden = !existsSync(subvolume) && this.#file?.exists !== false;
+    if (mayBeHidden && (await findMount(this.#mountPoint)) === undefined) await this.#lock.run(() => this.#mount());
     await deleteSubvolume(subvolume);
     this.snapshots.failures.delete(subvolume);
   }
 
   /** Frees space, thins the history and updates `problem`. It never rejects, and it starts no program unless there is work. */
   async maintain(): Promise<void> {
-    this.#report(await this.#lock.run(() => this.#maintain()).catch(messageOf));
+    this.#report(await this.#maintaining.run(() => this.#maintain()).catch(messageOf));
   }
 
   async #maintain(): Promise<string | undefined> {
     const { clock, configuration } = this.#options;
-    if (await this.#isAbsent()) {
+    const mount = await this.#lock.run(async () => {
+      if (!(await this.#isAbsent())) return await this.#mount();
       this.#isLoaded = false;
+      return undefined;
+    });
+    if (mount === undefined) {
       if (clock.now() >= this.#missedUntil) return undefined;
       return `${this.#file?.path} is missing; put it back, or restore or reset each of its volumes`;
     }
-    const mount = await this.#mount();
     if (await this.#file?.isGone(mount.device))
       return `${this.#file?.path} was deleted or replaced while in use, so a reboot loses its volumes; back them up or move them away now`;
     if (mount.options.includes('ro'))
       return `${this.#mountPoint} is read-only; check the kernel log and the disk, and then reboot the node`;
-    const isAllocated = await this.#repairFile(mount);
-    if (isAllocated) await this.#grow(mount, 0, HOST_RESERVE_SHARE);
-    await this.snapshots.prune(findObsolete(this.snapshots.list(), wallTime(clock)));
+    const isAllocated = await this.#lock.run(() => this.#repairFile(mount));
+    if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, HOST_RESERVE_SHARE));
+    await this.snapshots.sweep();
     await this.inbox.sweep();
-    await this.#dropHistory();
-    if (isAllocated) await this.#grow(mount, 0, 0);
+    try {
+      await this.#keeper?.applyRetention();
+    } finally {
+      // Moving a snapshot to the trash is a write, which fails in a full pool.
+      await this.#freeSpace();
+    }
+    if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, 0));
 
     if (this.#sysfsDirectory !== undefined && (await hasDeviceErrors(this.#sysfsDirectory)))
       return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
     if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
     if ((await this.#missingBytes(0)) > (await this.#hostSpareBytes(0)))
-      return 'it is nearly full, and no more snapshots can be deleted; delete data, or enlarge the disk';
+      return 'it is nearly full, and no more snapshots can be deleted; delete data, see "ruche volume ls --trash", or enlarge the disk';
     const failure = [...this.snapshots.failures.values()].find(({ until }) => clock.now() < until);
     if (failure !== undefined) return failure.message;
     if (this.#file !== undefined && configuration.volumePool !== '')
@@ -328,19 +343,14 @@ export class VolumePool {
     this.#options.log.info({ totalBytes }, 'the volume pool has grown');
   }
 
-  async #dropHistory(): Promise<void> {
-    const mustDrop = async () =>
+  async #freeSpace(): Promise<void> {
+    const mustFree = async () =>
       (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
-      chooseForSpace(this.snapshots.list()).length > 0;
+      this.#keeper?.canFreeSpace('pool') === true;
     // Earlier deletions may be enough.
-    if (await mustDrop()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
-    while (await mustDrop()) {
-      const chosen = chooseForSpace(this.snapshots.list());
-      this.#options.log.warn(
-        { count: chosen.length },
-        'deleting snapshots early, because the volume pool is nearly full',
-      );
-      await this.snapshots.prune(chosen);
+    if (await mustFree()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
+    while (await mustFree()) {
+      await this.#keeper?.freeSpace('pool');
       await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     }
   }

@@ -15,6 +15,7 @@ import type {
   VolumeReference,
 } from '../../model/index.ts';
 import { isEmptyHostDirectory, readIfExists, replaceFile } from '../../os/index.ts';
+import { disposeOf } from '../copies/deletion.ts';
 import { refused } from '../errors.ts';
 import { findDirectory, type HostEngines } from '../host/directories.ts';
 import { requireSpace, type SpaceLimits } from '../host/space.ts';
@@ -206,7 +207,7 @@ export class ProjectVolumes {
     return this.#exclusively(name, signal, async () => {
       if (await isUsed()) return;
       await rm(this.#fileOf(name), { force: true });
-      await this.#options.engines.volumes.remove(name);
+      await disposeOf('project-files', () => this.#options.engines.volumes.remove(name));
     });
   }
 

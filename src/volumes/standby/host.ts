@@ -8,7 +8,7 @@ import { refused } from '../errors.ts';
 import { SPACE_CHECK_MS } from '../host/space.ts';
 import type { VolumeHost } from '../host/volume-host.ts';
 import { dataOf } from '../pool/pooled-data.ts';
-import type { LocalSnapshot } from '../pool/retention.ts';
+import { intoTrash, type LocalSnapshot, outOfTrash } from '../pool/retention.ts';
 import { sendSnapshot } from '../pool/streams.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import { requireSafeLayout, type SnapshotHost } from '../snapshot-host.ts';
@@ -54,7 +54,10 @@ export class StandbyHost {
       },
       listSnapshots: () => pool.listSnapshots(),
       setHold: (id: string, holder: string, isHeld: boolean) => pool.snapshots.setHold(id, holder, isHeld),
-      keep: (id: string, durationMs: number) => pool.snapshots.keepUntil(id, wallTime(options.clock) + durationMs),
+      setTrashed: (id: string, isTrashed: boolean) =>
+        pool.snapshots.change(id, (snapshot) =>
+          isTrashed ? intoTrash(snapshot, wallTime(options.clock)) : outOfTrash(snapshot),
+        ),
       areRelated: async (a: LocalSnapshot, b: LocalSnapshot) =>
         (await lineageOf(pool, a)) === (await lineageOf(pool, b)),
     };
@@ -101,7 +104,7 @@ export class StandbyHost {
     const { volume, id, parentId } = request;
     await this.#ledger.admit(volume, signal);
     // A failed attempt may have left a record with this ID.
-    await pool.snapshots.prune([]);
+    await pool.snapshots.sweep();
     // The primary chooses both IDs, so they must not name the snapshots of another volume.
     const isOfVolume = (wanted: string) =>
       pool.listSnapshots().some((each) => each.id === wanted && each.recordId === volume.recordId);
@@ -126,10 +129,18 @@ export class StandbyHost {
     const stream = { name: id, parentPath: parent?.path, input: bounded };
     await pool.inbox.receive(stream, watch.signal, async (subvolume) => {
       await requireSafeLayout(subvolume);
-      const { recordId, name } = volume;
-      const holds = [standbyHolder(recordId)];
-      const snapshot = { id, volume: name, recordId, subvolume, reason: 'automatic', holds, isReceived: true } as const;
-      // It has no history to serve, so it is deleted as soon as it has no hold.
+      const { name, ...identity } = volume;
+      const holds = [standbyHolder(volume.recordId)];
+      const snapshot = {
+        ...identity,
+        id,
+        volume: name,
+        subvolume,
+        reason: 'automatic',
+        holds,
+        isReceived: true,
+      } as const;
+      // It has no history to serve, so the retention ends with its hold.
       const times = { takenAt, unchangedUntil: takenAt, expiresAt: 0 };
       await pool.snapshots.take([snapshot], (work) => work(signal).then(() => times), signal);
     });

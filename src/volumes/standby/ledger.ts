@@ -1,6 +1,6 @@
 import { Semaphore } from '../../base/index.ts';
 import {
-  REPLACED_DATA_MS,
+  isStandbyHolder,
   type StandbyEntry,
   type StandbyInventory,
   type StandbyVolume,
@@ -26,8 +26,8 @@ export interface LedgerStorage {
   /** It throws if the pool is not mounted. */
   listSnapshots(): readonly LocalSnapshot[];
   setHold(id: string, holder: string, isHeld: boolean): Promise<void>;
-  /** Makes a snapshot part of this node's own history for at least `durationMs`, so that users can restore and export it. */
-  keep(id: string, durationMs: number): Promise<void>;
+  /** See `intoTrash` and `outOfTrash`. */
+  setTrashed(id: string, isTrashed: boolean): Promise<void>;
   /** Reports whether two snapshots descend from the same subvolume. */
   areRelated(a: LocalSnapshot, b: LocalSnapshot): Promise<boolean>;
 }
@@ -78,7 +78,7 @@ export class StandbyLedger {
       await this.#requireOriginals(volumes, signal);
       return await Array.fromAsync(taken, async (snapshot) => {
         const { id, recordId, takenAt } = snapshot;
-        const own = this.#snapshotsOf(recordId);
+        const own = this.#snapshotsOf(recordId).filter(isAvailable);
         const common = offeredIds.flatMap((offered) => own.find((each) => each.id === offered) ?? []);
         const parentId = offeredIds.includes(id) ? undefined : await this.#findParent(snapshot, common);
         // Either of the first two can be the standby's copy, which is the parent if the nodes exchange their roles.
@@ -125,8 +125,12 @@ export class StandbyLedger {
       for (const { recordId, generation } of volumes) {
         const previous = entryOf(state, recordId);
         if (previous !== undefined && previous.generation < generation)
-          await this.#storage.keep(previous.snapshotId, REPLACED_DATA_MS);
+          await this.#storage.setTrashed(previous.snapshotId, true);
       }
+      // An idle volume can return to a former standby, whose trash still has that very snapshot.
+      const trashed = this.#storage.listSnapshots().filter(({ trashedAt }) => trashedAt !== undefined);
+      for (const { id } of trashed)
+        if (volumes.some(({ snapshotId }) => snapshotId === id)) await this.#storage.setTrashed(id, false);
       const sequence = state.sequence + 1;
       const added = volumes.map(({ recordId, snapshotId, generation }) => {
         return { recordId, snapshotId, generation, sequence, confirmedAt };
@@ -139,18 +143,25 @@ export class StandbyLedger {
     }, signal);
   }
 
-  /** An entry ends with its snapshot, which the pool deletes once the leader no longer lists its holder. */
+  /** An entry ends when its snapshot goes to the trash, which happens once the leader no longer lists its holder. */
   async #read(): Promise<LedgerState> {
     const { sequence = 0, entries = [] } = (await this.#storage.read()) ?? {};
-    const existing = new Set(this.#storage.listSnapshots().map(({ id }) => id));
+    const existing = new Set(
+      this.#storage
+        .listSnapshots()
+        .filter(isAvailable)
+        .map(({ id }) => id),
+    );
     return { sequence, entries: entries.filter(({ snapshotId }) => existing.has(snapshotId)) };
   }
 
   #inventory({ sequence, entries }: LedgerState, recordIds: readonly string[]): StandbyInventory {
     const offered = recordIds.flatMap((recordId) => {
       const isHeld = ({ holds }: LocalSnapshot) => Number(holds.includes(standbyHolder(recordId)));
-      // A received snapshot without a hold is about to be deleted.
-      const usable = this.#snapshotsOf(recordId).filter((each) => isHeld(each) || !each.isReceived);
+      // A received snapshot without a hold is about to be deleted, or to go to the trash.
+      const usable = this.#snapshotsOf(recordId).filter(
+        (each) => isHeld(each) || (!each.isReceived && isAvailable(each)),
+      );
       return usable.sort((a, b) => isHeld(b) - isHeld(a) || b.takenAt - a.takenAt).slice(0, MAX_OFFERED_SNAPSHOTS);
     });
     return {
@@ -168,7 +179,7 @@ export class StandbyLedger {
   }
 
   async #requireOriginals(volumes: readonly StandbyVolume[], signal: AbortSignal): Promise<void> {
-    const state = await this.#storage.read();
+    const state = await this.#read();
     for (const { recordId, name, generation } of volumes) {
       const mark = await this.#marks.markOf(name, signal);
       const isOriginal = mark?.ID === recordId && mark.Generation === generation && !mark.IsSuperseded;
@@ -213,6 +224,11 @@ export class StandbyLedger {
     for (const { id, holds } of this.#snapshotsOf(recordId))
       if (holds.includes(holder) && !ids.includes(id)) await this.#storage.setHold(id, holder, false);
   }
+}
+
+/** A sync moves the previous copy to the trash before it replaces the entry. That copy counts until its hold ends. */
+function isAvailable({ trashedAt, holds }: LocalSnapshot): boolean {
+  return trashedAt === undefined || holds.some(isStandbyHolder);
 }
 
 function entryOf(state: LedgerState | undefined, recordId: string) {

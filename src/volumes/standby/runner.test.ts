@@ -19,7 +19,7 @@ class FakeNode {
   readonly marks = new Map<string, VolumeMark>();
   state: LedgerState | undefined;
   isRelated = true;
-  readonly kept: string[] = [];
+  readonly trashed: string[] = [];
   readonly ledger = new StandbyLedger(
     {
       read: async () => this.state,
@@ -30,7 +30,7 @@ class FakeNode {
       setHold: async (id, holder, isHeld) => {
         this.snapshots.set(id, { ...(this.snapshots.get(id) ?? expect.unreachable()), holds: isHeld ? [holder] : [] });
       },
-      keep: async (id) => void this.kept.push(id),
+      setTrashed: async (id) => void this.trashed.push(id),
       areRelated: async () => this.isRelated,
     },
     new VolumeMarks({
@@ -216,11 +216,11 @@ test('the last copy of a replaced generation becomes part of the history', async
   await pass();
   write(a, 'latest');
   await pass();
-  expect(b.kept).toEqual([]);
+  expect(b.trashed).toEqual([]);
   a.own(2);
   write(a, 'restored');
   await pass('a', 2);
-  expect(b.kept).toEqual(['db=latest', 'files=latest']);
+  expect(b.trashed).toEqual(['db=latest', 'files=latest']);
 });
 
 test('after a promotion, the old primary gets only the differences, and can no longer act as the primary', async () => {

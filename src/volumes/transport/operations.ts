@@ -80,6 +80,14 @@ export interface SnapshotOptions {
   readonly hasUntracked: boolean;
 }
 
+export interface ForgetRequest {
+  readonly volume: VolumeReference;
+  /** The node also removes the volume, and moves its data to the trash. */
+  readonly deletesData: boolean;
+  /** The data belongs to a preview, so it is deleted instead. */
+  readonly isPreview?: true;
+}
+
 export type VolumeRequest =
   | ({ readonly operation: 'adopt' } & AdoptionRequest)
   | { readonly operation: 'probe'; readonly path: string }
@@ -87,7 +95,9 @@ export type VolumeRequest =
   | { readonly operation: 'send'; readonly volume: VolumeReference; readonly pass: SyncPass }
   | ({ readonly operation: 'receive' } & SyncRequest)
   | { readonly operation: 'check' | 'supersede'; readonly volumes: readonly ExpectedVolume[] }
-  | { readonly operation: 'forget'; readonly volume: VolumeReference; readonly deletesData: boolean }
+  | ({ readonly operation: 'forget' } & ForgetRequest)
+  /** The input of a review is a `CopyReview` as JSON, and that of a purge is a list of IDs. Version 0.5 has none of these. */
+  | { readonly operation: 'copy-records' | 'copy-review' | 'copy-purge' }
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
   | { readonly operation: 'read'; readonly volume: VolumeReference; readonly snapshot?: SnapshotOptions }
@@ -102,7 +112,8 @@ export type VolumeRequest =
 export type SnapshotRequest =
   | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
   | { readonly operation: 'snapshot-retire'; readonly current: ExpectedVolume; readonly snapshots: SnapshotGroup }
-  | { readonly operation: 'snapshot-list' }
+  /** `includesCopies` adds the received snapshots, and the volumes in the trash. */
+  | { readonly operation: 'snapshot-list'; readonly includesCopies?: true }
   | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-holders'; readonly holders: readonly SnapshotHolder[] }
   | { readonly operation: 'snapshot-measure'; readonly id: string }
@@ -236,6 +247,9 @@ const snapshotsSchema = Type.Array(
     volume: text,
     recordId: text,
     stack: Type.Optional(text),
+    generation: Type.Optional(Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER })),
+    isReceived: Type.Optional(Type.Literal(true)),
+    trashedAt: Type.Optional(wallTimeSchema),
     reason: Type.Enum(SNAPSHOT_REASONS),
     takenAt: wallTimeSchema,
     unchangedUntil: wallTimeSchema,
@@ -289,6 +303,8 @@ export const resultSchemas = {
   swap: swapResponseSchema,
   check: Type.Array(volumeCheck),
   receive: syncResponseSchema,
+  'copy-records': Type.Array(text, { maxItems: MAX_LISTED_VOLUMES }),
+  'copy-purge': Type.Array(snapshotIdSchema, { maxItems: MAX_LISTED_SNAPSHOTS }),
   'snapshot-take': snapshotsSchema,
   'snapshot-list': snapshotsSchema,
   'snapshot-measure': sizeSchema,

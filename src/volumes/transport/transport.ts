@@ -17,6 +17,7 @@ import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../ba
 import { volumeTransfer } from '../../contract/index.ts';
 import type { Retirement } from '../../control/index.ts';
 import {
+  type CopyReview,
   type ExpectedVolume,
   equalCanonical,
   type FileComparison,
@@ -149,8 +150,7 @@ export class VolumeTransport {
     listings: FileVersions<FileListing>,
     signal: AbortSignal,
   ): Promise<FileComparison> {
-    const input = Readable.from([Buffer.from(JSON.stringify(listings))]);
-    return this.#result(nodeId, { operation: 'compare-files', ...request }, signal, input);
+    return this.#result(nodeId, { operation: 'compare-files', ...request }, signal, jsonInput(listings));
   }
 
   /** See `adoptAnonymous` in `host/staging.ts`. */
@@ -158,9 +158,29 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'adopt', ...request }, signal);
   }
 
-  /** Has a node drop the mark of a volume, and optionally delete the volume. It succeeds if there is neither. */
+  /** Has a node drop the mark of a volume, and optionally move the volume to the trash. It succeeds if there is neither. */
   async forget(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'forget', volume, deletesData }, signal));
+  }
+
+  /** Like `forget`, for a volume of a preview. The node deletes it with its snapshots. */
+  async deletePreviewVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'forget', volume, deletesData: true, isPreview: true }, signal));
+  }
+
+  /** Returns the IDs of the records of which a node has a snapshot, or a volume in the trash. */
+  listCopyRecords(nodeId: NodeId, signal: AbortSignal): Promise<string[]> {
+    return this.#result(nodeId, { operation: 'copy-records' }, signal);
+  }
+
+  /** See `NodeCopies.review`. */
+  async reviewCopies(nodeId: NodeId, review: CopyReview, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'copy-review' }, signal, jsonInput(review)));
+  }
+
+  /** Has a node delete copies that are in its trash. Returns the IDs of those that remain. */
+  purgeCopies(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<string[]> {
+    return this.#result(nodeId, { operation: 'copy-purge' }, signal, jsonInput(ids));
   }
 
   /**
@@ -213,9 +233,9 @@ export class VolumeTransport {
     return taken;
   }
 
-  /** Lists the snapshots in a node's pool. The caller must compare their names and records with the store. */
+  /** Lists the snapshots in a node's pool, and the volumes in its trash. The caller must compare their names and records with the store. */
   listSnapshots(nodeId: NodeId, signal: AbortSignal): Promise<ReportedSnapshot[]> {
-    return this.#result(nodeId, { operation: 'snapshot-list' }, signal);
+    return this.#result(nodeId, { operation: 'snapshot-list', includesCopies: true }, signal);
   }
 
   /** Keeps a node from deleting snapshots until the result is disposed of. Like a pause, that also ends if the node loses this manager. */
@@ -462,6 +482,11 @@ export class VolumeTransport {
     const node = this.#options.findNode(nodeId);
     return (node && nameOf('node', node)) || nodeId;
   }
+}
+
+/** Carries a value that can be larger than a request. */
+function jsonInput(value: unknown): Bytes {
+  return Readable.from([Buffer.from(JSON.stringify(value))]);
 }
 
 async function* noInput(): AsyncGenerator<Uint8Array> {

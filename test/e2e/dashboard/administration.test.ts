@@ -175,7 +175,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await docker('node1', 'service rm db');
     for (const name of ['orders', 'lost', '/srv']) {
       await button(`Remove ${name} on node1`).click();
-      await see(name === 'orders' ? /with all of its data/ : /No files are deleted/);
+      await see(name === 'orders' ? /to the trash/ : /No files are deleted/);
       await field(`Type ${name} to confirm`).fill(name);
       await submit();
     }

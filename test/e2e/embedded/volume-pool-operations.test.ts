@@ -12,7 +12,7 @@ import {
   embeddedVolumeEngine,
   isSnapshotRequest,
   ProjectVolumes,
-  removeFromPool,
+  removePooledData,
   resultOf,
   SnapshotHost,
   VolumeHost,
@@ -71,11 +71,11 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     };
     pool = await VolumePool.open({ configuration, clock, random: systemRandom, log, headroomBytes: 128 * 1024 ** 2 });
     engine = await openEngine(directories, undefined, {
-      removeLinkedData: (path, name) => removeFromPool(pool, path, name),
+      removeLinkedData: (path) => removePooledData(pool, path),
     });
     const engines = { engine, volumes: embeddedVolumeEngine(engine), pool };
     const limits = { clock, thresholds: configuration, pool };
-    host = await VolumeHost.open(engines, directories.root, limits, log);
+    host = await VolumeHost.open(engines, directories.root, limits, { random: systemRandom, log });
     const stateDirectory = join(directories.root, 'project-files');
     const projects = new ProjectVolumes({
       engines,
@@ -108,6 +108,11 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     if (note !== undefined) await writeFile(join(pathOf(Name), 'note'), note);
   }
 
+  async function trashedId(name: string): Promise<string> {
+    const copies = await transport.listSnapshots(NODE, never);
+    return copies.find(({ volume, reason }) => volume === name && reason === 'removed')?.id ?? expect.unreachable();
+  }
+
   async function convert(ID: string, Volume: VolumeReference): Promise<void> {
     const manager = () => ({ view: () => new Store(), update: async () => undefined });
     const runner = moveRunner({ clock, transport, manager: manager as unknown as MoveRunnerOptions['manager'] });
@@ -125,7 +130,7 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     expect(await swap(ID, Volume, finished?.Receipts?.[0])).toEqual({ keptVolumes: [`${Volume.Name}-before-${ID}`] });
   }
 
-  test('is filled from the image, hides the top of its subvolume, and frees that when it is removed', async () => {
+  test('is filled from the image, hides the top of its subvolume, and frees that when it is purged', async () => {
     await host.checkForTask(expected('fresh'), never);
     const { stdout } = await runWith('fresh', 'cat /data/seed; stat -f -c %t /data; stat -c %i /data');
     const [seed, fileSystemType, inode] = stdout.split('\n');
@@ -134,6 +139,8 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     expect(await transport.list(NODE, true, never)).toMatchObject([{ Name: 'fresh', SizeBytes: 20 }]);
     expect(await transport.check(NODE, [expected('fresh')], never)).toEqual([{ isPooled: true }]);
     await transport.forget(NODE, plain('fresh'), true, never);
+    expect([await transport.list(NODE, false, never), (await subvolumes()).length]).toEqual([[], 1]);
+    expect(await transport.purgeCopies(NODE, [await trashedId('fresh')], never)).toEqual([]);
     expect(await subvolumes()).toEqual([]);
   });
 
@@ -227,25 +234,40 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     expect((await takeOne('idle')).id).not.toBe(first.id);
   });
 
-  test('is replaced by a clone of its snapshot, although that has the same inodes, and is deleted with its history', async () => {
+  test('is replaced by a clone of its snapshot, although that has the same inodes', async () => {
     const volume = pooled('cloned');
     await create(volume, 'first');
     const { id } = await takeOne('cloned');
     await writeFile(join(pathOf('cloned'), 'note'), 'second');
     await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
     expect([await noteOf('cloned'), await noteOf('cloned-before-op')]).toEqual(['first', 'second']);
-    await transport.forget(NODE, volume, true, never);
-    expect(historyOf('cloned')).toEqual([]);
   });
 
-  test('loses its history when the engine removes it, even after it has left the pool', async () => {
+  test('keeps its history when the engine removes it', async () => {
     await create(pooled('former'), 'first');
     await takeOne('former');
-    await convert('left', plain('former'));
-    await engine.volumes.remove('former-before-left', { force: false });
-    expect(historyOf('former')).toHaveLength(1);
     await engine.volumes.remove('former', { force: false });
-    expect(historyOf('former')).toEqual([]);
+    expect(historyOf('former')).toHaveLength(1);
+  });
+
+  test.each([
+    pooled('was-pooled'),
+    plain('was-plain'),
+  ])('is restored from the trash, which has the volume $Name', async (removed) => {
+    await create(removed, 'removed');
+    await transport.forget(NODE, removed, true, never);
+    const volume = pooled(removed.Name);
+    const id = await trashedId(volume.Name);
+    await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
+    expect([await isPooled(pathOf(volume.Name)), await noteOf(volume.Name)]).toEqual([true, 'removed']);
+  });
+
+  test('is deleted with its history if it belongs to a preview', async () => {
+    await create(pooled('preview'), 'first');
+    await host.marks.check({ ...expected('preview'), State: 'unmarked' }, never);
+    await takeOne('preview');
+    await transport.deletePreviewVolume(NODE, plain('preview'), never);
+    expect((await transport.listSnapshots(NODE, never)).filter(({ volume }) => volume === 'preview')).toEqual([]);
   });
 
   test('keeps its history when a failed restore removes it because it was empty', async () => {
@@ -264,7 +286,8 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
   test('keeps a snapshot for as long as a manager holds it', async () => {
     await create(pooled('held'), 'first');
     const snapshot = await takeOne('held');
-    const prune = () => pool.snapshots.prune([snapshot]).then(() => historyOf('held').length);
+    await host.copies.trashSnapshot(snapshot.id);
+    const prune = () => host.copies.purge([snapshot.id]).then(() => historyOf('held').length);
     const hold = await transport.holdSnapshots(NODE, [snapshot.id], never);
     expect(await prune()).toBe(1);
     hold[Symbol.dispose]();

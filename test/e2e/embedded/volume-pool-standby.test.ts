@@ -8,10 +8,11 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { systemEnvironment } from '../../../src/daemon/system.ts';
-import { resultOf, StandbyHost, VolumeMarks, VolumePool } from '../../../src/volumes/index.ts';
+import { resultOf, StandbyHost, VolumePool } from '../../../src/volumes/index.ts';
 import { hasChangedSince, runTool } from '../../../src/volumes/pool/btrfs.ts';
 import { DESCRIBE_VOLUME, FILL_VOLUME, requiresBtrfs } from '../../support/backups.ts';
 import { encodeCommand, encodeStream, type StreamCommand } from '../../support/btrfs-stream.ts';
+import { keepWithoutEngine } from '../../support/pool-copies.ts';
 
 const MIB = 1024 ** 2;
 const never = new AbortController().signal;
@@ -34,7 +35,7 @@ async function createNode(cleanup: AsyncDisposableStack) {
   const pool = await VolumePool.open({ configuration, clock, random, log, headroomBytes: 128 * MIB });
   cleanup.defer(() => pool.close());
   const unused = () => expect.unreachable();
-  const marks = new VolumeMarks({ read: async () => undefined, write: unused, remove: unused, fingerprint: unused });
+  const marks = keepWithoutEngine(pool);
   const host = new StandbyHost({
     pool,
     snapshots: { take: unused },
@@ -44,6 +45,7 @@ async function createNode(cleanup: AsyncDisposableStack) {
   });
   const pathOf = (id: string) =>
     pool.snapshots.pathOf(pool.snapshots.list().find((each) => each.id === id) ?? unused());
+  let received = 0;
   return {
     root,
     pool,
@@ -59,7 +61,7 @@ async function createNode(cleanup: AsyncDisposableStack) {
     send: (id: string, parentId?: string) =>
       buffer(host.run({ operation: 'standby-send', id, ...(parentId && { parentId }) }, Readable.from([]), never)),
     receive(id: string, stream: Buffer | AsyncIterable<Buffer>, parentId?: string, sizeBytes = 0) {
-      const request = { volume, id, takenAt: 1, sizeBytes, ...(parentId && { parentId }) };
+      const request = { volume, id, takenAt: ++received, sizeBytes, ...(parentId && { parentId }) };
       return resultOf(host.run({ operation: 'standby-receive', ...request }, Readable.from(stream), never));
     },
     commit(snapshotId: string, afterSequence: number) {

@@ -10,6 +10,7 @@ import { VolumePool } from '../../../src/volumes/index.ts';
 import { runTool } from '../../../src/volumes/pool/btrfs.ts';
 import { LoopFile } from '../../../src/volumes/pool/loop-file.ts';
 import { ManualClock } from '../../support/base/manual-clock.ts';
+import { keepWithoutEngine } from '../../support/pool-copies.ts';
 import { skipUnless } from '../../support/skip.ts';
 
 const MIB = 1024 ** 2;
@@ -43,6 +44,7 @@ async function createHost() {
     const log = { info: () => undefined, warn: () => undefined };
     const { random } = systemEnvironment();
     const pool = await VolumePool.open({ configuration, clock, random, log, headroomBytes: 128 * MIB });
+    keepWithoutEngine(pool);
     pools.push(pool);
     return pool;
   };
@@ -108,16 +110,17 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     expect((await measureDisk(file.mountPoint)).totalBytes).toBe(384 * MIB);
   });
 
-  test('deletes the held snapshots of a removed volume when their holds end', async () => {
-    const { clock, pool, take } = await createPool();
-    await take(1);
-    await take(2, ['deployment']);
-    await pool.snapshots.deleteHistory('data');
+  test('deletes an expired snapshot when its hold ends, and moves the last one to the trash', async () => {
+    const { clock, open, pool, take } = await createPool();
+    for (const day of [1, 2]) {
+      await take(day, ['deployment']);
+      await pool.snapshots.change(`day${day}`, (snapshot) => ({ ...snapshot, expiresAt: 0 }));
+    }
     await pool.maintain();
-    expect(pool.snapshots.list()).toMatchObject([{ id: 'day2' }]);
+    expect(pool.snapshots.list()).toHaveLength(2);
     for (const now of [0, 60_000]) await pool.snapshots.reconcileHolds([], clock.now() + now);
     await pool.maintain();
-    expect(pool.snapshots.list()).toEqual([]);
+    expect((await open()).snapshots.list()).toMatchObject([{ id: 'day2', trashedAt: expect.any(Number) }]);
   });
 
   test('keeps its space despite fstrim, and stays writable on a full host', async () => {

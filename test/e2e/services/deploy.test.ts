@@ -131,7 +131,7 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
   expect(await inside('db', 'cat /data/id')).toBe(id);
   expect(await ruche('stack', 'rm', '--volumes', '--yes', 'shop')).toMatchObject({
     status: 0,
-    stdout: expect.stringContaining('Deleted the volume shop_data'),
+    stdout: expect.stringContaining('Removed the volume shop_data'),
   });
   expect(JSON.parse((await ruche('stack', 'ls', '--json')).stdout)).toEqual([]);
 });

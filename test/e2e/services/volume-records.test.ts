@@ -199,7 +199,8 @@ for (const [engine, node, options] of [
 
       expect(await ruche(`stack rm ${engine}`)).toContain(`The volume ${volume} stays on ${node}.`);
       expect((await tryRuche(`node remove ${node}`)).stderr).toContain(`it has data in ${volume}`);
-      expect(await ruche(`volume rm ${volume} --yes`)).toContain(`Delete volume ${volume} on ${node}`);
+      expect(await ruche(`volume rm ${volume} --yes`)).toContain(`Move volume ${volume} on ${node} to the trash`);
+      await ruche(`volume rm --purge ${volume} --yes`);
       expect([await dockerOn(node)('volume ls -q'), await ruche('volume inspect')]).toEqual(['', '[]']);
     });
   });

@@ -89,7 +89,7 @@ describe('a service with a standby', requiresBtrfs, () => {
     await writeAndWait('first');
     const { docker } = commandsOn(() => swarm.socketOf(standby));
     await expect.poll(() => docker('image ls -aq')).not.toBe('');
-    expect(await ruche('volume snapshot ls shop_app')).not.toContain(standby);
+    expect(await ruche('volume snapshot ls shop_app')).toMatch(new RegExp(`${standby} +- +standby`));
   });
 
   test('the volume list, the status and a prediction show the standby', async () => {
@@ -167,17 +167,22 @@ describe('a service with a standby', requiresBtrfs, () => {
     expect(await writeAndWait('moved')).toMatchObject({ generation: 2 });
   });
 
-  test('the copy is deleted after the label is removed', async () => {
+  test('the copy goes to the trash after the label is removed, and a purge deletes only that', async () => {
     await deploy({ 'ruche.volume.snapshots': '1h' });
-    const records = join(poolOf(standby), 'records');
-    const isReceived = (name: string) =>
-      existsSync(join(records, name)) && JSON.parse(readFileSync(join(records, name), 'utf8')).isReceived;
-    const isDeleted = async () =>
-      !readdirSync(records)
-        .filter((name) => name.endsWith('.json'))
-        .some(isReceived);
-    expect(await isDeleted()).toBe(false);
-    await waitFor('the standby has deleted its copy', isDeleted, OPERATION_TIMEOUT_MS);
-    expect(findCopy()?.paths.filter(existsSync)).toEqual([]);
+    const isTrashed = async () =>
+      new RegExp(`shop_data +${standby} +- +trash \\(standby\\)`).test(await ruche('volume snapshot ls shop_data'));
+    await waitFor('the standby has moved its copy to the trash', isTrashed, OPERATION_TIMEOUT_MS);
+    expect(findCopy()?.read(0, 'note')).toBe('moved');
+    await ruche('volume rm --purge --yes shop_data');
+    expect([findCopy()?.read(0, 'note'), await inside('cat /data/note')]).toEqual([undefined, 'moved']);
+  });
+
+  test('a removed stack gets its data back from the trash', async () => {
+    expect(await ruche('stack rm --volumes --yes shop')).toContain('ruche volume rm --purge shop_data shop_log');
+    const rows = (await ruche('volume ls --trash')).split('\n').map((row) => row.split(/ +/));
+    const [, , id] = rows.findLast(([name, node]) => name === 'shop_data' && node === primary) ?? [];
+    await ruche(`volume restore --snapshot ${id} --yes`);
+    await deploy({ 'ruche.volume.standby': '1s' });
+    expect(await inside('cat /data/note')).toBe('moved');
   });
 });

@@ -25,7 +25,9 @@ export const holdsMatchNeeds: Invariant = {
         const quietFrom = Math.max(lastNeededAt, ...Array.from(world.hosts.values(), (host) => host.faultFreeFrom));
         for (const host of pools.filter((each) => world.daemon(each) !== undefined)) {
           const { pool } = host.data;
-          for (const { id, expiresAt } of pool.maintain()) {
+          // The deletions take effect after this tick, and the next one examines them.
+          void host.data.maintainPool();
+          for (const { id, expiresAt } of pool.deleted.splice(0)) {
             world.count(`branch local snapshot ${expiresAt <= host.wall() ? 'expired' : 'deleted early'}`);
             // A standby's copy has the ID of its original, which is the one that a rollback restores.
             const isNeeded = needed.some(({ NodeID, IDs }) => NodeID === host.nodeId && IDs.includes(id));

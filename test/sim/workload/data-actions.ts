@@ -183,7 +183,9 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
       const view = world.view();
       const isCurrent = entries.length > 0 && view !== undefined && findVolumeRecord(view, nodeId, name) !== undefined;
       if (kind === 'prune' && isCurrent) world.fail('data-survives', `a prune has deleted the current copy of ${name}`);
-      data.delete(name);
+      // An administrator who deletes a volume in a Docker Engine bypasses the trash.
+      if (kind === 'prune') await data.copies.removeVolume(name, false, never);
+      else data.delete(name);
     }
   }
 }

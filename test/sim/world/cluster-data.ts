@@ -20,10 +20,18 @@ import {
   STACK_LABEL,
   sourceAs,
   stackId,
+  TRASH_MS,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { isInPool, requireRecordedData, StandbyRunner, standbySteps } from '../../../src/volumes/index.ts';
+import {
+  type CopyTransport,
+  isInPool,
+  requireRecordedData,
+  reviewCopies,
+  StandbyRunner,
+  standbySteps,
+} from '../../../src/volumes/index.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -31,6 +39,8 @@ import type { Seams } from './seams.ts';
 import { simulatedStandbyTransport } from './standby.ts';
 
 const MAX_LATENCY_MS = 500;
+/** The trash keeps a copy for 100 seconds instead of seven days, so that some expire within a run. */
+const TRASH_SCALE = TRASH_MS / 100_000;
 
 /** Runs some work on a node. The request or the response is lost if the node is unreachable at that time. */
 type Call = <T>(nodeId: NodeId, signal: AbortSignal, work: (host: Host) => T | Promise<T>) => Promise<T>;
@@ -130,16 +140,21 @@ export class ClusterData {
     };
     const sendHolders: VolumeIo['sendHolders'] = (nodeId, holders, signal) =>
       call(nodeId, signal, ({ data }) => data.pool.reconcileHolds(holders));
+    const copyTransport: CopyTransport = {
+      listCopyRecords: (nodeId, signal) => call(nodeId, signal, ({ data }) => data.copies.listRecordIds()),
+      reviewCopies: (nodeId, review, signal) =>
+        call(nodeId, signal, ({ data }) => data.copies.review({ ...review, now: review.now * TRASH_SCALE }, signal)),
+    };
     const previews: VolumeIo['previews'] = {
       // Simulated volumes have no labels, so their names stand in for them.
       list: (nodeId, _withSizes, signal) =>
         call(nodeId, signal, ({ data }) =>
           Array.from(data.volumes.keys(), (Name) => ({ Name, Stack: Name.slice(0, Name.indexOf('_')) })),
         ),
-      forget: (nodeId, { Name }, _deletesData, signal) =>
+      deletePreviewVolume: (nodeId, { Name }, signal) =>
         call(nodeId, signal, async (host) => {
           if (isInUse(host, Name)) throw new Error(`${Name} is in use`);
-          host.data.delete(Name);
+          await host.data.copies.deletePreviewVolume(Name, signal);
           await host.data.marks.forget(Name, signal);
         }),
     };
@@ -237,6 +252,7 @@ export class ClusterData {
       backups,
       takeSnapshots,
       sendHolders,
+      reviewCopies: (nodeId, signal) => reviewCopies({ manager, transport: copyTransport }, nodeId, signal),
       standby,
       retire: passes.retire,
       previews,

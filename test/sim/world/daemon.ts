@@ -294,9 +294,16 @@ export class Daemon {
       extendDescription: () => {
         const Conditions = this.#conditions.conditions;
         const pool = host.data.pool.exists && { HasPool: true as const };
+        const trash = host.data.copies.hasTrashedVolumes && { HasTrash: true as const };
         const shutdown = this.#isHostShuttingDown && { IsShuttingDown: true as const };
         return {
-          Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }), ...pool, ...shutdown },
+          Internal: {
+            Ruche: host.version,
+            ...(Conditions.length > 0 && { Conditions }),
+            ...pool,
+            ...trash,
+            ...shutdown,
+          },
         };
       },
       checkVolume: (expected, signal) => process.receive(host.data.check(expected, signal)),

@@ -1,11 +1,11 @@
 import type { Instant } from '../../../src/base/index.ts';
 import type { SnapshotHolder, SnapshotReason } from '../../../src/model/index.ts';
 import {
-  chooseForSpace,
-  findObsolete,
   HoldReconciler,
   initialHolds,
+  intoTrash,
   type LocalSnapshot,
+  outOfTrash,
   volumeDataError,
 } from '../../../src/volumes/index.ts';
 
@@ -19,6 +19,8 @@ export interface SimulatedLocalSnapshot extends LocalSnapshot {
 /** The snapshots on one host, with the real rules for retention and holds. Every write is durable. */
 export class HostPool {
   readonly snapshots = new Map<string, SimulatedLocalSnapshot>();
+  /** The snapshots that were deleted since an invariant has last emptied this list. */
+  readonly deleted: SimulatedLocalSnapshot[] = [];
   /** The pool is created on first use. */
   exists = false;
   /** Until this wall time, the pool gives up all the history that it may, and takes no new data. */
@@ -41,16 +43,15 @@ export class HostPool {
   }
 
   take(
-    { volume, recordId, entries }: Pick<SimulatedLocalSnapshot, 'volume' | 'recordId' | 'entries'>,
+    { entries, ...identity }: Pick<SimulatedLocalSnapshot, 'volume' | 'recordId' | 'generation' | 'entries'>,
     reason: SnapshotReason,
     retentionMs: number,
   ): SimulatedLocalSnapshot {
     const takenAt = this.#wall();
     const snapshot = {
       id: `s${takenAt}x${++this.#taken}`,
-      volume,
-      recordId,
-      subvolume: volume,
+      ...identity,
+      subvolume: identity.volume,
       reason,
       takenAt,
       unchangedUntil: takenAt,
@@ -76,22 +77,30 @@ export class HostPool {
     this.snapshots.set(id, { ...snapshot, holds: isHeld ? [...others, holder] : others });
   }
 
-  keep(id: string, durationMs: number): void {
-    const { isReceived: _received, ...snapshot } = this.require(id);
-    const expiresAt = this.#wall() + durationMs / RETENTION_SCALE;
-    this.snapshots.set(id, { ...snapshot, reason: 'before-restore', expiresAt });
+  list(): SimulatedLocalSnapshot[] {
+    return [...this.snapshots.values()];
+  }
+
+  async change(id: string, update: (snapshot: LocalSnapshot) => LocalSnapshot): Promise<void> {
+    const snapshot = this.snapshots.get(id);
+    if (snapshot !== undefined) this.snapshots.set(id, { ...update(snapshot), entries: snapshot.entries });
+  }
+
+  async deleteIf(id: string, isAllowed: (snapshot: LocalSnapshot) => boolean): Promise<boolean> {
+    const snapshot = this.snapshots.get(id);
+    if (snapshot === undefined) return true;
+    if (!isAllowed(snapshot)) return false;
+    this.snapshots.delete(id);
+    this.deleted.push(snapshot);
+    return true;
+  }
+
+  setTrashed(id: string, isTrashed: boolean): Promise<void> {
+    return this.change(id, (snapshot) => (isTrashed ? intoTrash(snapshot, this.#wall()) : outOfTrash(snapshot)));
   }
 
   reconcileHolds(holders: readonly SnapshotHolder[]): void {
     for (const changed of this.#holds.reconcile(this.snapshots.values(), holders, this.#wall()))
       this.snapshots.set(changed.id, changed);
-  }
-
-  /** Deletes what the real pool would, and returns it. */
-  maintain(): LocalSnapshot[] {
-    const history = [...this.snapshots.values()];
-    const deleted = [...findObsolete(history, this.#wall()), ...(this.isFull ? chooseForSpace(history) : [])];
-    for (const { id } of deleted) this.snapshots.delete(id);
-    return deleted;
   }
 }

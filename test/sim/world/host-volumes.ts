@@ -1,7 +1,16 @@
 import type { Instant } from '../../../src/base/index.ts';
 import type { ContainerCreate } from '../../../src/engine/index.ts';
 import type { ExpectedVolume, SnapshotGroup, SnapshotReason, VolumeCheck } from '../../../src/model/index.ts';
-import { type LedgerState, StandbyLedger, type VolumeMark, VolumeMarks } from '../../../src/volumes/index.ts';
+import {
+  dataGenerationOf,
+  type LedgerState,
+  NodeCopies,
+  StandbyLedger,
+  type VolumeMark,
+  VolumeMarks,
+  type VolumeStorage,
+  VolumeTrash,
+} from '../../../src/volumes/index.ts';
 import { HostPool, type SimulatedLocalSnapshot } from './host-pool.ts';
 
 /** A simulated volume. Its tasks append numbers to it. */
@@ -15,7 +24,7 @@ interface KeptData {
   readonly isPooled: boolean;
 }
 
-/** The volumes on the disk of one host, with the real `VolumeMarks` and `StandbyLedger`. Every write is durable. */
+/** The volumes on the disk of one host, with the real `VolumeMarks`, `StandbyLedger` and `NodeCopies`. Every write is durable. */
 export class HostVolumes {
   readonly volumes = new Map<string, SimulatedVolume>();
   /** The data that moves and restores have prepared, by operation and volume. */
@@ -23,6 +32,7 @@ export class HostVolumes {
   /** The data that the restores of dumps have replaced, with the same keys. */
   readonly kept = new Map<string, KeptData | undefined>();
   readonly pool: HostPool;
+  readonly copies: NodeCopies;
   /** The names of the volumes that are in the pool, or that will be created there. */
   readonly #pooled = new Set<string>();
   readonly #files = new Map<string, VolumeMark>();
@@ -46,7 +56,7 @@ export class HostVolumes {
       },
       listSnapshots: () => [...this.pool.snapshots.values()],
       setHold: async (...request) => this.pool.setHold(...request),
-      keep: async (...request) => this.pool.keep(...request),
+      setTrashed: (...request) => this.pool.setTrashed(...request),
       areRelated: async () => true,
     },
     this.marks,
@@ -54,6 +64,36 @@ export class HostVolumes {
 
   constructor(wall: () => Instant) {
     this.pool = new HostPool(wall);
+    const volumes: VolumeStorage = {
+      inspect: async (name) => {
+        const volume = this.volumes.get(name);
+        return volume && { stack: undefined, isPooled: this.isPooled(name), hasData: volume.entries.length > 0 };
+      },
+      // The callers know the containers.
+      requireUnused: async () => undefined,
+      create: async (name) => void this.open(name),
+      moveData: async (from, to) => {
+        this.open(to).entries = this.open(from).entries.splice(0);
+        this.setPooled(to, this.isPooled(from));
+      },
+      deleteVolume: async (name) => this.delete(name),
+    };
+    const ignore = () => undefined;
+    this.copies = new NodeCopies({
+      marks: this.marks,
+      volumes,
+      trash: new VolumeTrash(volumes, this.marks, []),
+      snapshots: this.pool,
+      wall,
+      newId: () => `strash${++this.#created}`,
+      log: { info: ignore, warn: ignore },
+    });
+  }
+
+  /** Does what the real pool does every few seconds. */
+  async maintainPool(): Promise<void> {
+    await this.copies.applyRetention();
+    if (this.pool.isFull) await this.copies.freeSpace('pool');
   }
 
   /** Checks the mark of a volume. One that does not exist yet will be created in the pool if its task expects that. */
@@ -84,16 +124,25 @@ export class HostVolumes {
   takeSnapshots({ volumes, retentionMs }: SnapshotGroup, reason: SnapshotReason): SimulatedLocalSnapshot[] {
     return volumes.map(({ volume: { Name }, recordId }) => {
       if (!this.isPooled(Name)) throw new Error(`${Name} is not in the pool`);
-      return this.pool.take({ volume: Name, recordId, entries: this.open(Name).entries }, reason, retentionMs);
+      const mark = this.#files.get(Name);
+      const generation = mark?.ID === recordId ? dataGenerationOf(mark) : undefined;
+      const identity = { volume: Name, recordId, ...(generation !== undefined && { generation }) };
+      return this.pool.take({ ...identity, entries: this.open(Name).entries }, reason, retentionMs);
     });
   }
 
   /** Like `takeSnapshots`, but it returns the previous ones if no volume has changed. */
   takeIfChanged(group: SnapshotGroup): SimulatedLocalSnapshot[] {
-    const history = [...this.pool.snapshots.values()].filter(({ isReceived }) => !isReceived);
+    const history = [...this.pool.snapshots.values()].filter(
+      ({ isReceived, trashedAt }) => !isReceived && trashedAt === undefined,
+    );
     const unchanged = group.volumes.flatMap(({ volume, recordId }) => {
       const newest = history.findLast((each) => each.recordId === recordId);
-      return newest !== undefined && newest.entries.join() === this.open(volume.Name).entries.join() ? newest : [];
+      // The real pool renews only a snapshot of the same subvolume, which a new generation replaces.
+      const isOfVolume = newest?.generation === this.#files.get(volume.Name)?.Generation;
+      return newest !== undefined && isOfVolume && newest.entries.join() === this.open(volume.Name).entries.join()
+        ? newest
+        : [];
     });
     return unchanged.length === group.volumes.length ? unchanged : this.takeSnapshots(group, 'automatic');
   }

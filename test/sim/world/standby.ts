@@ -52,7 +52,8 @@ export function simulatedStandbyTransport(
           throw failure('the stream is invalid');
         const holds = [standbyHolder(volume.recordId)];
         pool.exists = true;
-        if (!pool.snapshots.has(id)) pool.snapshots.set(id, { ...snapshot, holds, expiresAt: 0, isReceived: true });
+        if (!pool.snapshots.has(id))
+          pool.snapshots.set(id, { ...snapshot, generation: volume.generation, holds, expiresAt: 0, isReceived: true });
         await standby.noteArrival(volume, id, signal);
       });
     },
@@ -61,7 +62,7 @@ export function simulatedStandbyTransport(
         const save = async () => {
           if (isInUse(current.Name)) throw failure('a container still uses the volume');
           if (data.pool.isFull) throw failure('the volume pool is full');
-          data.takeSnapshots(snapshots, 'superseded');
+          for (const { id } of data.takeSnapshots(snapshots, 'superseded')) await data.copies.trashSnapshot(id);
         };
         return data.marks.retire(current, { save, remove: async () => data.delete(current.Name) }, signal);
       }),

@@ -27,7 +27,7 @@ export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
   };
 }
 
-/** Keeps a prune and a removal from deleting required data, on either engine. */
+/** Keeps a prune and a removal away from required data, and sends the cluster's other data to the trash, on either engine. */
 export function withDataProtection({ volumes }: ApiPorts, route: Route): Route {
   if (volumes === undefined || !route.path.startsWith('/volumes/')) return route;
   const prune = async (exchange: Exchange) => {
@@ -37,9 +37,10 @@ export function withDataProtection({ volumes }: ApiPorts, route: Route): Route {
   const remove = async (exchange: Exchange) => {
     const name = exchange.param('name');
     // As in Docker, `force` does not apply to a volume in use. `ruche stack rm --volumes` sets `discard`, and then drops the records.
-    if (!flag(exchange.query, 'discard') && (await volumes.isRequired(name, exchange.signal)))
-      throw apiError('volume-required', { name });
-    return await route.handle(exchange);
+    const isDiscarded = flag(exchange.query, 'discard');
+    if (!isDiscarded && (await volumes.isRequired(name, exchange.signal))) throw apiError('volume-required', { name });
+    const isRemoved = await volumes.removeRecorded(name, isDiscarded, exchange.signal);
+    return isRemoved ? empty(204) : await route.handle(exchange);
   };
   if (route.path === '/volumes/prune') return { ...route, handle: prune };
   return route.method === 'DELETE' ? { ...route, handle: remove } : route;

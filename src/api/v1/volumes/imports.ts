@@ -27,6 +27,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
+import { newerCopyWarnings, replacementsOf } from './newer-copies.ts';
 import { describeOperation, volumesOnTarget } from './operations.ts';
 
 const RENEWAL_INTERVAL_MS = UPLOAD_LEASE_MS / 6;
@@ -64,7 +65,8 @@ async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node
   if (restarted.length > 0) Steps.push(`Restart ${formatList(restarted)}.`);
   if (moved.length > 0) Steps.push(`Move ${formatList(moved)} to ${Hostname}.`);
   if (services.length === 0) Steps.push('No service uses it yet.');
-  Steps.push(...warnings.map(({ message }) => `Warning: ${message}.`));
+  const newerCopies = await newerCopyWarnings(ports, exchange, view, replacementsOf(view, spec, undefined));
+  Steps.push(...[...newerCopies, ...warnings].map(({ message }) => `Warning: ${message}.`));
   return { NodeID, Hostname, Steps, NeedsConfirmation: exists || record !== undefined || services.length > 0 };
 }
 

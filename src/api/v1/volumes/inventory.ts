@@ -9,7 +9,8 @@ import { type ReportedVolume, requireVolumes } from '../../volumes-port.ts';
 const MAX_CONCURRENT_NODES = 32;
 const INVENTORY_TIMEOUT_MS = 10_000;
 
-export type ListedVolume = FoundVolume & Pick<ReportedVolume, 'IsSuperseded'>;
+export type ListedVolume = FoundVolume &
+  Pick<ReportedVolume, 'IsSuperseded' | 'IsShared'> & { readonly Driver?: string };
 
 /** Finds the volumes and the host paths with these names on all nodes. */
 export async function findVolumes(ports: ApiPorts, view: View, names: ReadonlySet<string>, signal: AbortSignal) {

@@ -11,6 +11,7 @@ import {
 } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
+  clockOffsetMs,
   hasSnapshots,
   isHostPath,
   isJob,
@@ -19,6 +20,9 @@ import {
   nameOf,
   type Permissions,
   type ReportedSnapshot,
+  STACK_NAME,
+  TRASH_MS,
+  VOLUME_NAME,
   type VolumeClaim,
   type VolumeRecord,
   type VolumeReference,
@@ -44,7 +48,10 @@ export function localSnapshotHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-/** Returns the local snapshots that the caller may see, oldest first. It asks all nodes, because a move leaves the history behind. */
+/**
+ * Returns the copies that the caller may see, oldest first: the local snapshots, the copies on standbys, and the trash.
+ * It asks all nodes, because only they know what they have.
+ */
 export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: Exchange) {
   const view = await consistentView(ports.swarm, signal);
   const nodes = [...view.list('node')].filter((node) => mayHaveSnapshots(view, node));
@@ -80,14 +87,16 @@ function recordsWithHistoryOn(view: View, { ID }: Node): VolumeRecord[] {
   return records.filter(({ IsPooled }) => IsPooled);
 }
 
-export function mayHaveSnapshots(view: View, node: Node): boolean {
-  if (recordsWithHistoryOn(view, node).length > 0) return true;
-  return node.Status.State === 'ready' && hasVolumeHost(node) && !node.Description?.Internal?.PoolUnsupported;
+function mayHaveSnapshots(view: View, node: Node): boolean {
+  if (recordsWithHistoryOn(view, node).length > 0 || node.Description?.Internal?.HasTrash) return true;
+  return node.Status.State === 'ready' && hasVolumeHost(node);
 }
 
 /**
- * Returns `undefined` if the volume is gone or hidden from the caller. All names come from the store. A node learns the ID of a record only
- * when it gets that volume, so no other node can offer a snapshot of it.
+ * Returns `undefined` if the volume is hidden from the caller. The names come from the store if the record exists. A node learns the ID
+ * of a record only when it gets that volume, so no other node can offer a snapshot of it.
+ *
+ * Without a record, only the node vouches for the names. Such a copy is in the trash, where nothing but its ID selects it.
  */
 function describeSnapshot(
   view: View,
@@ -97,9 +106,12 @@ function describeSnapshot(
 ): BackupSnapshot | undefined {
   const record = view.get('volumeRecord', snapshot.recordId);
   const node = view.get('node', nodeId);
-  if (node === undefined || record?.Name !== snapshot.volume) return undefined;
-  const { ID, Name, Stack, Claims } = record;
-  if ([Stack, snapshot.stack].some((owner) => permissions?.operates(owner) === false)) return undefined;
+  const owner = record ?? claimedOwner(snapshot);
+  if (node === undefined || owner?.Name !== snapshot.volume) return undefined;
+  const { ID, Name, Stack, Claims } = owner;
+  // A standby of version 0.5 has not stored the stack.
+  const stacks = snapshot.isReceived ? [Stack] : [Stack, snapshot.stack];
+  if (stacks.some((stack) => permissions?.operates(stack) === false)) return undefined;
   // The snapshots are those of the service with the label, and not of a job that has written first.
   const rankOf = ({ ServiceID }: VolumeClaim) => {
     const spec = view.get('service', ServiceID)?.Spec ?? {};
@@ -111,6 +123,8 @@ function describeSnapshot(
     return { Service: nameOf('service', service), ServiceID, Slot };
   });
   const timeOf = (wallMs: number) => new Date(wallMs).toISOString();
+  // The node moves the snapshots of a removed record to the trash at its next review.
+  const trashedAt = snapshot.trashedAt ?? (record === undefined ? view.storeTime + clockOffsetMs(view) : undefined);
   return {
     ID: snapshot.id,
     Time: timeOf(snapshot.takenAt),
@@ -121,26 +135,40 @@ function describeSnapshot(
     ...(Stack !== undefined && { Stack }),
     ...writer,
     Volume: Name,
-    VolumeIDs: [ID],
+    VolumeIDs: ID === '' ? [] : [ID],
     Path: `/${Name}.tar`,
     SizeBytes: 0,
     Local: {
       Reason: snapshot.reason,
       UnchangedUntil: timeOf(snapshot.unchangedUntil),
-      ExpiresAt: timeOf(snapshot.expiresAt),
+      ExpiresAt: timeOf(trashedAt === undefined ? snapshot.expiresAt : trashedAt + TRASH_MS),
+      ...(snapshot.generation !== undefined && { Generation: snapshot.generation }),
+      ...(snapshot.isReceived && { IsStandbyCopy: true }),
+      ...(trashedAt !== undefined && { TrashedAt: timeOf(trashedAt) }),
     },
   };
+}
+
+/** Returns what a node says about the volume of a copy that has no record, if those names are valid. */
+function claimedOwner({
+  recordId,
+  volume,
+  stack,
+}: ReportedSnapshot): Pick<VolumeRecord, 'ID' | 'Name' | 'Stack' | 'Claims'> | undefined {
+  const isValid =
+    /^\w{0,64}$/.test(recordId) && VOLUME_NAME.test(volume) && (stack === undefined || STACK_NAME.test(stack));
+  return isValid ? { ID: recordId, Name: volume, ...(stack !== undefined && { Stack: stack }), Claims: [] } : undefined;
 }
 
 /** Reading a local snapshot requires what exporting its volume would. */
 export function authorizeLocalSnapshot(
   view: View,
   permissions: Permissions | undefined,
-  { ID, VolumeIDs: [recordId = ''] = [] }: BackupSnapshot,
+  { Volume: Name = '', Stack, VolumeIDs: [recordId = ''] = [] }: BackupSnapshot,
 ): void {
   const record = view.get('volumeRecord', recordId);
-  if (record === undefined) throw controlError('object-not-found', { object: 'snapshot', id: ID });
-  authorizeRecord(view, permissions, record);
+  if (record !== undefined) authorizeRecord(view, permissions, record);
+  else authorizeVolumeAccess(view, permissions, { Name, ...(Stack !== undefined && { Stack }) }, []);
 }
 
 function authorizeRecord(view: View, permissions: Permissions | undefined, record: VolumeRecord): VolumeReference {

@@ -1,14 +1,13 @@
-import { hash } from 'node:crypto';
 import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../../contract/index.ts';
 import {
   allOf,
   canRebuild,
-  controlError,
   describeRecordProblem,
   describeVolumeRecord,
   findVolumeRecord,
   hostnameOfData,
+  isDataUnreachable,
   isLeftBehind,
   jobWarnings,
   recordRemoval,
@@ -19,6 +18,7 @@ import {
   volumeReset,
 } from '../../../control/index.ts';
 import {
+  copyHolderOf,
   describeVolumes,
   expectedVolumeOf,
   type Node,
@@ -37,19 +37,21 @@ import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { chooseCopy, findCopies, replicasMounting } from './copies.ts';
-import { mayHaveSnapshots } from './local-snapshots.ts';
+import { planOf, refused } from './discard-plan.ts';
+import type { ListedVolume } from './inventory.ts';
+import { newerCopyWarnings } from './newer-copies.ts';
+import { purgeVolume } from './purge.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 /** Deleting a volume visits every file. */
 const DELETE_TIMEOUT_MS = 30 * 60_000;
 
-const refused = (reason: string) => controlError('volume-refused', { reason });
-
 export function recordHandlers(ports: ApiPorts) {
   return {
     'GET /volume-records': async (exchange) =>
       json(listRecords(await consistentView(ports.swarm, exchange.signal), exchange.identity?.permissions)),
-    'POST /volume-records/remove': async (exchange, body) => json(await removeVolume(ports, exchange, body)),
+    'POST /volume-records/remove': async (exchange, body) =>
+      json(await (body.Purge ? purgeVolume : removeVolume)(ports, exchange, body)),
     'POST /volume-records/reset': async (exchange, body) => json(await resetVolume(ports, exchange, body)),
   } satisfies Handlers;
 }
@@ -112,10 +114,11 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   const node = view.get('node', NodeID);
   const what = `${describeVolumes([Name])} on ${hostnameOfData(view, copy)}`;
   const isReachable = node !== undefined && node.Status.State !== 'down';
-  const history =
-    found === undefined || node === undefined ? [] : await describeHistoryLoss(ports, view, node, Name, signal);
-  const step = found === undefined ? `Forget ${what}. No files are deleted.` : `Delete ${what} with all of its data.`;
-  const plan = planOf(exchange, request, { id: record?.ID, name: what }, [step, ...history]);
+  const steps = [
+    found === undefined ? `Forget ${what}. No files are deleted.` : describeRemoval(what, found),
+    ...(record?.IsPooled ? ['Move its snapshots and its copies on other nodes to the trash.'] : []),
+  ];
+  const plan = planOf(exchange, request, { id: record?.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;
   // The record goes last, so that a service that claims it meanwhile waits instead of starting empty.
   const deadline = { timeoutMs: DELETE_TIMEOUT_MS, what: `deleting ${what}`, signal };
@@ -127,32 +130,20 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   return plan;
 }
 
-/** Returns the step for the snapshots that go with a volume. It has no count, because a new snapshot would invalidate the plan. */
-async function describeHistoryLoss(
+/** Only the daemon's own directories can go to the trash. */
+function describeRemoval(what: string, { Name, IsShared, Driver = 'local' }: ListedVolume): string {
+  if (IsShared || Driver !== 'local') return `Remove ${what}. Its driver decides what happens to the data.`;
+  return `Move ${what} to the trash, which keeps it for seven days. To free the space at once, then run: ruche volume rm --purge ${Name}`;
+}
+
+async function describeNewerCopies(
   ports: ApiPorts,
+  exchange: Exchange,
   view: View,
-  node: Node,
-  name: string,
-  signal: AbortSignal,
+  record: VolumeRecord,
 ): Promise<string[]> {
-  if (!mayHaveSnapshots(view, node)) return [];
-  const hostname = nameOf('node', node);
-  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'listing the snapshots', signal };
-  const [listing] = await Promise.allSettled([
-    withTimeout(ports.clock, deadline, (inner) => requireVolumes(ports).listLocalSnapshots(node.ID, inner)),
-  ]);
-  // A broken pool must not keep the user from freeing space outside of it.
-  if (listing.status === 'rejected') return [`Delete any local snapshots of it, which ${hostname} cannot list now.`];
-  const snapshots = listing.value.filter(({ volume }) => volume === name);
-  if (snapshots.length === 0) return [];
-  const step = `Delete its local snapshots on ${hostname}.`;
-  const records = snapshots.flatMap(({ recordId }) => view.get('volumeRecord', recordId) ?? []);
-  const moved = records.find(({ Name, NodeID }) => Name === name && NodeID !== node.ID);
-  if (moved === undefined) return [step];
-  return [
-    step,
-    `Warning: they are the earlier history of the volume that is now on ${hostnameOfData(view, moved)}, and "ruche volume restore --at" and "ruche stack rollback --data" need them. To keep them, remove this copy after they have expired.`,
-  ];
+  const warnings = await newerCopyWarnings(ports, exchange, view, [{ recordId: record.ID, savedAt: undefined }]);
+  return warnings.map(({ message }) => `Warning: ${message}.`);
 }
 
 async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {
@@ -179,6 +170,7 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
     `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
     await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
     ...describeStandbyLoss(view, record),
+    ...(isDataUnreachable(view, record) ? await describeNewerCopies(ports, exchange, view, record) : []),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
     ...jobWarnings(view, users).map(({ message }) => `Warning: ${message}.`),
   ];
@@ -192,13 +184,13 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   return plan;
 }
 
-/** A reset ends the assignment of the standby, whose copy may be all that is left of the data. */
-function describeStandbyLoss(view: View, { Standby }: VolumeRecord): string[] {
-  const holder = view.get('node', (Standby?.HasCopy ? Standby.NodeID : Standby?.FormerNodeID) ?? '');
-  if (holder === undefined) return [];
+/** A reset ends the assignment of the standby. For lost data, `describeNewerCopies` says what that node has. */
+function describeStandbyLoss(view: View, record: VolumeRecord): string[] {
+  const holder = view.get('node', copyHolderOf(record) ?? '');
+  if (holder === undefined || isDataUnreachable(view, record)) return [];
   const host = nameOf('node', holder);
   return [
-    `Warning: this deletes the copy on the standby ${host}. To continue with that copy instead, run "ruche volume move SERVICE ${host}", with --accept-data-loss if the original is lost.`,
+    `Warning: the copy on the standby ${host} goes to the trash. To continue there with the data, run "ruche volume move SERVICE ${host}" instead.`,
   ];
 }
 
@@ -230,18 +222,4 @@ async function describeReplacement(
       `${hostname} has the data of ${record.Name}, so there is nothing to reset; to continue on another node without it, add --to NODE`,
     );
   return `Continue with the files that ${hostname} has under that name.`;
-}
-
-/** Returns a plan. It throws if the request confirms another one. */
-function planOf(
-  exchange: Exchange,
-  { Plan }: VolumeResetRequest,
-  subject: { readonly id: string | undefined; readonly name: string },
-  Steps: string[],
-): DiscardPlan {
-  const Fingerprint = hash('sha256', JSON.stringify([subject, Steps])).slice(0, 32);
-  if (Plan !== undefined && Plan !== Fingerprint)
-    throw refused(`${subject.name} has changed since the plan was made; try again`);
-  exchange.subject = { ...subject, id: Plan === undefined ? undefined : subject.id };
-  return { Steps, Fingerprint };
 }

@@ -29,6 +29,7 @@ import {
   CLUSTER_RESTORE_ID,
   type ClusterRestore,
   clockOffsetMs,
+  copyHolderOf,
   isRehearsal,
   type Node,
   type NodeId,
@@ -50,6 +51,7 @@ import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { readInventory } from './moves.ts';
+import { newerCopyWarnings, type Replacement } from './newer-copies.ts';
 import { credentialsOf, requireLocation } from './repository.ts';
 
 export function recoveryHandlers(ports: ApiPorts) {
@@ -280,12 +282,22 @@ async function recoverNode(
     CanBackUp: hasRepository && !isRehearsal(view),
   };
   const warnings = [...(listing?.warnings ?? []), ...plan.warnings];
+  if (DryRun) warnings.push(...(await newerCopyWarnings(ports, exchange, view, replacedByBackups(view, plan))));
   if (!DryRun)
     await commit(swarm, signal, 'the node', (latest, now) =>
       nodeRecovery(latest, findLostNode(latest), { ...sources, isForced }, { now, random }),
     );
   else if (access !== undefined) warnings.push(...(await projectFileWarnings(ports, view, plan, access, signal)));
   return { ...description, ...warningFields(warnings) };
+}
+
+/** The plan already says why it does not use the copy on a standby, so this leaves out the volumes that have one. */
+function replacedByBackups(view: View, { recoveries }: Pick<DataPlan, 'recoveries'>): Replacement[] {
+  const hasStandby = (id: string) => copyHolderOf(view.get('volumeRecord', id) ?? {}) !== undefined;
+  return recoveries
+    .flatMap(({ Volumes }) => Volumes)
+    .filter(({ RecordID }) => !hasStandby(RecordID))
+    .map(({ RecordID, Snapshot }) => ({ recordId: RecordID, savedAt: Snapshot?.Time }));
 }
 
 /** It rejects if a standby that is not down fails to respond, because a backup would lose more than its copy. */

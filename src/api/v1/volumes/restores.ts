@@ -21,6 +21,7 @@ import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
 import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
+import { newerCopyWarnings, replacementsOf } from './newer-copies.ts';
 import { volumesOnTarget } from './operations.ts';
 
 export function restoreHandlers(ports: ApiPorts) {
@@ -104,7 +105,14 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     return authorizeOperation(view, identity?.permissions, plan);
   };
 
-  const { spec, services, restarted, moved, warnings } = decide(await consistentView(swarm, signal), request.Node);
+  const initial = await consistentView(swarm, signal);
+  const { spec, services, restarted, moved, warnings } = decide(initial, request.Node);
+  const newerCopies = await newerCopyWarnings(
+    ports,
+    exchange,
+    initial,
+    replacementsOf(initial, spec, snapshots[0]?.Time),
+  );
   const found = await volumesOnTarget(ports, spec, signal);
   // One dump can fill several volumes.
   const Volumes = found.map((volume, at) => ({ ...volume, Snapshot: (snapshots[at] ?? snapshots[0])?.ID ?? '' }));
@@ -115,8 +123,8 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     ...(spec.Source.Kind === 'dump' && { Loader: `${services[0]?.Spec.Name}.${spec.Source.Slot}` }),
     Restarted: [...restarted],
     Moved: [...moved],
-    ...warningFields(warnings),
-    NeedsConfirmation: services.length > 0 || Volumes.some(({ Exists }) => Exists),
+    ...warningFields([...newerCopies, ...warnings]),
+    NeedsConfirmation: services.length > 0 || newerCopies.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
   const ID = newId(ports.random);
   const name = `${Volumes.map(({ Name }) => Name)} on ${plan.Hostname}`;

@@ -22,7 +22,6 @@ let api: AccessApi;
 let operator: RequestOptions;
 let viewer: RequestOptions;
 let snapshots: BackupSnapshot[] = [];
-let extraVolumes: Array<{ Name: string; Driver: string; Stack: string }> = [];
 let localSnapshots: ReportedSnapshot[] = [];
 
 const volumes: VolumesPort = {
@@ -51,13 +50,14 @@ const volumes: VolumesPort = {
   async *readLocalSnapshot(_node, id) {
     yield Buffer.from(`content of ${id}`);
   },
+  purgeCopies: async () => [],
+  removeRecorded: async (name, isKnown) => isKnown || name === 'blog_data',
   prune: async () => undefined,
   isRequired: async (name) => name === 'shop_data',
   listVolumes: async () => [
     { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
     { Name: 'blog_data', Driver: 'local', Stack: 'blog' },
     { Name: 'loose', Driver: 'local' },
-    ...extraVolumes,
   ],
   openRepository: async () => true,
   listSnapshots: async () => snapshots,
@@ -153,7 +153,8 @@ test('refuses to delete required data through the Engine API, even by force', as
     status: 409,
     raw: expect.stringMatching(/volume is in use.*ruche volume rm shop_data/),
   });
-  for (const path of ['loose', 'shop_data?discard=true']) expect((await remove(path)).status).not.toBe(409);
+  expect((await remove('loose')).status).not.toBe(409);
+  for (const path of ['blog_data', 'shop_data?discard=true']) expect((await remove(path)).status).toBe(204);
 });
 
 test('exports a snapshot only to a user who could read the data from its task', async () => {
@@ -350,7 +351,7 @@ describe('a dead node with required data', () => {
   });
 });
 
-test('gives operators only the local snapshots of their own recorded volumes', async () => {
+test('gives operators only the local snapshots of their own volumes, and those without a record as trash', async () => {
   await addWorker('pool-host');
   const { ID: NodeID, Version, CreatedAt, UpdatedAt } = view().get('node', 'pool-host') ?? expect.unreachable();
   const changes = ['shop', 'blog'].map((Stack) => {
@@ -385,13 +386,18 @@ test('gives operators only the local snapshots of their own recorded volumes', a
   localSnapshots = [
     own,
     { ...own, id: 's2', volume: 'blog_pooled', recordId: 'blog-record' },
-    { ...own, id: 's3', recordId: 'earlier-volume-with-this-name' },
+    { ...own, id: 's3', recordId: 'earlier' },
+    { ...own, id: 's5', volume: 'blog_pooled', recordId: 'earlier', stack: 'blog' },
+    { ...own, id: 's6', volume: '../shop_pooled', recordId: 'earlier' },
     { ...own, id: 's4', stack: 'blog' },
   ];
   const path = '/ruche/v1/local-snapshots';
-  expect((await api.send(operator, 'GET', path)).body.Snapshots).toMatchObject([{ ID: 's1' }]);
+  expect((await api.send(operator, 'GET', path)).body.Snapshots).toMatchObject([
+    { ID: 's1' },
+    { ID: 's3', Local: { TrashedAt: expect.any(String) } },
+  ]);
   expect((await api.send(viewer, 'GET', path)).status).toBe(403);
-  expect(await Array.fromAsync(localSnapshots, ({ id }) => exportStatus(id))).toEqual([200, 404, 404, 404]);
+  expect(await Array.fromAsync(localSnapshots, ({ id }) => exportStatus(id))).toEqual([200, 404, 200, 404, 404, 404]);
   const create = async (user: RequestOptions, Name: string) => (await api.send(user, 'POST', path, { Name })).status;
   expect(await create(operator, 'shop_pooled')).toBe(200);
   expect(await create(operator, 'blog_pooled')).toBe(404);
@@ -400,13 +406,37 @@ test('gives operators only the local snapshots of their own recorded volumes', a
   expect((await restore({ Snapshots: ['s1'], DryRun: true, Stack: 'blog' })).status).toBe(403);
 });
 
-test('warns that removing the old copy of a moved volume deletes its history', async () => {
+test('lets only an administrator purge, and only what is in the trash', async () => {
+  const admin = await api.user('alice', { Role: 'admin' });
+  const plan = (user: RequestOptions, Name: string) =>
+    api.send(user, 'POST', '/ruche/v1/volume-records/remove', { Name, Purge: true });
+  expect((await plan(operator, 'shop_pooled')).status).toBe(403);
+  expect(await plan(admin, 'shop_data')).toMatchObject({ status: 409, raw: expect.stringContaining('has nothing') });
+  expect((await plan(admin, 'shop_pooled')).body.Steps).toEqual([
+    expect.stringContaining('of volume shop_pooled on pool-host'),
+    expect.stringContaining('backups stay'),
+  ]);
+});
+
+test('says that the standby has a newer copy before a restore, an import or a reset replaces lost data', async () => {
   await addWorker('former-host');
-  extraVolumes = [{ Name: 'shop_pooled', Driver: 'local', Stack: 'shop' }];
-  const plan = async (Node: string) =>
-    (await api.send(operator, 'POST', '/ruche/v1/volume-records/remove', { Name: 'shop_pooled', Node })).body;
-  expect((await plan('pool-host')).Steps.slice(1)).toEqual(['Delete its local snapshots on pool-host.']);
-  expect((await plan('former-host')).Steps.at(-1)).toContain('history of the volume that is now on pool-host');
+  const record = view().get('volumeRecord', 'shop-record') ?? expect.unreachable();
+  const NodeID = view().get('node', 'former-host')?.ID ?? expect.unreachable();
+  const object = { ...record, Problem: 'missing', Standby: { NodeID, HasCopy: true } } as const;
+  const changes = [{ kind: 'put', table: 'volumeRecord', object }] as const;
+  await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  const [older = expect.unreachable()] = localSnapshots;
+  localSnapshots = [older, { ...older, id: 's7', takenAt: 5_000, isReceived: true }];
+
+  const advice = /standby former-host has a newer copy.*ruche volume move shop_pooled former-host --accept-data-loss/;
+  expect((await restore({ Snapshots: ['s1'], DryRun: true })).raw).toMatch(advice);
+  expect((await restore({ Snapshots: ['s7'], DryRun: true })).raw).not.toMatch(advice);
+  expect((await api.send(operator, 'GET', '/ruche/v1/volume-operations/import/plan?name=shop_pooled')).raw).toMatch(
+    advice,
+  );
+  expect((await api.send(operator, 'POST', '/ruche/v1/volume-records/reset', { Name: 'shop_pooled' })).raw).toMatch(
+    advice,
+  );
 });
 
 describe('a volume whose former primary is its standby', () => {
@@ -430,9 +460,9 @@ describe('a volume whose former primary is its standby', () => {
     expect(body.Missing).toMatchObject([{ Hostname: 'down-host' }]);
   });
 
-  test('gets a warning that a reset deletes the copy', async () => {
+  test('gets a warning that a reset may give up a newer copy', async () => {
     const { body } = await api.send(operator, 'POST', '/ruche/v1/volume-records/reset', { Name: 'shop_pooled' });
-    expect(body.Steps).toContainEqual(expect.stringContaining('deletes the copy on the standby down-host'));
+    expect(body.Steps).toContainEqual(expect.stringContaining('the standby down-host may have a newer copy'));
   });
 });
 

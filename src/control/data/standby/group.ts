@@ -180,7 +180,12 @@ export function planPass(view: View, group: StandbyGroup): PassPlan | undefined 
     volumes: related.filter(({ recordId }) => records.some(({ ID }) => ID === recordId)),
     retentionMs,
   };
-  const volumes = records.map(({ ID, Name, Generation }) => ({ recordId: ID, name: Name, generation: Generation }));
+  const volumes = records.map(({ ID, Name, Stack, Generation }) => ({
+    recordId: ID,
+    name: Name,
+    ...(Stack !== undefined && { stack: Stack }),
+    generation: Generation,
+  }));
   return { from, to, volumes, snapshots };
 }
 

@@ -3,8 +3,8 @@ import {
   type ExpectedVolume,
   expectedVolumeOf,
   type NodeId,
-  REPLACED_DATA_MS,
   type SnapshotGroup,
+  TRASH_MS,
   type VolumeRecord,
   volumeLock,
 } from '../../../model/index.ts';
@@ -26,7 +26,7 @@ export interface Retirement {
 export function planRetirement(view: View, record: VolumeRecord, nodeId: NodeId): Retirement | undefined {
   if (nodeId === record.NodeID || !record.FormerPrimaries?.includes(nodeId)) return undefined;
   const volumes = snapshotGroupOf(view, [record]).volumes.filter(({ recordId }) => recordId === record.ID);
-  return { nodeId, current: expectedVolumeOf(record), snapshots: { volumes, retentionMs: REPLACED_DATA_MS } };
+  return { nodeId, current: expectedVolumeOf(record), snapshots: { volumes, retentionMs: TRASH_MS } };
 }
 
 /** The key is the ID of a record. `retire` must be safe to repeat. */

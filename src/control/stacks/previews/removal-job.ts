@@ -48,7 +48,7 @@ export interface PreviewVolumeIo {
     signal: AbortSignal,
   ): Promise<ReadonlyArray<{ Name: string; Stack?: string }>>;
   /** Succeeds if the volume does not exist. */
-  forget(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void>;
+  deletePreviewVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<void>;
 }
 
 type Step =
@@ -189,7 +189,7 @@ async function deleteVolumes(io: PreviewVolumeIo, stack: string, nodes: readonly
     const own = volumes.filter(({ Stack }) => Stack === stack).map(({ Name }) => Name);
     // The node may still have the mark of a volume that is gone.
     const missing = recorded.filter((name) => !volumes.some(({ Name }) => Name === name));
-    for (const Name of [...own, ...missing]) await io.forget(nodeId, { Name, Labels }, true, signal);
+    for (const Name of [...own, ...missing]) await io.deletePreviewVolume(nodeId, { Name, Labels }, signal);
   };
   const results = await Promise.allSettled(nodes.map((node) => permits.run(() => deleteOn(node), signal)));
   const failures = results.flatMap((result, at) =>

@@ -36,12 +36,8 @@ export interface CopySource {
 /** The name of a volume, and the settings for creating it if it does not exist. */
 export type VolumeDefinition = Pick<VolumeRecord, 'name' | 'driver' | 'labels' | 'options' | 'owner'>;
 
-/**
- * Receives the data directory of a removed volume. If that is a link to storage that the daemon manages, it deletes the data there.
- *
- * @param name The name of the volume. It is absent for the leftovers of an earlier removal, because the name may be in use again.
- */
-export type RemoveLinkedData = (directory: string, name?: string) => Promise<void>;
+/** Receives the data directory of a removed volume. If that is a link to storage that the daemon manages, it deletes the data there. */
+export type RemoveLinkedData = (directory: string) => Promise<void>;
 
 type WarnFunction = (fields: Readonly<Record<string, unknown>>, event: string) => void;
 
@@ -271,13 +267,13 @@ export class VolumeStore {
       await rename(join(this.#directory, name), trashPath);
       this.#volumes.delete(name);
       await syncDirectory(this.#directory);
-      await this.#removeFiles(trashPath, name);
+      await this.#removeFiles(trashPath);
       return true;
     });
   }
 
-  async #removeFiles(directory: string, name?: string): Promise<void> {
-    await this.#removeLinkedData?.(join(directory, '_data'), name);
+  async #removeFiles(directory: string): Promise<void> {
+    await this.#removeLinkedData?.(join(directory, '_data'));
     await removeTree(directory);
   }
 

@@ -8,7 +8,7 @@ import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedI
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
 import { readBoot } from '../../../os/index.ts';
-import { embeddedVolumeEngine, removeFromPool, type VolumePool } from '../../../volumes/index.ts';
+import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import { buildLimits } from '../build-limits.ts';
@@ -52,7 +52,7 @@ export async function openEmbedded(
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
-    removeLinkedData: (directory, name) => removeFromPool(context.pool, directory, name),
+    removeLinkedData: (directory) => removePooledData(context.pool, directory),
     secretsDirectory: secretsDirectory(configuration),
     images,
     clock,

@@ -1,0 +1,80 @@
+/** Warns before older data replaces the newest copy that is left of a volume. See docs/design/copies.md. */
+import { formatTimestamp } from '../../../base/index.ts';
+import { findOriginal, isDataUnreachable, isLeftBehind, type Warning, warning } from '../../../control/index.ts';
+import {
+  type BackupSnapshot,
+  copyHolderOf,
+  nameOf,
+  type VolumeOperation,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { listLocalSnapshots } from './local-snapshots.ts';
+
+/** The data of a volume record that a plan gives up. */
+export interface Replacement {
+  readonly recordId: string;
+  /** When the data that takes its place was saved. It is undefined for an empty volume or an import. */
+  readonly savedAt: string | undefined;
+}
+
+/**
+ * Returns a warning for each record of which a node has a newer copy than its replacement, with the command that uses
+ * that copy.
+ *
+ * A record whose data is in use gets none, because the plan itself says that this data is replaced.
+ */
+export async function newerCopyWarnings(
+  ports: ApiPorts,
+  exchange: Exchange,
+  view: View,
+  replacements: readonly Replacement[],
+): Promise<Warning[]> {
+  const lost = replacements.filter(({ recordId }) => {
+    const record = view.get('volumeRecord', recordId);
+    return record === undefined || isLeftBehind(record) || isDataUnreachable(view, record);
+  });
+  if (lost.length === 0) return [];
+
+  const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
+  return lost.flatMap(({ recordId, savedAt = '' }) => {
+    const record = view.get('volumeRecord', recordId);
+    const holder = record && view.get('node', copyHolderOf(record) ?? '');
+    if (record !== undefined && holder !== undefined && Missing.some(({ NodeID }) => NodeID === holder.ID)) {
+      const message = `the standby ${nameOf('node', holder)} may have a newer copy of volume ${record.Name}, but it does not respond; if it can come back, wait for that`;
+      return warning('data-at-risk', record.Name, message);
+    }
+
+    const isNewer = ({ Time }: BackupSnapshot) => savedAt === '' || Date.parse(Time) > Date.parse(savedAt);
+    const newer = Snapshots.filter((copy) => copy.VolumeIDs?.includes(recordId) && isNewer(copy));
+    // A former primary takes its last snapshot when it is back online, so that time overstates how new the data is.
+    const isOnStandby = ({ NodeID, Local }: BackupSnapshot) => NodeID === holder?.ID && Local?.IsStandbyCopy === true;
+    const standbyCopy = newer.findLast(isOnStandby);
+    const copy = standbyCopy ?? newer.at(-1);
+    if (copy === undefined) return [];
+    return warning('data-at-risk', copy.Volume ?? '', describeCopy(copy, standbyCopy && record));
+  });
+}
+
+/** @param promotable The record of the copy, if a failover can use that copy. */
+function describeCopy({ ID, Volume, Hostname, Time }: BackupSnapshot, promotable: VolumeRecord | undefined): string {
+  const copy = `a newer copy of volume ${Volume}, from ${formatTimestamp(Time)}`;
+  if (promotable === undefined)
+    return `${Hostname} has ${copy}; to use it instead, run: ruche volume restore --snapshot ${ID.slice(0, 8)} --node ${Hostname}`;
+  return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ruche volume move ${Volume} ${Hostname} --accept-data-loss`;
+}
+
+/** Returns the records that a restore or an import gives up. A snapshot can be of an earlier record than the current one. */
+export function replacementsOf(
+  view: View,
+  { Stack, Volumes }: VolumeOperation['Spec'],
+  savedAt: string | undefined,
+): Replacement[] {
+  const ids = Volumes.flatMap(({ Volume, RecordID }) => [
+    findOriginal(view, Volume.Name, RecordID, Stack)?.ID,
+    RecordID,
+  ]);
+  return [...new Set(ids)].flatMap((recordId) => (recordId === undefined ? [] : { recordId, savedAt }));
+}

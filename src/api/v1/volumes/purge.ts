@@ -1,0 +1,90 @@
+/** `ruche volume rm --purge`, which is the only command that deletes the cluster's data. See docs/design/copies.md. */
+import { formatList, withTimeout } from '../../../base/index.ts';
+import type { DiscardPlan, VolumeRemovalRequest } from '../../../contract/index.ts';
+import { findRepository, isDataUnreachable, supportsTrash } from '../../../control/index.ts';
+import type { BackupSnapshot } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { denied } from '../../http/errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { consistentView } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import { planOf, refused } from './discard-plan.ts';
+import { listLocalSnapshots } from './local-snapshots.ts';
+
+/** Deleting a volume visits every file. */
+const PURGE_TIMEOUT_MS = 30 * 60_000;
+
+/**
+ * Deletes everything that the trash has of the volumes with a name, on all nodes or on one. Without a fingerprint in the
+ * request, it only returns the plan.
+ *
+ * @throws {RucheError} `volume-refused` if the trash has nothing of that name, or if a copy remains.
+ */
+export async function purgeVolume(
+  ports: ApiPorts,
+  exchange: Exchange,
+  request: VolumeRemovalRequest,
+): Promise<DiscardPlan> {
+  const { signal, identity } = exchange;
+  const { Name } = request;
+  if (identity?.permissions?.isAdmin === false) throw denied('purging a volume requires the admin role');
+  const view = await consistentView(ports.swarm, signal);
+  const only = request.Node === undefined ? undefined : findObject(view, 'node', request.Node);
+  const isChosen = ({ NodeID }: { readonly NodeID: string }) => only === undefined || NodeID === only.ID;
+
+  const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
+  const trashed = Snapshots.filter(
+    (copy) => copy.Volume === Name && copy.Local?.TrashedAt !== undefined && isChosen(copy),
+  );
+  const silent = Missing.filter(isChosen)
+    .map(({ Hostname }) => Hostname)
+    .sort();
+  if (trashed.length === 0) {
+    const exception = silent.length === 0 ? '' : `, unless it is on ${formatList(silent)}, which did not respond`;
+    throw refused(`the trash has nothing of volume ${Name}${exception}; to move a volume there, omit --purge`);
+  }
+
+  const plan = planOf(
+    exchange,
+    request,
+    { id: undefined, name: `the trash of volume ${Name}` },
+    describePurge(view, Name, trashed, silent),
+  );
+  if (request.Plan === undefined) return plan;
+
+  const remaining: string[] = [];
+  for (const [nodeId, copies] of Map.groupBy(trashed, ({ NodeID }) => NodeID)) {
+    const node = findObject(view, 'node', nodeId);
+    const ids = copies.map(({ ID }) => ID);
+    const deadline = { timeoutMs: PURGE_TIMEOUT_MS, what: `purging volume ${Name}`, signal };
+    const purge = (inner: AbortSignal) => requireVolumes(ports).purgeCopies(node.ID, ids, inner);
+    const kept = supportsTrash(node) ? await withTimeout(ports.clock, deadline, purge) : ids;
+    if (kept.length > 0) remaining.push(copies[0]?.Hostname ?? nodeId);
+  }
+  if (remaining.length > 0)
+    throw refused(
+      `some copies of volume ${Name} remain on ${formatList(remaining)}, because a release, a restore or an export uses them, or that node runs Ruche 0.5; try again later`,
+    );
+  return plan;
+}
+
+/** The steps have no counts, because a snapshot that enters the trash meanwhile would invalidate the plan. */
+function describePurge(
+  view: View,
+  name: string,
+  trashed: readonly BackupSnapshot[],
+  silent: readonly string[],
+): string[] {
+  const hostnames = [...new Set(trashed.map(({ Hostname }) => Hostname))].sort();
+  const steps = [`Delete what the trash has of volume ${name} on ${formatList(hostnames)}. This cannot be undone.`];
+  if (silent.length > 0) steps.push(`Any copies on ${formatList(silent)} stay, because they cannot be reached now.`);
+  if (findRepository(view) !== undefined)
+    steps.push(`Any backups stay. To list them, run: ruche volume snapshot ls ${name}`);
+
+  const records = trashed.flatMap(({ VolumeIDs: [id = ''] = [] }) => view.get('volumeRecord', id) ?? []);
+  if (records.some((record) => isDataUnreachable(view, record)))
+    steps.push('Warning: the current data of this volume is not available, so the trash may have the last copy.');
+  return steps;
+}

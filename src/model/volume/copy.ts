@@ -1,0 +1,16 @@
+/** What the managers tell a node about the copies that it keeps. See docs/design/copies.md. */
+import type { Instant } from '../../base/index.ts';
+
+/** How long a copy stays in the trash. */
+export const TRASH_MS = 7 * 24 * 3_600_000;
+
+/** The facts from the cluster's state that a node needs before it moves copies to the trash, or lets them expire. */
+export interface CopyReview {
+  readonly clusterId: string;
+  /** The current store time, which a jump of a wall clock does not affect. */
+  readonly now: Instant;
+  /** The IDs of the volume records that no longer exist. */
+  readonly removedIds: readonly string[];
+  /** The IDs of the volume records whose current data is lost, or is on a node that is not ready. */
+  readonly unreachableIds: readonly string[];
+}

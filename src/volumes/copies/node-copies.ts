@@ -1,0 +1,307 @@
+import type { Log } from '../../base/index.ts';
+import { type CopyReview, isStandbyHolder, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
+import { refused } from '../errors.ts';
+import { dataGenerationOf, type TrashedVolume, type TrashStart, type VolumeMarks } from '../host/marks.ts';
+import { chooseForSpace, findObsolete, intoTrash, type LocalSnapshot } from '../pool/retention.ts';
+import { type Copy, type DeletionRequest, decideDeletion, disposeOf, isNewerState } from './deletion.ts';
+import type { VolumeStorage, VolumeTrash } from './volume-trash.ts';
+
+/** The snapshots in a node's pool. Each callback runs under the lock that guards the holds. */
+export interface SnapshotStorage {
+  /** The list is empty while the pool is not mounted. A snapshot that is being read has a hold. */
+  list(): readonly LocalSnapshot[];
+  /** Changes the record of a snapshot durably, unless the snapshot is gone. */
+  change(id: string, update: (snapshot: LocalSnapshot) => LocalSnapshot): Promise<void>;
+  /** Returns whether the snapshot is gone. */
+  deleteIf(id: string, isAllowed: (snapshot: LocalSnapshot) => boolean): Promise<boolean>;
+}
+
+export interface NodeCopiesOptions {
+  readonly marks: VolumeMarks;
+  readonly trash: VolumeTrash;
+  readonly volumes: Pick<VolumeStorage, 'deleteVolume'>;
+  readonly snapshots: SnapshotStorage;
+  /** Returns the wall time in milliseconds. */
+  readonly wall: () => number;
+  /** Returns an ID in the format of a local snapshot. */
+  readonly newId: () => string;
+  readonly log: Pick<Log, 'info' | 'warn'>;
+}
+
+/** A snapshot, or a volume in the trash. */
+interface StoredCopy extends Copy {
+  readonly id: string;
+  /** The name of the volume whose data it has. */
+  readonly volume: string;
+  readonly place: 'pool' | 'disk';
+  readonly trashedAt: number | undefined;
+  readonly trashStart: TrashStart | undefined;
+}
+
+const never = new AbortController().signal;
+
+/**
+ * Keeps the copies on one node: it lists them, moves them to the trash, and deletes those for which `decideDeletion`
+ * allows that. The simulator runs it too. See docs/design/copies.md.
+ */
+export class NodeCopies {
+  readonly #options: NodeCopiesOptions;
+  /** The records whose current data was unreachable at the last review. */
+  #unreachableIds: ReadonlySet<string> = new Set();
+  /** The volumes in the trash that are being read. */
+  readonly #readers = new Set<{ readonly id: string }>();
+
+  constructor(options: NodeCopiesOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the trash has a volume. The managers review the copies of such a node even if it has no pool. */
+  get hasTrashedVolumes(): boolean {
+    return this.#options.trash.list().length > 0;
+  }
+
+  /** Lists the volumes in the trash as snapshots, because they are exported and restored in the same way. */
+  async listTrashedVolumes(signal: AbortSignal): Promise<ReportedSnapshot[]> {
+    const { trash } = this.#options;
+    if (trash.list().some(({ Trash }) => Trash.IsPending)) await trash.settle(signal);
+    return trash.list().map(({ ID, Generation, Trash }) => ({
+      id: Trash.ID,
+      volume: Trash.Volume,
+      recordId: ID,
+      ...(Trash.Stack !== undefined && { stack: Trash.Stack }),
+      ...(Generation > 0 && { generation: Generation }),
+      reason: 'removed',
+      takenAt: Trash.At,
+      unchangedUntil: Trash.At,
+      trashedAt: Trash.At,
+      expiresAt: Trash.At + TRASH_MS,
+    }));
+  }
+
+  /** Holds a volume in the trash until the result is disposed of. Returns `undefined` if no such volume has this ID. */
+  openTrashedVolume(id: string): (Disposable & { readonly name: string }) | undefined {
+    const mark = this.#options.trash.find(id);
+    if (mark === undefined) return undefined;
+    const reader = { id };
+    this.#readers.add(reader);
+    return { name: mark.Name, [Symbol.dispose]: () => void this.#readers.delete(reader) };
+  }
+
+  /** Returns the IDs of the records of which this node has a snapshot, or a volume in the trash. */
+  listRecordIds(): string[] {
+    return [...new Set(this.#stored().map(({ recordId }) => recordId))];
+  }
+
+  /**
+   * Removes a volume for a user, and moves its data to the trash. Its snapshots stay, because they belong to its record.
+   *
+   * @param isKnown The caller knows that it is the cluster's data, although the node may not have marked it yet.
+   * @returns False if the volume is not the cluster's data, or is not a plain local one. The engine's rules then apply.
+   * @throws {RucheError} `volume-in-use`, or `volume-operation-refused` for a volume that is in the trash already.
+   */
+  async trashVolume(name: string, isKnown: boolean, signal: AbortSignal): Promise<boolean> {
+    const { marks, trash, newId, wall, log } = this.#options;
+    const mark = await marks.markOf(name, signal);
+    if (mark?.Trash !== undefined)
+      throw refused(
+        `volume ${name} is in the trash; to delete it now, run: ruche volume rm --purge ${mark.Trash.Volume}`,
+      );
+    if (decideDeletion({ cause: 'removal', hasRecord: isKnown || mark !== undefined }) !== 'trash') return false;
+
+    const id = newId();
+    const isRemoved = await trash.add(name, { id, at: wall() }, signal);
+    if (trash.find(id) !== undefined) log.info({ volume: name, id }, 'moved a volume to the trash');
+    return isRemoved;
+  }
+
+  /** Like `trashVolume`, but it has the engine remove any other volume, such as that of a plugin. */
+  async removeVolume(name: string, isKnown: boolean, signal: AbortSignal): Promise<void> {
+    if (!(await this.trashVolume(name, isKnown, signal))) await this.#options.volumes.deleteVolume(name);
+  }
+
+  /** Deletes a volume of a preview, and the snapshots that were taken of it. */
+  async deletePreviewVolume(name: string, signal: AbortSignal): Promise<void> {
+    const { marks, snapshots, volumes } = this.#options;
+    const mark = await marks.markOf(name, signal);
+    for (const { id } of snapshots.list().filter(({ recordId }) => recordId === mark?.ID))
+      await disposeOf('preview', () => snapshots.deleteIf(id, ({ holds }) => holds.length === 0));
+    await disposeOf('preview', () => volumes.deleteVolume(name));
+  }
+
+  /** Moves a snapshot to the trash. It keeps its holds. */
+  trashSnapshot(id: string): Promise<void> {
+    const { snapshots, wall } = this.#options;
+    return snapshots.change(id, (snapshot) => intoTrash(snapshot, wall()));
+  }
+
+  /** Deletes the snapshots that the retention no longer keeps. The last state of any data goes to the trash instead. */
+  async applyRetention(): Promise<void> {
+    const { snapshots, wall } = this.#options;
+    for (const snapshot of findObsolete(snapshots.list(), wall())) {
+      const live = await this.#liveCopyOf(snapshot);
+      // The request is built again under the lock, because the newer snapshot can be deleted meanwhile.
+      const requestFor = (copy: Copy): DeletionRequest => {
+        const others = [...this.#stored(copy.recordId), ...live];
+        return { cause: 'retention', copy, others };
+      };
+      const copy = this.#ofSnapshot(snapshot);
+      if (decideDeletion(requestFor(copy)) === 'trash') await this.trashSnapshot(snapshot.id);
+      else await this.#delete(copy, requestFor);
+    }
+  }
+
+  /**
+   * Applies what the managers know about the records. The snapshots of a removed record go to the trash, and the trash
+   * expires. A node without managers therefore never empties its trash, unless its disk fills.
+   */
+  async review({ clusterId, now, removedIds, unreachableIds }: CopyReview, signal: AbortSignal): Promise<void> {
+    const { snapshots, trash, wall, log } = this.#options;
+    this.#unreachableIds = new Set(unreachableIds);
+    const removed = new Set(removedIds);
+    for (const { id, recordId, trashedAt, holds } of snapshots.list()) {
+      if (!removed.has(recordId) || (trashedAt !== undefined && !holds.some(isStandbyHolder))) continue;
+      await snapshots.change(id, (snapshot) => ({
+        ...intoTrash(snapshot, wall()),
+        holds: snapshot.holds.filter((holder) => !isStandbyHolder(holder)),
+      }));
+    }
+
+    await trash.settle(signal);
+    for (const stored of this.#stored().filter(({ isInTrash }) => isInTrash)) {
+      // The store time of another cluster says nothing about this one.
+      const start = stored.trashStart?.ClusterID === clusterId ? stored.trashStart : undefined;
+      if (start === undefined || start.At > now) await this.#setTrashStart(stored, { ClusterID: clusterId, At: now });
+      else if (await this.#delete(stored, (copy) => ({ cause: 'expiry', copy, ageMs: now - start.At })))
+        log.info({ volume: stored.volume, id: stored.id }, 'deleted a copy that has expired in the trash');
+    }
+  }
+
+  /** Deletes copies that are in the trash. Returns the IDs of those that remain, because they are held or not there. */
+  async purge(ids: readonly string[]): Promise<string[]> {
+    const wanted = new Set(ids);
+    const remaining: string[] = [];
+    for (const stored of this.#stored().filter(({ id }) => wanted.has(id)))
+      if (!(await this.#delete(stored, (copy) => ({ cause: 'purge', copy })))) remaining.push(stored.id);
+    return remaining;
+  }
+
+  /**
+   * Purges the volume in the trash that the engine knows by this name, and the snapshots of its record. It serves a node
+   * outside a cluster, which no manager can purge. Returns false for any other volume.
+   */
+  async purgeByEngineName(name: string): Promise<boolean> {
+    const { trash, snapshots } = this.#options;
+    const mark = trash.list().find(({ Name }) => Name === name);
+    if (mark === undefined) return false;
+    const snapshotIds = snapshots.list().flatMap(({ id, recordId }) => (recordId === mark.ID ? id : []));
+    for (const id of snapshotIds) await this.trashSnapshot(id);
+    await this.purge([...snapshotIds, mark.Trash.ID]);
+    return true;
+  }
+
+  /** Reports whether a nearly full pool or disk has a copy that it may give up. */
+  canFreeSpace(place: StoredCopy['place']): boolean {
+    return this.#chooseForSpace(place).length > 0;
+  }
+
+  /** Deletes the next copies that a nearly full pool or disk gives up. Returns false if there are none. */
+  async freeSpace(place: StoredCopy['place']): Promise<boolean> {
+    const chosen = this.#chooseForSpace(place);
+    for (const stored of chosen) {
+      if (!(await this.#delete(stored, (copy) => ({ cause: 'space', copy })))) continue;
+      const fields = { volume: stored.volume, id: stored.id, wasInTrash: stored.isInTrash, place };
+      this.#options.log.warn(fields, 'deleted a copy early to free space');
+    }
+    return chosen.length > 0;
+  }
+
+  /** Old snapshots go first, and then the oldest trash. */
+  #chooseForSpace(place: StoredCopy['place']): StoredCopy[] {
+    const isDeletable = (copy: StoredCopy) =>
+      copy.place === place && decideDeletion({ cause: 'space', copy }) === 'delete';
+    const history = this.#options.snapshots.list().filter((snapshot) => isDeletable(this.#ofSnapshot(snapshot)));
+    const old = chooseForSpace(history).map((snapshot) => this.#ofSnapshot(snapshot));
+    return old.length > 0 ? old : chooseFromTrash(this.#stored().filter(isDeletable));
+  }
+
+  /** Asks `decideDeletion` under the lock of the copy's storage, because a copy can get a hold at any time. */
+  #delete({ id, form }: StoredCopy, requestFor: (copy: Copy) => DeletionRequest): Promise<boolean> {
+    const { snapshots, trash } = this.#options;
+    const isAllowed = (copy: Copy) => decideDeletion(requestFor(copy)) === 'delete';
+    if (form === 'volume') return trash.deleteIf(id, (mark) => isAllowed(this.#ofTrashedVolume(mark)));
+    return snapshots.deleteIf(id, (snapshot) => isAllowed(this.#ofSnapshot(snapshot)));
+  }
+
+  #setTrashStart({ id, form }: StoredCopy, trashStart: TrashStart): Promise<void> {
+    const { snapshots, trash } = this.#options;
+    if (form === 'volume') return trash.setStart(id, trashStart);
+    return snapshots.change(id, (snapshot) =>
+      snapshot.trashedAt === undefined ? snapshot : { ...snapshot, trashStart },
+    );
+  }
+
+  /** Returns the snapshots and the volumes in the trash, of one record or of all. */
+  #stored(recordId?: string): StoredCopy[] {
+    const { snapshots, trash } = this.#options;
+    const isWanted = (id: string) => recordId === undefined || id === recordId;
+    return [
+      ...snapshots.list().flatMap((snapshot) => (isWanted(snapshot.recordId) ? this.#ofSnapshot(snapshot) : [])),
+      ...trash.list().flatMap((mark) => (isWanted(mark.ID) ? this.#ofTrashedVolume(mark) : [])),
+    ];
+  }
+
+  /** Returns the volume that has the name of a snapshot, if it has a mark. It can belong to another record. */
+  async #liveCopyOf({ volume }: LocalSnapshot): Promise<Copy[]> {
+    const mark = await this.#options.marks.markOf(volume, never);
+    if (mark === undefined) return [];
+    const state = { isHeld: false, isInTrash: false, hasLostWrites: false, isCurrentUnreachable: false };
+    return [{ recordId: mark.ID, generation: dataGenerationOf(mark), form: 'volume', time: 0, ...state }];
+  }
+
+  #ofSnapshot(snapshot: LocalSnapshot): StoredCopy {
+    const { id, volume, recordId, generation, trashedAt, trashStart } = snapshot;
+    const ownForm = snapshot.isReceived ? 'received' : 'snapshot';
+    return {
+      id,
+      volume,
+      recordId,
+      generation,
+      form: snapshot.isFormerStandby ? 'former-standby' : ownForm,
+      place: 'pool',
+      time: snapshot.takenAt,
+      isHeld: snapshot.holds.length > 0,
+      isInTrash: trashedAt !== undefined,
+      trashedAt,
+      trashStart,
+      hasLostWrites: snapshot.reason === 'superseded',
+      isCurrentUnreachable: this.#unreachableIds.has(recordId),
+    };
+  }
+
+  #ofTrashedVolume({ ID, Generation, Trash }: TrashedVolume): StoredCopy {
+    return {
+      id: Trash.ID,
+      volume: Trash.Volume,
+      recordId: ID,
+      generation: Generation,
+      form: 'volume',
+      place: Trash.IsPooled ? 'pool' : 'disk',
+      time: Trash.At,
+      isHeld: [...this.#readers].some(({ id }) => id === Trash.ID),
+      isInTrash: true,
+      trashedAt: Trash.At,
+      trashStart: Trash.Start,
+      hasLostWrites: Trash.HasLostWrites === true,
+      isCurrentUnreachable: this.#unreachableIds.has(ID),
+    };
+  }
+}
+
+/** Returns the oldest copy in the trash. The history of a removed volume goes before any volume's last state. */
+function chooseFromTrash(copies: readonly StoredCopy[]): StoredCopy[] {
+  const oldestFirst = copies
+    .filter(({ isInTrash }) => isInTrash)
+    .sort((a, b) => (a.trashedAt ?? 0) - (b.trashedAt ?? 0) || a.time - b.time);
+  const earlierState = oldestFirst.find((copy) => oldestFirst.some((other) => isNewerState(other, copy)));
+  return earlierState === undefined ? oldestFirst.slice(0, 1) : [earlierState];
+}

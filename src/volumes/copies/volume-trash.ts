@@ -1,0 +1,157 @@
+import { Semaphore } from '../../base/index.ts';
+import { dataGenerationOf, type TrashedVolume, type TrashStart, type VolumeMarks } from '../host/marks.ts';
+import { disposeOf } from './deletion.ts';
+
+/** A plain local volume of the engine. */
+export interface FoundVolume {
+  readonly stack: string | undefined;
+  readonly isPooled: boolean;
+  readonly hasData: boolean;
+}
+
+/** The I/O of `VolumeTrash`. A write is durable when it resolves. */
+export interface VolumeStorage {
+  /** Returns `undefined` unless the engine has a plain local volume with this name. */
+  inspect(name: string, signal: AbortSignal): Promise<FoundVolume | undefined>;
+  /** Throws the engine's own error if a container refers to the volume. */
+  requireUnused(name: string): Promise<void>;
+  create(name: string): Promise<void>;
+  /** Gives the data of one volume to an empty one in one atomic step, and leaves the first one empty. */
+  moveData(from: string, to: string): Promise<void>;
+  /** Succeeds if the volume does not exist. */
+  deleteVolume(name: string): Promise<void>;
+}
+
+const never = new AbortController().signal;
+
+/**
+ * The volumes in a node's trash. Each is a volume of the engine named `ruche-trash-ID`, whose mark says which data it
+ * has. Removing a volume therefore only renames a directory, on either engine and with or without btrfs.
+ */
+export class VolumeTrash {
+  readonly #storage: VolumeStorage;
+  readonly #marks: VolumeMarks;
+  /** The marks of the volumes, by the IDs of their copies. */
+  readonly #volumes = new Map<string, TrashedVolume>();
+  /** Keeps `settle` from taking a removal in progress for one that a crash has interrupted. */
+  readonly #lock = new Semaphore(1);
+
+  constructor(storage: VolumeStorage, marks: VolumeMarks, stored: readonly TrashedVolume[]) {
+    this.#storage = storage;
+    this.#marks = marks;
+    for (const mark of stored) this.#volumes.set(mark.Trash.ID, mark);
+  }
+
+  list(): TrashedVolume[] {
+    return [...this.#volumes.values()];
+  }
+
+  find(id: string): TrashedVolume | undefined {
+    return this.#volumes.get(id);
+  }
+
+  /**
+   * Moves the data of a volume to the trash, and removes the volume. After a crash at any point, the data is in one of
+   * the two volumes, and has a mark that keeps a prune from deleting it.
+   *
+   * @param entry The ID of the new copy, and the current wall time in milliseconds.
+   * @returns False if there is no plain local volume with this name.
+   */
+  add(name: string, entry: { readonly id: string; readonly at: number }, signal: AbortSignal): Promise<boolean> {
+    return this.#lock.run(async () => {
+      const found = await this.#storage.inspect(name, signal);
+      if (found === undefined) return false;
+      await this.#storage.requireUnused(name);
+      if (found.hasData) await this.#moveToTrash(name, found, entry);
+      else await disposeOf('empty', () => this.#storage.deleteVolume(name));
+      return true;
+    }, signal);
+  }
+
+  /** Drops the entries whose data never arrived, and those whose volume someone has deleted in a Docker Engine. */
+  settle(signal: AbortSignal): Promise<void> {
+    return this.#lock.run(async () => {
+      for (const mark of this.list()) {
+        if ((await this.#marks.markOf(mark.Name, signal)) === undefined) await this.#forget(mark);
+        else if (mark.Trash.IsPending) await this.#conclude(mark);
+      }
+    }, signal);
+  }
+
+  /** Stores when the seven days of a volume have begun. */
+  setStart(id: string, Start: TrashStart): Promise<void> {
+    return this.#lock.run(async () => {
+      const mark = this.#volumes.get(id);
+      if (mark !== undefined) await this.#write({ ...mark, Trash: { ...mark.Trash, Start } });
+    });
+  }
+
+  /** Deletes a volume for good if `isAllowed` returns true under the lock. Returns whether it is gone. */
+  deleteIf(id: string, isAllowed: (mark: TrashedVolume) => boolean): Promise<boolean> {
+    return this.#lock.run(async () => {
+      const mark = this.#volumes.get(id);
+      if (mark === undefined) return true;
+      if (!isAllowed(mark)) return false;
+      await this.#storage.deleteVolume(mark.Name);
+      await this.#forget(mark);
+      return true;
+    });
+  }
+
+  async #moveToTrash(name: string, found: FoundVolume, { id, at }: { id: string; at: number }): Promise<void> {
+    const Name = `ruche-trash-${id}`;
+    const original = await this.#marks.markOf(name, never);
+    await this.#storage.create(Name);
+    const mark: TrashedVolume = {
+      ID: original?.ID ?? '',
+      Name,
+      Generation: (original && dataGenerationOf(original)) ?? 0,
+      IsRequired: true,
+      Fingerprint: await this.#marks.requireFingerprint(Name, never),
+      Trash: {
+        ID: id,
+        Volume: name,
+        At: at,
+        IsPending: true,
+        ...(found.stack !== undefined && { Stack: found.stack }),
+        ...(found.isPooled && { IsPooled: true }),
+        ...(found.isPooled && original?.IsSuperseded && { HasLostWrites: true }),
+      },
+    };
+    await this.#write(mark);
+
+    // The volume is empty between the next two steps, so no task may accept it as the data of its record.
+    await this.#marks.protect(name, never);
+    try {
+      await this.#storage.moveData(name, Name);
+      await disposeOf('empty', () => this.#storage.deleteVolume(name));
+    } catch (error) {
+      // For example, a container has been created with the volume in the meantime.
+      const hasMoved = (await this.#storage.inspect(Name, never))?.hasData === true;
+      if (hasMoved) await this.#storage.moveData(Name, name);
+      await this.#marks.set(name, original);
+      throw error;
+    } finally {
+      await this.#conclude(mark);
+    }
+    // The mark no longer matches any volume. It tells a later volume of this name from the one that had the data.
+    await this.#marks.set(name, original);
+  }
+
+  async #conclude(mark: TrashedVolume): Promise<void> {
+    const { IsPending: _pending, ...Trash } = mark.Trash;
+    if ((await this.#storage.inspect(mark.Name, never))?.hasData) return await this.#write({ ...mark, Trash });
+    await disposeOf('empty', () => this.#storage.deleteVolume(mark.Name));
+    await this.#forget(mark);
+  }
+
+  async #write(mark: TrashedVolume): Promise<void> {
+    await this.#marks.set(mark.Name, mark);
+    this.#volumes.set(mark.Trash.ID, mark);
+  }
+
+  async #forget({ Name, Trash }: TrashedVolume): Promise<void> {
+    await this.#marks.forget(Name, never);
+    this.#volumes.delete(Trash.ID);
+  }
+}
