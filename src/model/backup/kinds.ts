@@ -158,5 +158,12 @@ export interface BackupSnapshot {
   readonly Path: string;
   readonly SizeBytes: number;
   /** It is set for a snapshot that is in the pool of its node instead. Its size is unknown, and reported as 0. */
-  readonly Local?: { readonly Reason: SnapshotReason; readonly UnchangedUntil: string; readonly ExpiresAt: string };
+  readonly Local?: {
+    readonly Reason: SnapshotReason;
+    readonly UnchangedUntil: string;
+    readonly ExpiresAt: string;
+    readonly Generation?: number;
+    readonly IsStandbyCopy?: boolean;
+    readonly TrashedAt?: string;
+  };
 }
