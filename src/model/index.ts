@@ -48,6 +48,7 @@ export {
   backupRecordId,
   CLUSTER_BACKUP,
   DEFAULT_RETENTION,
+  isInHistory,
   type RepositoryCredentials,
   type RepositoryDamage,
   type Retention,
@@ -870,7 +871,6 @@ export {
 } from './usage.ts';
 export { type CopyReview, TRASH_MS } from './volume/copy.ts';
 export {
-  isInHistory,
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
   type ReportedSnapshot,

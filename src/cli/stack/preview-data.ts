@@ -111,7 +111,7 @@ export function chooseSources(
 ): DataSource[] {
   const timeOf = ({ Local, Time }: BackupSnapshot) => Date.parse(Local?.UnchangedUntil ?? Time);
   const oldestFirst = snapshots
-    .filter(({ Stack, Local }) => Stack === preview.parent && (Local === undefined || isInHistory(Local)))
+    .filter(({ Stack, Local }) => Stack === preview.parent && isInHistory(Local))
     .sort((a, b) => timeOf(a) - timeOf(b));
   return volumes.flatMap((volume) => {
     const originals = records.filter(({ Name }) => nameInPreview(preview, Name) === volume);

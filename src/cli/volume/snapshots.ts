@@ -132,7 +132,7 @@ export function selectLocalAt(
   at: string,
   name: string,
 ): BackupSnapshot[] {
-  const earlier = snapshots.filter(({ Time, Local }) => Time <= at && Local !== undefined && isInHistory(Local));
+  const earlier = snapshots.filter(({ Time, Local }) => Time <= at && isInHistory(Local));
   if (earlier.length === 0) return [];
   const instants = [...Map.groupBy(earlier, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
   const complete = instants.findLast((taken) =>

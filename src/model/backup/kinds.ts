@@ -167,3 +167,8 @@ export interface BackupSnapshot {
     readonly TrashedAt?: string;
   };
 }
+
+/** Reports whether a snapshot shows its volume at its time, so that a time can select it. Any other needs its ID. */
+export function isInHistory(local: BackupSnapshot['Local']): boolean {
+  return local?.Reason !== 'superseded' && !local?.IsStandbyCopy && local?.TrashedAt === undefined;
+}

@@ -13,15 +13,6 @@ export const isLocalSnapshotId = (idOrPrefix: string): boolean => idOrPrefix.sta
 export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release', 'superseded', 'removed'] as const;
 export type SnapshotReason = (typeof SNAPSHOT_REASONS)[number];
 
-/** Reports whether a local snapshot shows its volume at its time, so that a time can select it. Any other needs its ID. */
-export function isInHistory(local: {
-  readonly Reason: SnapshotReason;
-  readonly IsStandbyCopy?: boolean;
-  readonly TrashedAt?: string;
-}): boolean {
-  return local.Reason !== 'superseded' && !local.IsStandbyCopy && local.TrashedAt === undefined;
-}
-
 /** The volumes on one node whose snapshots must show the same instant. */
 export interface SnapshotGroup {
   readonly volumes: ReadonlyArray<{

@@ -2,6 +2,8 @@ import { latestRecord, listOperations } from '../../../src/control/index.ts';
 import { hasOperationEnded, isStandbyHolder, type StoredStack } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
+import type { Host } from '../world/host.ts';
+import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 
 const name = 'holds-match-needs';
@@ -12,7 +14,8 @@ const RELEASE_DEADLINE = ms(150_000);
 /** It also runs the maintenance of each pool, because it must see every snapshot that is deleted. */
 export const holdsMatchNeeds: Invariant = {
   name,
-  description: 'no pool deletes a snapshot that a release needs for its rollback, and no hold outlasts all needs',
+  description:
+    'no pool deletes a snapshot that a release needs for its rollback, or the last state of any data, and no hold outlasts all needs',
   observe: (world) => {
     let lastNeededAt = 0;
     return {
@@ -27,12 +30,7 @@ export const holdsMatchNeeds: Invariant = {
           const { pool } = host.data;
           // The deletions take effect after this tick, and the next one examines them.
           void host.data.maintainPool();
-          for (const { id, expiresAt } of pool.deleted.splice(0)) {
-            world.count(`branch local snapshot ${expiresAt <= host.wall() ? 'expired' : 'deleted early'}`);
-            // A standby's copy has the ID of its original, which is the one that a rollback restores.
-            const isNeeded = needed.some(({ NodeID, IDs }) => NodeID === host.nodeId && IDs.includes(id));
-            if (isNeeded) world.fail(name, `${host.name} has deleted ${id}, which a release needs`);
-          }
+          checkDeletions(world, host, needed);
           const held = [...pool.snapshots.values()].find(({ holds }) => !holds.every(isStandbyHolder));
           if (held !== undefined && now > quietFrom + RELEASE_DEADLINE)
             world.fail(name, `${held.id} on ${host.name} is still held for ${held.holds.join(', ')}`);
@@ -41,6 +39,18 @@ export const holdsMatchNeeds: Invariant = {
     };
   },
 };
+
+function checkDeletions(world: World, host: Host, needed: ReturnType<typeof snapshotsForRollback>): void {
+  for (const { id, expiresAt, trashedAt, wasLastState, wasPoolFull } of host.data.deleted.splice(0)) {
+    if (trashedAt !== undefined) world.count('branch copy deleted from the trash');
+    else world.count(`branch local snapshot ${expiresAt <= host.wall() ? 'expired' : 'deleted early'}`);
+    if (trashedAt === undefined && wasLastState && !wasPoolFull)
+      world.fail(name, `${host.name} has deleted ${id}, which had no newer state there`);
+    // A standby's copy has the ID of its original, which is the one that a rollback restores.
+    const isNeeded = needed.some(({ NodeID, IDs }) => NodeID === host.nodeId && IDs.includes(id));
+    if (isNeeded) world.fail(name, `${host.name} has deleted ${id}, which a release needs`);
+  }
+}
 
 const isSettled = (stack: StoredStack) => ['succeeded', 'rolled-back'].includes(latestRecord(stack).State);
 

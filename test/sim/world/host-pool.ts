@@ -19,8 +19,7 @@ export interface SimulatedLocalSnapshot extends LocalSnapshot {
 /** The snapshots on one host, with the real rules for retention and holds. Every write is durable. */
 export class HostPool {
   readonly snapshots = new Map<string, SimulatedLocalSnapshot>();
-  /** The snapshots that were deleted since an invariant has last emptied this list. */
-  readonly deleted: SimulatedLocalSnapshot[] = [];
+  onDeleted: (snapshot: SimulatedLocalSnapshot) => void = () => undefined;
   /** The pool is created on first use. */
   exists = false;
   /** Until this wall time, the pool gives up all the history that it may, and takes no new data. */
@@ -91,7 +90,7 @@ export class HostPool {
     if (snapshot === undefined) return true;
     if (!isAllowed(snapshot)) return false;
     this.snapshots.delete(id);
-    this.deleted.push(snapshot);
+    this.onDeleted(snapshot);
     return true;
   }
 

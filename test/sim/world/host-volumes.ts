@@ -19,6 +19,12 @@ export interface SimulatedVolume {
   entries: number[];
 }
 
+interface DeletedSnapshot extends SimulatedLocalSnapshot {
+  /** No volume and no other snapshot on the host had all of its entries. */
+  readonly wasLastState: boolean;
+  readonly wasPoolFull: boolean;
+}
+
 interface KeptData {
   readonly entries: number[];
   readonly isPooled: boolean;
@@ -33,6 +39,8 @@ export class HostVolumes {
   readonly kept = new Map<string, KeptData | undefined>();
   readonly pool: HostPool;
   readonly copies: NodeCopies;
+  /** The snapshots that were deleted since an invariant has last emptied this list. */
+  readonly deleted: DeletedSnapshot[] = [];
   /** The names of the volumes that are in the pool, or that will be created there. */
   readonly #pooled = new Set<string>();
   readonly #files = new Map<string, VolumeMark>();
@@ -64,6 +72,11 @@ export class HostVolumes {
 
   constructor(wall: () => Instant) {
     this.pool = new HostPool(wall);
+    this.pool.onDeleted = (snapshot) => {
+      const remaining = [...this.volumes.values(), ...this.pool.list()];
+      const isCovered = remaining.some(({ entries }) => new Set(entries).isSupersetOf(new Set(snapshot.entries)));
+      this.deleted.push({ ...snapshot, wasLastState: !isCovered, wasPoolFull: this.pool.isFull });
+    };
     const volumes: VolumeStorage = {
       inspect: async (name) => {
         const volume = this.volumes.get(name);

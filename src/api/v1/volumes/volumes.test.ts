@@ -407,7 +407,7 @@ test('gives operators only the local snapshots of their own volumes, and those w
 });
 
 test('lets only an administrator purge, and only what is in the trash', async () => {
-  const admin = await api.user('alice', { Role: 'admin' });
+  const admin = await api.user('carol-admin', { Role: 'admin' });
   const plan = (user: RequestOptions, Name: string) =>
     api.send(user, 'POST', '/ruche/v1/volume-records/remove', { Name, Purge: true });
   expect((await plan(operator, 'shop_pooled')).status).toBe(403);
